@@ -1,7 +1,7 @@
 /** A relay with the edge's reads and writes and none of its logic: what Node itself costs. Its argument is a file with its port and the server's. */
 import { readFileSync } from "node:fs";
 import { createServer, type Socket } from "node:net";
-import { acceptWithSlab, connectWithSlab } from "../../src/edge/clients/slab.ts";
+import { acceptWithSharedBuffer, connectWithSharedBuffer } from "../../src/edge/clients/slab.ts";
 import { send } from "../../src/edge/sql/send.ts";
 
 const host = "127.0.0.1";
@@ -10,8 +10,12 @@ const [own, port = 0] = readFileSync(process.argv[2] ?? "", "utf8")
   .map(Number);
 
 createServer({ noDelay: true }, (accepted) => {
-  const client: Socket = acceptWithSlab(accepted, false, (bytes) => send(server, bytes) || client.pause());
-  const server: Socket = connectWithSlab(
+  const client: Socket = acceptWithSharedBuffer(
+    accepted,
+    false,
+    (bytes) => send(server, bytes) || client.pause(),
+  );
+  const server: Socket = connectWithSharedBuffer(
     { host, port, noDelay: true },
     (bytes) => send(client, bytes) || server.pause(),
   );

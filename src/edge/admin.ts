@@ -16,34 +16,34 @@ import type { PeerLink } from "../core/traffic/distance/link-health.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { createServer } from "../host/network/http.ts";
 import { serveTlsAndPlain } from "../host/trust/dual-protocol.ts";
+import type { EdgeCertificate } from "./edge-certificate.ts";
 import { probeAuthority, respondToProbes } from "./links/link-probe.ts";
 import { listen, stopServer } from "./listen.ts";
-import type { OwnCertificate } from "./own-certificate.ts";
 import type { Relay } from "./relay.ts";
 import type { GateControl } from "./sql/gate/gate-control.ts";
 import { openEnum } from "./table/open-enum.ts";
 import type { ApplyOutcome, TableHolder } from "./table/table-holder.ts";
 import { textOf } from "./table/table-loader.ts";
 import type { Trust } from "./table/trust.ts";
-import type { TimedFault } from "./upstreams/service-plan.ts";
+import type { TimedFault } from "./upstreams/service-backend.ts";
 
 /** This limit is ample: 1,000 services with three targets each take 0.7 MB. */
 const bodyMaxBytes = 8 * 1024 * 1024;
 
 export interface AdminContext {
-  readonly holder: TableHolder;
+  readonly tables: TableHolder;
   readonly gates: ReadonlyMap<string, GateControl>;
   readonly trust: Trust;
-  readonly certificate: OwnCertificate;
+  readonly certificate: EdgeCertificate;
   readonly relay: Relay;
   /** The regions that this edge reaches directly, each with the link's cost in milliseconds. */
-  reaches(): PeerLink["reaches"];
+  reachableRegions(): PeerLink["reaches"];
   /** The services that this edge can serve now. */
-  serving(): Promise<readonly string[]>;
+  servableServices(): Promise<readonly string[]>;
   state(): Promise<unknown>;
   traffic(): Promise<unknown>;
   /** Stores the roles of a data store with their password hashes, as PostgreSQL keeps them (LOGIN-1). */
-  setRoles(store: string, terms: MoveTerms): void;
+  setRoles(store: string, roleKeys: MoveTerms): void;
   inject(fault: TimedFault): void;
   /** In the Prometheus text format. */
   metrics(): Promise<string>;
@@ -128,7 +128,7 @@ export class AdminServer {
       this.#probes.add(socket.on("close", () => this.#probes.delete(socket)));
       socket.setNoDelay(true).on("error", () => socket.destroy());
       socket.write("HTTP/1.1 200 OK\r\n\r\n");
-      respondToProbes(socket, () => context.reaches());
+      respondToProbes(socket, () => context.reachableRegions());
     });
     serveTlsAndPlain(this.#server, context.certificate.live);
   }
@@ -184,16 +184,16 @@ export class AdminServer {
     // The relay accepts certificates instead of the token.
     if (route.startsWith("GET /v1/instances/")) return this.#context.relay.list(request);
     if (route === "GET /v1/serving" && this.#isPeer(request))
-      return { status: 200, body: { services: await this.#context.serving() } };
+      return { status: 200, body: { services: await this.#context.servableServices() } };
     if (!this.#context.trust.isToken(request.headers.authorization))
       return { status: 401, body: { error: "the admin token is missing or wrong" } };
     const because = this.#context.certificate.refusalReason(request);
     if (because !== "") return { status: 403, body: { error: because } };
     switch (route) {
       case "GET /v1/table":
-        return { status: 200, body: rawTable(this.#context.holder) };
+        return { status: 200, body: rawTable(this.#context.tables) };
       case "POST /v1/table":
-        return tableResponse(await this.#context.holder.apply(await readBytes(request)));
+        return tableResponse(await this.#context.tables.apply(await readBytes(request)));
       case "GET /v1/state":
         return { status: 200, body: await this.#context.state() };
       case "GET /v1/traffic":
@@ -212,17 +212,17 @@ export class AdminServer {
         return { status: because === "" ? 200 : 409, body: { number: this.#context.trust.number, because } };
       }
       case "GET /v1/certificate":
-        return { status: 200, body: this.#context.certificate.view };
+        return { status: 200, body: this.#context.certificate.issuanceInfo };
       case "PUT /v1/certificate": {
         const { certificate, trust } = this.#context;
         const because = await certificate.applyUpdate(await readJson(request, signedTrust), trust.keys);
         return { status: because === "" ? 200 : 409, body: { because } };
       }
       case "POST /v1/gate":
-        return this.#order(await readJson(request, gateOrder));
+        return this.#applyGateOrder(await readJson(request, gateOrder));
       case "POST /v1/gates": {
         const orders = await readJson(request, gateOrders);
-        return { status: 200, body: await Promise.all(orders.map((order) => this.#order(order))) };
+        return { status: 200, body: await Promise.all(orders.map((order) => this.#applyGateOrder(order))) };
       }
       case "POST /v1/gate/readers":
         return this.#withGate(await readJson(request, readersOrder), async (gate, order) =>
@@ -243,16 +243,16 @@ export class AdminServer {
         return { status: 200, body: { forMs } };
       }
       case "POST /v1/roles": {
-        const { dataStore, ...terms } = await readJson(request, rolesRequest);
-        this.#context.setRoles(dataStore, terms);
-        return { status: 200, body: { roles: Object.keys(terms.storedKeys).length } };
+        const { dataStore, ...roleKeys } = await readJson(request, rolesRequest);
+        this.#context.setRoles(dataStore, roleKeys);
+        return { status: 200, body: { roles: Object.keys(roleKeys.storedKeys).length } };
       }
       default:
         return this.#evacuate(route, request);
     }
   }
 
-  #order(order: z.infer<typeof gateOrder>): Promise<AdminResponse> {
+  #applyGateOrder(order: z.infer<typeof gateOrder>): Promise<AdminResponse> {
     return this.#withGate(order, async (gate) => {
       const refusal = await gate.order(order, order.lostRegions);
       this.#context.countOrder(order.member, refusal === "" ? "obeyed" : "refused");
@@ -263,11 +263,11 @@ export class AdminServer {
   /** Runs a validated order on the member's gate, and maps the result to an HTTP response. */
   async #withGate<T extends { readonly member: string }>(
     order: T,
-    act: (gate: GateControl, order: T) => object | Promise<object>,
+    apply: (gate: GateControl, order: T) => object | Promise<object>,
   ): Promise<AdminResponse> {
     const gate = this.#context.gates.get(order.member);
     if (!gate) return { status: 404, body: { error: `this edge has no gate for member ${order.member}` } };
-    const body = await act(gate, order);
+    const body = await apply(gate, order);
     return { status: "obeyed" in body && !body.obeyed ? 409 : 200, body };
   }
 
@@ -275,8 +275,8 @@ export class AdminServer {
     const match = /^(POST|PUT) \/v1\/evacuate\/([^/?]+)$/.exec(route);
     if (!match) return { status: 404, body: { error: `there is no route ${route}` } };
     const region = decodeURIComponent(match[2] as string);
-    if (match[1] === "POST") return tableResponse(await this.#context.holder.evacuate(region));
-    return tableResponse(await this.#context.holder.storeEvacuation(region, await readBytes(request)));
+    if (match[1] === "POST") return tableResponse(await this.#context.tables.evacuate(region));
+    return tableResponse(await this.#context.tables.storeEvacuation(region, await readBytes(request)));
   }
 }
 

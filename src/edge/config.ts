@@ -9,7 +9,7 @@ import { readToken } from "../host/token.ts";
 import { isNetwork } from "./clients/client-peer.ts";
 import { ConfigError } from "./config-error.ts";
 import { dnsConfig } from "./dns/dns-config.ts";
-import { certificateConfig } from "./own-certificate.ts";
+import { certificateConfig } from "./edge-certificate.ts";
 
 /** With 64 workers, the reports that each sends to the main process every second are still cheap. */
 export const processesMax = 64;

@@ -15,10 +15,10 @@ import { AdminServer } from "./admin.ts";
 import { type EdgeConfig, processesMax } from "./config.ts";
 import { ConfigError } from "./config-error.ts";
 import { DnsServer } from "./dns/dns.ts";
+import { EdgeCertificate } from "./edge-certificate.ts";
 import { LinkMonitor } from "./links/link-monitor.ts";
 import { WithdrawalLoop } from "./links/withdrawal-loop.ts";
 import { LiveConfig } from "./live-config.ts";
-import { OwnCertificate } from "./own-certificate.ts";
 import type { Frontend, ServingAddresses } from "./processes/frontend.ts";
 import { Serving, sqlTlsOf } from "./processes/serving.ts";
 import { Workers } from "./processes/workers.ts";
@@ -55,9 +55,9 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   const { adminToken, ...config } = initialConfig;
   const metrics = new Metrics();
   const trust = await Trust.open(config.stateDir, { token: adminToken, keys: config.keys });
-  const certificate = await OwnCertificate.open(config.stateDir, config.processTls ?? null);
-  const holder = await TableHolder.open(config.stateDir, trust, metrics);
-  const lines = config.accessLog ? openLog(config.accessLog, metrics) : null;
+  const certificate = await EdgeCertificate.open(config.stateDir, config.processTls ?? null);
+  const tables = await TableHolder.open(config.stateDir, trust, metrics);
+  const logSink = config.accessLog ? openLog(config.accessLog, metrics) : null;
   const processes =
     config.processes === "auto" ? Math.min(processesMax, availableParallelism()) : config.processes;
   // Each of several processes loads its own certificates.
@@ -67,12 +67,12 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
       ? new Serving({
           config,
           metrics,
-          lines,
+          logSink,
           sqlTls,
           trust: certificate.live,
           localGates: (at) => localGateAt(gates.byMember, at),
         })
-      : new Workers({ config, processes, metrics, lines, trust: certificate.live });
+      : new Workers({ config, processes, metrics, logSink, trust: certificate.live });
   const dnsServer = config.dns
     ? new DnsServer({ edge: config.name, config: config.dns, token: adminToken }, metrics)
     : null;
@@ -85,7 +85,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   });
   client.linkKey = trust.linkKey;
   trust.onKeys = (keys) => {
-    holder.setKeys(keys);
+    tables.setKeys(keys);
     client.linkKey = trust.linkKey;
     frontend.updatePaths(monitor.view, trust.linkKey);
   };
@@ -96,7 +96,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     withdraw: (services) => dnsServer?.withdraw(config.region, services),
     refuseClients: (isRefusing) => frontend.refuseClients(isRefusing),
   });
-  metrics.gauge("holdfast_edge_links_up", {}, () => Object.keys(monitor.reaches).length);
+  metrics.gauge("holdfast_edge_links_up", {}, () => Object.keys(monitor.reachableRegions).length);
   metrics.gauge("holdfast_edge_second_paths", {}, () => Object.keys(monitor.view.detours).length);
   metrics.gauge("holdfast_edge_withdrawn_services", {}, () => withdrawal.current.services.length);
   const applyTableToGate = (gate: GateControl, { stores }: RoutingTable): void => {
@@ -109,7 +109,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
         ? frontend.shareGate(gateConfig)
         : new MemberGate(gateConfig, metrics, sqlTls, certificate.live);
     const { member, dataStore } = gateConfig;
-    if (holder.table) applyTableToGate(gate, holder.table);
+    if (tables.table) applyTableToGate(gate, tables.table);
     if (dataStore !== null)
       gate.onLogin = (epoch) => {
         const at = gate.listensAt;
@@ -138,23 +138,23 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     }
   };
   const applyTable = (): void => {
-    const { table, bytes } = holder;
+    const { table, bytes } = tables;
     if (!table) return;
     logPrimaryChanges(table);
     // Sessions to the old primary close before any request reaches the new one (SAFE-4).
     for (const gate of gates.byMember.values()) applyTableToGate(gate, table);
-    routes.follow(table);
-    frontend.follow(table, bytes);
-    relay.follow(table);
-    monitor.follow(table);
-    dnsServer?.follow(table);
+    routes.applyTable(table);
+    frontend.applyTable(table, bytes);
+    relay.applyTable(table);
+    monitor.applyTable(table);
+    dnsServer?.applyTable(table);
   };
-  holder.onApplied(applyTable);
-  holder.describeLag = async () => frontend.describeLag();
+  tables.onApplied(applyTable);
+  tables.describeLag = async () => frontend.describeLag();
   applyTable();
   metrics.gauge("holdfast_edge_build_info", { version: ownVersionInfo.version }, () => 1);
-  metrics.gauge("holdfast_edge_table_generation", {}, () => frontend.served?.generation ?? 0);
-  metrics.gauge("holdfast_edge_table_epoch", {}, () => frontend.served?.epoch ?? 0);
+  metrics.gauge("holdfast_edge_table_generation", {}, () => frontend.tableInUse?.generation ?? 0);
+  metrics.gauge("holdfast_edge_table_epoch", {}, () => frontend.tableInUse?.epoch ?? 0);
 
   const liveConfig =
     file === null
@@ -175,7 +175,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
       ...(await gate.counts()),
     }));
     const { held, writersFailing, services, upstreams, stores, certificates } = await frontend.state();
-    const { served } = frontend;
+    const { tableInUse } = frontend;
     return {
       edge: config.name,
       region: config.region,
@@ -183,13 +183,13 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
       reads: ownVersionInfo.reads.filter(
         (name) => name !== "encrypted" || certificate.live.credentials !== null,
       ),
-      table: served && {
-        epoch: served.epoch,
-        generation: served.generation,
-        digest: served.digest,
-        because: served.because,
+      table: tableInUse && {
+        epoch: tableInUse.epoch,
+        generation: tableInUse.generation,
+        digest: tableInUse.digest,
+        because: tableInUse.because,
       },
-      processes: frontend.serving,
+      processes: frontend.pids,
       held,
       writersFailing,
       services,
@@ -198,29 +198,29 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
       certificates,
       gates: await Promise.all(gateStates),
       ...(monitor.sites.length > 0 && {
-        paths: { ...monitor.view, reaches: monitor.reaches, withdrawn: withdrawal.current.services },
+        paths: { ...monitor.view, reaches: monitor.reachableRegions, withdrawn: withdrawal.current.services },
       }),
       ...(liveConfig && { configuration: liveConfig.view }),
       ...(dnsServer && { dns: dnsServer.zones }),
     };
   };
   const notReadyReason = (): string => {
-    if (holder.table === null) return "no routing table yet";
-    return frontend.serving.length === 0 ? "none of the edge's processes serves requests" : "";
+    if (tables.table === null) return "no routing table yet";
+    return frontend.pids.length === 0 ? "none of the edge's processes serves requests" : "";
   };
   const admin = new AdminServer({
-    holder,
+    tables,
     gates: gates.byMember,
     trust,
     certificate,
     relay,
-    reaches: () => monitor.reaches,
-    serving: async () =>
+    reachableRegions: () => monitor.reachableRegions,
+    servableServices: async () =>
       (await frontend.checkServices()).flatMap(({ service, canServe }) => (canServe ? service : [])),
     state,
     traffic: async () => ({ services: await frontend.traffic() }),
-    setRoles: (store, terms) => frontend.setRoles(store, terms),
-    inject: (fault) => frontend.inject(fault),
+    setRoles: (store, roleKeys) => frontend.setRoles(store, roleKeys),
+    inject: (fault) => frontend.injectFault(fault),
     metrics: async () => frontend.metrics(),
     countOrder: (member, outcome) => metrics.count("holdfast_edge_gate_orders_total", { member, outcome }),
     notReadyReason,
@@ -231,7 +231,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   const reload = async (): Promise<void> => {
     dnsServer?.reload();
     acmeOrders.retry();
-    await Promise.all([reloadCertificates(), lines?.reopen(), certificate.reload(), liveConfig?.reload()]);
+    await Promise.all([reloadCertificates(), logSink?.reopen(), certificate.reload(), liveConfig?.reload()]);
   };
   const certificateTimer = setInterval(() => void certificate.reload(), certificateCheckEveryMs).unref();
 
@@ -254,12 +254,12 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     routes.close();
     await frontend.close();
     sqlTls?.close();
-    await lines?.end(logFlushTimeoutMs);
+    await logSink?.end(logFlushTimeoutMs);
     await gates.close();
     await relay.close();
     await admin.close(500);
     await dnsServer?.close();
-    await holder.close();
+    await tables.close();
   };
 
   try {

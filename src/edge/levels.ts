@@ -8,7 +8,7 @@ import { type LevelState, levelStateAt } from "../core/traffic/degrade.ts";
 import { entitledRps } from "../core/traffic/share.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import type { Metrics } from "./telemetry/metrics.ts";
-import type { ServicePlan } from "./upstreams/service-plan.ts";
+import type { ServiceBackend } from "./upstreams/service-backend.ts";
 
 /** The interval between load samples. A shorter one mistakes bursts for load; a longer one delays the reaction to a lost region. */
 const sampleEveryMs = 1000;
@@ -17,22 +17,22 @@ const newestSampleWeight = 0.3;
 
 /** The level of one service and the load that it is derived from. Lives as long as the service is in the table. */
 export class ServiceLevel {
-  readonly plan: ServicePlan;
-  #route: ServicePlan["route"] | null = null;
+  readonly backend: ServiceBackend;
+  #route: ServiceBackend["route"] | null = null;
   #current: LevelState | null = null;
   #automatic: AutomaticLevel = initialAutomaticLevel;
   /** The requests and rejections since the last sample. */
   #requests = 0;
   #rejected = 0;
   /** Offered requests per second, averaged over about three seconds. */
-  offeredRps = 0;
+  incomingRps = 0;
 
-  constructor(plan: ServicePlan) {
-    this.plan = plan;
+  constructor(backend: ServiceBackend) {
+    this.backend = backend;
   }
 
   get current(): LevelState {
-    const { route } = this.plan;
+    const { route } = this.backend;
     if (this.#current === null || this.#route !== route) {
       this.#route = route;
       this.#current = levelStateAt(route, this.#automatic.level);
@@ -46,21 +46,21 @@ export class ServiceLevel {
 
   /** Counts a request, but only while the service has levels. Otherwise all earlier requests would fall into the first sample. */
   countRequest(): void {
-    if (this.plan.route.levels !== undefined) this.#requests++;
+    if (this.backend.route.levels !== undefined) this.#requests++;
   }
 
   countRejection(): void {
-    if (this.plan.route.levels !== undefined) this.#rejected++;
+    if (this.backend.route.levels !== undefined) this.#rejected++;
   }
 
   /** Samples the load, and returns whether the level changed. `otherWorkersRps`: requests per second offered to the other workers. */
   sample(now: number, tookMs: number, otherWorkersRps = 0): boolean {
-    const { route, picker } = this.plan;
+    const { route, picker } = this.backend;
     const rps = (this.#requests * 1000) / tookMs;
-    this.offeredRps += newestSampleWeight * (rps - this.offeredRps);
+    this.incomingRps += newestSampleWeight * (rps - this.incomingRps);
     const load = {
       // Use the average, because a single sample may show only a burst, or a load that has just ended.
-      offeredRps: this.offeredRps + otherWorkersRps,
+      offeredRps: this.incomingRps + otherWorkersRps,
       // This edge's share of the capacity of the regions that are available.
       entitledRps: entitledRps(
         route.capacity,
@@ -78,37 +78,39 @@ export class ServiceLevel {
 }
 
 export class EdgeLevels {
-  readonly #levels = new WeakMap<ServicePlan, ServiceLevel>();
+  readonly #levels = new WeakMap<ServiceBackend, ServiceLevel>();
   /** The services with levels, for the metrics. */
   readonly #exported = new Map<string, ServiceLevel>();
   readonly #metrics: Metrics;
   readonly #onChanged: () => void;
-  readonly #plans: () => Iterable<ServicePlan>;
+  readonly #backends: () => Iterable<ServiceBackend>;
   readonly #timer: NodeJS.Timeout;
   #sampledAt = monotonicNow();
   /** Service -> requests per second that the other processes of the edge are offered. */
   otherWorkersRps: Readonly<Record<string, number>> = {};
 
   /** `onChanged` is called when the edge itself has changed the level of a service. */
-  constructor(plans: () => Iterable<ServicePlan>, metrics: Metrics, onChanged: () => void) {
-    this.#plans = plans;
+  constructor(backends: () => Iterable<ServiceBackend>, metrics: Metrics, onChanged: () => void) {
+    this.#backends = backends;
     this.#metrics = metrics;
     this.#onChanged = onChanged;
     this.#timer = setInterval(() => this.#sampleAll(), sampleEveryMs);
     this.#timer.unref();
   }
 
-  of(plan: ServicePlan): ServiceLevel {
-    const existing = this.#levels.get(plan);
+  of(backend: ServiceBackend): ServiceLevel {
+    const existing = this.#levels.get(backend);
     if (existing) return existing;
-    const created = new ServiceLevel(plan);
-    this.#levels.set(plan, created);
+    const created = new ServiceLevel(backend);
+    this.#levels.set(backend, created);
     return created;
   }
 
   /** Requests per second offered to each service with levels. */
-  get offered(): Readonly<Record<string, number>> {
-    return Object.fromEntries([...this.#exported].map(([service, { offeredRps }]) => [service, offeredRps]));
+  get incomingRpsByService(): Readonly<Record<string, number>> {
+    return Object.fromEntries(
+      [...this.#exported].map(([service, { incomingRps }]) => [service, incomingRps]),
+    );
   }
 
   close(): void {
@@ -120,10 +122,10 @@ export class EdgeLevels {
     const tookMs = Math.max(1, now - this.#sampledAt);
     this.#sampledAt = now;
     let hasChanged = false;
-    for (const plan of this.#plans()) {
-      if (plan.route.levels === undefined) continue;
-      const level = this.of(plan);
-      const { name: service } = plan;
+    for (const backend of this.#backends()) {
+      if (backend.route.levels === undefined) continue;
+      const level = this.of(backend);
+      const { name: service } = backend;
       this.#exportMetrics(service, level);
       const previous = level.current.level;
       if (!level.sample(now, tookMs, this.otherWorkersRps[service] ?? 0)) continue;
@@ -144,6 +146,6 @@ export class EdgeLevels {
     const exported = () => this.#exported.get(service);
     this.#metrics.gauge("holdfast_edge_level", { service }, () => exported()?.current.level ?? 0);
     this.#metrics.gauge("holdfast_edge_level_automatic", { service }, () => exported()?.automatic ?? 0);
-    this.#metrics.gauge("holdfast_edge_offered_per_second", { service }, () => exported()?.offeredRps ?? 0);
+    this.#metrics.gauge("holdfast_edge_offered_per_second", { service }, () => exported()?.incomingRps ?? 0);
   }
 }

@@ -34,7 +34,7 @@ export class Relay {
   #table: RoutingTable | null = null;
   #destinations: ReadonlyMap<string, Destination> | null = null;
   /** This region's private endpoints, by URL path. */
-  #groups = new Map<string, Target>();
+  #endpoints = new Map<string, Target>();
   /** `host:port` of all instances, or null if the set must be computed again. */
   #allowed: ReadonlySet<string> | null = null;
 
@@ -50,25 +50,25 @@ export class Relay {
     metrics.gauge("holdfast_edge_relay_tunnels", {}, () => this.#tunnels.size);
   }
 
-  follow(table: RoutingTable): void {
+  applyTable(table: RoutingTable): void {
     this.#table = table;
     this.#destinations = null;
     const localEndpoints = Object.values(table.services)
       .flatMap(({ relayed = [] }) => relayed)
       .filter(({ region }) => region === this.#region);
-    this.#groups = new Map(localEndpoints.map((group) => [relayPathOf(group), group]));
+    this.#endpoints = new Map(localEndpoints.map((endpoint) => [relayPathOf(endpoint), endpoint]));
     this.#allowed = null;
     const discovered = Object.values(table.services).flatMap(({ targets }) => targets.filter(isDiscovered));
     this.#discovery.keepOnly([...localEndpoints, ...discovered]);
-    for (const group of localEndpoints) this.#discovery.find(group);
+    for (const endpoint of localEndpoints) this.#discovery.find(endpoint);
   }
 
   async list({ socket, url = "" }: IncomingMessage): Promise<{ status: number; body: unknown }> {
     const refusal = this.refusalReason(socket);
     if (refusal !== "") return { status: 403, body: { error: refusal } };
-    const group = this.#groups.get(url);
-    if (!group) return { status: 404, body: { error: "the routing table has no such private endpoint" } };
-    const { instances, problem } = await this.#discovery.findSoon(group, connectTimeoutMs);
+    const endpoint = this.#endpoints.get(url);
+    if (!endpoint) return { status: 404, body: { error: "the routing table has no such private endpoint" } };
+    const { instances, problem } = await this.#discovery.findSoon(endpoint, connectTimeoutMs);
     if (instances === null) return { status: 503, body: { error: problem || "DNS has not responded yet" } };
     return { status: 200, body: { instances } };
   }
@@ -128,8 +128,8 @@ export class Relay {
   /** RELAY-4 */
   #isPrivateInstance(authority: string): boolean {
     this.#allowed ??= new Set(
-      [...this.#groups.values()]
-        .flatMap((group) => this.#discovery.find(group).instances ?? [])
+      [...this.#endpoints.values()]
+        .flatMap((endpoint) => this.#discovery.find(endpoint).instances ?? [])
         .map(({ url }) => authorityOf(url)),
     );
     return this.#allowed.has(authority);

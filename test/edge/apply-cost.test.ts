@@ -6,7 +6,7 @@ import type { RoutingTable, ServiceRoute } from "../../src/core/model/routing.ts
 import { canonicalJson } from "../../src/core/traffic/canonical.ts";
 import { type ParsedTable, TableReader } from "../../src/edge/table/table-reader.ts";
 import { Metrics } from "../../src/edge/telemetry/metrics.ts";
-import { ServicePlans } from "../../src/edge/upstreams/service-plan.ts";
+import { ServiceBackends } from "../../src/edge/upstreams/service-backend.ts";
 import { service, signed, table, target } from "./parts/tables.ts";
 
 const count = 1000;
@@ -24,31 +24,31 @@ function thousand(changed: Readonly<Record<string, Partial<ServiceRoute>>> = {})
 async function read(reader: TableReader, next: RoutingTable): Promise<ParsedTable> {
   const outcome = await reader.read(JSON.stringify(signed(next)));
   assert.ok(outcome.kind === "parsed", "it does not fit");
-  reader.adopt(outcome);
+  reader.setBaseline(outcome);
   return outcome;
 }
 
 test("of a thousand services, only the changed one is parsed and has its targets reordered", async () => {
   const reader = new TableReader();
-  const plans = new ServicePlans("west", new Metrics(), 1000);
+  const plans = new ServiceBackends("west", new Metrics(), 1000);
   const arrangements = () => {
     let sum = 0;
     for (const plan of plans.all) {
       assert.ok(plan.picker.ordered.length > 0);
-      sum += plan.picker.arranged;
+      sum += plan.picker.rankingCount;
     }
     return sum;
   };
   try {
     const first = await read(reader, table(1, { services: thousand() }));
     assert.equal(first.changed.length, count);
-    plans.follow(first.signed.table);
+    plans.applyTable(first.signed.table);
     assert.equal(arrangements(), count);
 
     const one = { "service-7": { mode: "ro" as const } };
     const second = await read(reader, table(2, { services: thousand(one) }));
     assert.deepEqual(second.changed, ["service-7"]);
-    plans.follow(second.signed.table);
+    plans.applyTable(second.signed.table);
     assert.equal(arrangements(), count + 1);
     assert.equal(plans.find("service-7.example", "/")?.route.mode, "ro");
     assert.equal(plans.find("service-7.example", "/")?.table.generation, 2);
@@ -57,10 +57,10 @@ test("of a thousand services, only the changed one is parsed and has its targets
     const drained = { ...regions, west: "drained" } as const;
     const third = await read(reader, table(3, { services: thousand(one), regions: drained }));
     assert.deepEqual(third.changed, []);
-    plans.follow(third.signed.table);
+    plans.applyTable(third.signed.table);
     assert.equal(plans.find("service-9.example", "/")?.picker.choose([], null)?.region, "central");
     let now = 0;
-    for (const plan of plans.all) now += plan.picker.arranged;
+    for (const plan of plans.all) now += plan.picker.rankingCount;
     assert.equal(now, count + 2, "only the one that was asked for");
   } finally {
     await plans.close();
@@ -68,17 +68,17 @@ test("of a thousand services, only the changed one is parsed and has its targets
 });
 
 test("an upstream exists exactly as long as a service uses it", async () => {
-  const plans = new ServicePlans("west", new Metrics(), 1000);
+  const plans = new ServiceBackends("west", new Metrics(), 1000);
   const urls = () => [...plans.upstreams].map(({ url }) => url).sort();
   const both = { a: service([target("west", 1)]), b: service([target("west", 1), target("central", 2)]) };
   try {
-    plans.follow(table(1, { services: both }));
+    plans.applyTable(table(1, { services: both }));
     const [shared] = plans.upstreams;
     assert.deepEqual(urls(), ["http://127.0.0.1:1", "http://127.0.0.1:2"]);
-    plans.follow(table(2, { services: { ...both, a: service([target("central", 2)]) } }));
+    plans.applyTable(table(2, { services: { ...both, a: service([target("central", 2)]) } }));
     assert.deepEqual(urls(), ["http://127.0.0.1:1", "http://127.0.0.1:2"]);
     assert.equal([...plans.upstreams][0], shared, "what is under way there is counted on");
-    plans.follow(table(3, { services: { a: service([target("central", 2)]) } }));
+    plans.applyTable(table(3, { services: { a: service([target("central", 2)]) } }));
     assert.deepEqual(urls(), ["http://127.0.0.1:2"]);
   } finally {
     await plans.close();
@@ -117,7 +117,7 @@ test("incremental parsing yields the same signed and digested texts as parsing t
           assert.deepEqual(outcome.signed.table, expected);
           assert.equal(outcome.canonical, canonicalJson(expected));
           assert.equal(outcome.digestInput, canonicalJson({ ...expected, digest: undefined }));
-          reader.adopt(outcome);
+          reader.setBaseline(outcome);
         }
       },
     ),

@@ -5,7 +5,7 @@ import type { ServiceRoute } from "../../src/core/model/routing.ts";
 import type { Level, Levels } from "../../src/core/model/traffic/degradation.ts";
 import { ServiceLevel } from "../../src/edge/levels.ts";
 import { Metrics } from "../../src/edge/telemetry/metrics.ts";
-import { ServicePlans } from "../../src/edge/upstreams/service-plan.ts";
+import { ServiceBackends } from "../../src/edge/upstreams/service-backend.ts";
 import { edgeConfig, folder, startHere, until } from "./parts/edges.ts";
 import { startOrigin } from "./parts/origins.ts";
 import { rules, service, signed, table, target } from "./parts/tables.ts";
@@ -67,9 +67,9 @@ test("an edge degrades when the remaining regions lack capacity, reports the lev
 
 /** A service of this edge, looked at once a second by the test instead of by the clock. */
 function shopAt(route: ServiceRoute) {
-  const plans = new ServicePlans("west", new Metrics(), 30_000);
+  const plans = new ServiceBackends("west", new Metrics(), 30_000);
   let generation = 0;
-  const follow = (next: ServiceRoute) => plans.follow(table(++generation, { services: { shop: next } }));
+  const follow = (next: ServiceRoute) => plans.applyTable(table(++generation, { services: { shop: next } }));
   follow(route);
   const plan = plans.find("shop", "/");
   assert.ok(plan);

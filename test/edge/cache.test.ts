@@ -89,7 +89,7 @@ test("a response requested before a write and received after it is not cached", 
 test("HTTP and HTTPS responses are cached separately, and a write invalidates both", () => {
   const store = new ResponseCache("edge", true);
   const by = (scheme: string) => ({
-    ...{ service: "orders", method: "GET", path: "/", since: store.invalidations },
+    ...{ service: "orders", method: "GET", path: "/", invalidationsAtStart: store.invalidations },
     headers: ["host", "orders.example", "x-forwarded-proto", scheme],
   });
   const location = ["cache-control", "max-age=60", "location", "https://orders.example/"];
@@ -128,7 +128,7 @@ test("headers and paths count towards the size limit of the cache", () => {
   const headers = ["cache-control", "max-age=60", "x-large", "y".repeat(60_000)];
   for (let n = 0; n < 3000; n++)
     store.store(
-      { service: "orders", method: "GET", path: `/${n}`, headers: [], since: 0 },
+      { service: "orders", method: "GET", path: `/${n}`, headers: [], invalidationsAtStart: 0 },
       { status: 200, headers, body: null },
       "west",
       60_000,

@@ -200,7 +200,7 @@ test("changing one service's level parses only that service again", async () => 
   const first = await at(1, 0);
   assert.ok(first.kind === "parsed");
   assert.equal(first.changed.length, 4);
-  reader.adopt(first);
+  reader.setBaseline(first);
   const second = await at(2, 1);
   assert.ok(second.kind === "parsed");
   assert.deepEqual(second.changed, ["c"]);

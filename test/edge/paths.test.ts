@@ -12,7 +12,7 @@ test("a connection survives a short silence of its relay, although another relay
   const paths = new Paths(new RelayClient(new LiveTrust(null)));
   const writer = { member: "pg", region: "west", gate: { host: "west", port: 2 } };
   const sites = ["east", "north"].map((region) => ({ region, agents: [], edges: [], stores: ["db"] }));
-  paths.follow(table(1, { services: {}, stores: { db: { epoch: 1, changing: false, writer } }, sites }));
+  paths.applyTable(table(1, { services: {}, stores: { db: { epoch: 1, changing: false, writer } }, sites }));
   const statusOf = (silent: string[], cut: string[]) => {
     paths.update({ silent, cut, detours: { west: [relayIn("north")] } }, "");
     return paths.statusOf(relayIn("east"), "west:2", "west");

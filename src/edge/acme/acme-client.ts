@@ -18,11 +18,11 @@ const responseTimeoutMs = 20_000;
 /** Some CAs validate from several locations in sequence. */
 const orderTimeoutMs = 90_000;
 const firstPollAfterMs = 250;
-const pauseMaxMs = 5000;
+const pollIntervalMaxMs = 5000;
 /** A chain of four certificates has 8 KB. */
 const responseMaxBytes = 256 * 1024;
 /** Attempts per request, because nonces become invalid when a CA restarts. */
-const triesMax = 3;
+const attemptsMax = 3;
 /** When several edges order at the same time, only one gets its certificate in each round. */
 const ordersMax = 10;
 
@@ -97,7 +97,7 @@ class AcmeClient {
     const { directory, email } = this.#options;
     const names = this.#options.names.map((name) => name.toLowerCase());
     const { newNonce, newAccount, newOrder, meta } = await this.#send("GET", directory)
-      .then(parsed<Readonly<Record<string, string>>>)
+      .then(parseBody<Readonly<Record<string, string>>>)
       .catch((error: unknown) => {
         if (!(error instanceof AcmeError) || error.hint !== "") throw error;
         throw new AcmeError(error.message, directoryHint, error.type, error.retryAfterMs);
@@ -130,14 +130,14 @@ class AcmeClient {
     const created = await this.#post(newOrder, {
       identifiers: names.map((value) => ({ type: "dns", value })),
     });
-    const { authorizations, finalize } = parsed<Resource>(created);
+    const { authorizations, finalize } = parseBody<Resource>(created);
     for (const url of authorizations) await this.#authorize(url);
     if ((await this.#pollUntil(created.location, "ready")).status === "valid") return null;
     try {
       await this.#post(finalize, { csr: certificateRequest(names, key).toString("base64url") });
     } catch (error) {
       if (!(error instanceof AcmeError) || error.retryAfterMs > 0) throw error;
-      const { status } = parsed<Resource>(await this.#post(created.location, null));
+      const { status } = parseBody<Resource>(await this.#post(created.location, null));
       if (status !== "processing" && status !== "valid") throw error;
       await this.#pollUntil(created.location, "valid");
       return null;
@@ -149,7 +149,7 @@ class AcmeClient {
 
   /** Starts the challenge for one name, and waits until the CA has validated it. */
   async #authorize(url: string): Promise<void> {
-    const { status, challenges, identifier } = parsed<Resource>(await this.#post(url, null));
+    const { status, challenges, identifier } = parseBody<Resource>(await this.#post(url, null));
     if (status === "valid") return;
     const challenge = challenges.find(({ type }) => type === "http-01");
     if (challenge === undefined)
@@ -159,7 +159,7 @@ class AcmeClient {
     } catch (error) {
       // Edges share authorizations too: another one may have started the challenge.
       if (!(error instanceof AcmeError) || error.retryAfterMs > 0) throw error;
-      const current = parsed<Resource>(await this.#post(url, null));
+      const current = parseBody<Resource>(await this.#post(url, null));
       const isStarted =
         current.status !== "pending" ||
         current.challenges.some((candidate) => candidate.status === "processing");
@@ -170,9 +170,9 @@ class AcmeClient {
 
   /** Polls until the resource has the wanted status, or can no longer reach it. */
   async #pollUntil(url: string, expected: "ready" | "valid"): Promise<Resource> {
-    for (let pauseMs = firstPollAfterMs; ; pauseMs = Math.min(2 * pauseMs, pauseMaxMs)) {
+    for (let intervalMs = firstPollAfterMs; ; intervalMs = Math.min(2 * intervalMs, pollIntervalMaxMs)) {
       const response = await this.#post(url, null);
-      const resource = parsed<Resource>(response);
+      const resource = parseBody<Resource>(response);
       if (resource.status === expected || resource.status === "valid") return resource;
       // Some CAs leave a challenge pending after a failure, so that a client can request a retry.
       const error =
@@ -180,7 +180,7 @@ class AcmeClient {
       if (error !== undefined) throw AcmeError.from(error, resource.identifier?.value);
       if (resource.status === "invalid")
         throw new AcmeError("the CA refused the order and gave no reason", "");
-      const waitMs = Math.max(pauseMs, response.retryAfterMs);
+      const waitMs = Math.max(intervalMs, response.retryAfterMs);
       if (this.#deadline < performance.now() + waitMs)
         throw new AcmeError(
           `the CA has not completed the order within ${orderTimeoutMs / 1000} s`,
@@ -191,13 +191,13 @@ class AcmeClient {
   }
 
   /** A null `payload` reads the resource. */
-  async #post(url: string, payload: object | null, tries = 1): Promise<AcmeResponse> {
+  async #post(url: string, payload: object | null, attempts = 1): Promise<AcmeResponse> {
     if (this.#nonce === "") await this.#send("HEAD", this.#newNonce);
     const keyHeader =
       this.#accountUrl === "" ? { jwk: publicJwk(this.#options.account) } : { kid: this.#accountUrl };
-    const protectedHeader = encoded({ alg: "ES256", nonce: this.#nonce, url, ...keyHeader });
+    const protectedHeader = base64urlJson({ alg: "ES256", nonce: this.#nonce, url, ...keyHeader });
     this.#nonce = "";
-    const body = payload === null ? "" : encoded(payload);
+    const body = payload === null ? "" : base64urlJson(payload);
     const signature = sign("sha256", Buffer.from(`${protectedHeader}.${body}`), {
       key: this.#key,
       dsaEncoding: "ieee-p1363",
@@ -209,8 +209,8 @@ class AcmeClient {
         JSON.stringify({ protected: protectedHeader, payload: body, signature }),
       );
     } catch (error) {
-      if (!(error instanceof AcmeError && error.type === "badNonce" && tries < triesMax)) throw error;
-      return this.#post(url, payload, tries + 1);
+      if (!(error instanceof AcmeError && error.type === "badNonce" && attempts < attemptsMax)) throw error;
+      return this.#post(url, payload, attempts + 1);
     }
   }
 
@@ -245,16 +245,16 @@ class AcmeClient {
     this.#nonce = field("replay-nonce");
     const retryAfterMs = retryAfterMsIn(field("retry-after"), Date.now());
     if (response.statusCode < 200 || 299 < response.statusCode)
-      throw AcmeError.from(problemIn(text, response.statusCode), undefined, retryAfterMs);
+      throw AcmeError.from(parseProblem(text, response.statusCode), undefined, retryAfterMs);
     return { location: field("location"), retryAfterMs, text };
   }
 }
 
-function encoded(value: object): string {
+function base64urlJson(value: object): string {
   return Buffer.from(JSON.stringify(value)).toString("base64url");
 }
 
-function parsed<T>({ text }: AcmeResponse): T {
+function parseBody<T>({ text }: AcmeResponse): T {
   try {
     return JSON.parse(text) as T;
   } catch {
@@ -262,7 +262,7 @@ function parsed<T>({ text }: AcmeResponse): T {
   }
 }
 
-function problemIn(text: string, status: number): unknown {
+function parseProblem(text: string, status: number): unknown {
   try {
     return JSON.parse(text);
   } catch {

@@ -13,7 +13,7 @@ import { basename, dirname, join } from "node:path";
 import type { AcmeOrder } from "../../core/model/topology.ts";
 import { type CertificatePair, pairOf } from "../../host/certificate-pair.ts";
 import { loadBounded } from "../../host/files/bounded-file.ts";
-import { ownPairFile } from "../clients/certificates.ts";
+import { edgeCertificateFile } from "../clients/certificates.ts";
 import type { EdgeConfig } from "../config.ts";
 import { writeAtomically } from "../table/table-store.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
@@ -23,10 +23,10 @@ import type { AcmeError } from "./acme-error.ts";
 const code = "HOLDFAST_EDGE_CERTIFICATE";
 const checkEveryMs = 10_000;
 /** Let's Encrypt allows five failures per name and hour, for all edges together. */
-const refusedPauseMs = 20 * 60_000;
-const unreachablePauseMs = 60_000;
-const pauseMaxMs = 6 * 3_600_000;
-const afterStartPauseMs = 60_000;
+const refusedBackoffMs = 20 * 60_000;
+const unreachableBackoffMs = 60_000;
+const backoffMaxMs = 6 * 3_600_000;
+const restartBackoffMs = 60_000;
 
 type Listeners = Pick<EdgeConfig, "stateDir" | "tls" | "tcpTls">;
 
@@ -40,7 +40,7 @@ export function managedCertificateFile(
 ): string | undefined {
   const [https, sql] = [tls?.acme, tcpTls?.acme];
   if (listener === "tcpTls" && sql === undefined && tcpTls?.certificates.length === 0)
-    return ownPairFile(stateDir);
+    return edgeCertificateFile(stateDir);
   if ((listener === "tls" ? https : sql) === undefined) return undefined;
   const isShared = listener === "tls" || JSON.stringify(https) === JSON.stringify(sql);
   return join(stateDir, isShared ? "acme-https.pem" : "acme-sql.pem");
@@ -98,7 +98,7 @@ export class CertificateOrders {
     this.#timer = setInterval(() => void this.#check(), checkEveryMs).unref();
     for (const order of this.#orders) {
       const marker = await stat(attemptMarkerOf(order)).catch(() => null);
-      order.nextAt = marker === null ? 0 : Math.min(marker.mtimeMs, Date.now()) + afterStartPauseMs;
+      order.nextAt = marker === null ? 0 : Math.min(marker.mtimeMs, Date.now()) + restartBackoffMs;
     }
     // Import now, not at renewal weeks later: an upgrade may have replaced this edge's files by then.
     await import("./acme-client.ts").catch(() => undefined);
@@ -148,17 +148,17 @@ export class CertificateOrders {
     } catch (error) {
       if (this.#abortController.signal.aborted) return;
       const { message, hint = "", retryAfterMs } = error as Error & Partial<AcmeError>;
-      const firstMs = retryAfterMs === undefined ? unreachablePauseMs : refusedPauseMs;
-      const pauseMs = Math.min(firstMs * 2 ** order.failures, pauseMaxMs);
+      const initialBackoffMs = retryAfterMs === undefined ? unreachableBackoffMs : refusedBackoffMs;
+      const backoffMs = Math.min(initialBackoffMs * 2 ** order.failures, backoffMaxMs);
       order.failures++;
-      order.nextAt = Date.now() + Math.max(pauseMs, retryAfterMs ?? 0);
-      const meanwhile =
+      order.nextAt = Date.now() + Math.max(backoffMs, retryAfterMs ?? 0);
+      const impact =
         stored === null
           ? "Until then TLS works only with certificates from files, if there are any"
           : `Clients get the old certificate, which expires on ${stored.certificate.validTo}`;
       logError(
         `${code}: ${directory} issued no certificate for ${names.join(", ")}: ${message}${hint && `; ${hint}`}. ` +
-          `The edge tries again at ${new Date(order.nextAt).toISOString()}, or when it is reloaded (SIGHUP). ${meanwhile}.`,
+          `The edge tries again at ${new Date(order.nextAt).toISOString()}, or when it is reloaded (SIGHUP). ${impact}.`,
       );
     }
   }

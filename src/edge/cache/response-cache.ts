@@ -62,7 +62,7 @@ export interface CacheRequest {
   readonly path: string;
   readonly headers: readonly string[];
   /** The cache's invalidation count (`invalidations`) before the request was sent. */
-  readonly since: number;
+  readonly invalidationsAtStart: number;
 }
 
 interface UpstreamResponse {
@@ -99,7 +99,7 @@ export class ResponseCache {
   #invalidations = 0;
   #bytes = 0;
   /** Called with the keys that a write made invalid, because other processes may have cached them too. */
-  onChange: (keys: readonly string[]) => void = () => undefined;
+  onInvalidated: (keys: readonly string[]) => void = () => undefined;
 
   constructor(edge: string, servesFresh: boolean, bytesMax = cacheBytesMax) {
     this.#edge = edge;
@@ -123,7 +123,7 @@ export class ResponseCache {
     if (directivesOf(request.headers).has("no-store")) return;
     const key = keyOf(request);
     // The response may be older than a write that was made meanwhile.
-    if (request.since < (this.#invalidatedAt[slotOf(key)] as number)) return;
+    if (request.invalidationsAtStart < (this.#invalidatedAt[slotOf(key)] as number)) return;
     const otherVariants = (this.#entries.get(key) ?? []).filter((entry) => !matchesVary(entry, request));
     const entry = this.#createEntry(key, request, response, region, staleMaxMs);
     // A response to an authorized request says nothing about the response for others.
@@ -182,9 +182,9 @@ export class ResponseCache {
     const entry = this.#lookUp(request);
     if (!entry?.stalePolicy) return null;
     const directives = directivesOf(request.headers);
-    const verdict = mayServe(entry.stalePolicy, entry.storedAt, monotonicNow(), directives, staleMaxMs);
-    if (verdict.kind === "refuse") return null;
-    return this.#toHit(entry, verdict, "hit", `; detail="${because.replaceAll('"', "'")}"`);
+    const decision = mayServe(entry.stalePolicy, entry.storedAt, monotonicNow(), directives, staleMaxMs);
+    if (decision.kind === "refuse") return null;
+    return this.#toHit(entry, decision, "hit", `; detail="${because.replaceAll('"', "'")}"`);
   }
 
   /** Finds a response to use while the service is healthy. Returns null if the request must be sent as usual. */
@@ -216,7 +216,7 @@ export class ResponseCache {
   }
 
   /** A 304 of the service makes the cached response fresh again. */
-  validated(
+  storeRevalidated(
     entry: CacheEntry,
     request: CacheRequest,
     headers: readonly string[],
@@ -253,7 +253,7 @@ export class ResponseCache {
     }
     this.evict(keys);
     // Otherwise no process caches responses of this service.
-    if (staleMaxMs > 0) this.onChange(keys);
+    if (staleMaxMs > 0) this.onInvalidated(keys);
   }
 
   /** Drops the responses for `keys`. Responses to requests that are already in flight will not be stored either. */

@@ -21,23 +21,23 @@ export class BodyReader {
   }
 
   /**
-   * Returns the body bytes in `piece`, or null if the chunked encoding is invalid.
+   * Returns the body bytes in `input`, or null if the chunked encoding is invalid.
    * The chunks are copied into one buffer, because chunks of one byte would take a hundred times their size.
    */
-  read(piece: Buffer): Buffer | null {
+  read(input: Buffer): Buffer | null {
     let body: Buffer;
     if (this.#chunked !== null) {
       const chunks: Buffer[] = [];
-      const outcome = this.#chunked.read(piece, (chunk) => chunks.push(chunk));
+      const outcome = this.#chunked.read(input, (chunk) => chunks.push(chunk));
       if (outcome === "error") return null;
       body = Buffer.concat(chunks);
       this.isAtEnd = outcome === "end";
-      this.surplusBytes = this.#chunked.leftover;
+      this.surplusBytes = this.#chunked.surplusBytes;
     } else {
       const rest = this.#contentLength - this.bytes;
-      body = copyIfShared(piece.subarray(0, rest));
+      body = copyIfShared(input.subarray(0, rest));
       this.isAtEnd = body.length === rest;
-      this.surplusBytes = piece.length - body.length;
+      this.surplusBytes = input.length - body.length;
     }
     this.bytes += body.length;
     return body;

@@ -9,7 +9,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { bufferedBodyMaxBytes } from "./client-limits.ts";
 
 /** Each piece may keep a whole read buffer in memory. */
-const piecesMax = 1024;
+const chunksMax = 1024;
 
 /** The memory for buffered bodies that the streams of one client share. */
 export interface BodyBudget {
@@ -20,7 +20,7 @@ export interface BodyBudget {
 export class CallBody {
   readonly #source: Readable;
   readonly #budget: BodyBudget;
-  #pieces: Buffer[] = [];
+  #chunks: Buffer[] = [];
   #bufferedBytes = 0;
   #sink: Writable | null = null;
   /** Whether all messages so far are still buffered (CALL-1). */
@@ -45,7 +45,7 @@ export class CallBody {
   /** Sends all messages, from the first one on. Replaces the sink of an earlier try. */
   sendTo(sink: Writable): void {
     this.#sink = sink;
-    for (const piece of this.#pieces) sink.write(piece);
+    for (const chunk of this.#chunks) sink.write(chunk);
     if (this.completeAt !== null) {
       sink.end();
       return;
@@ -62,21 +62,21 @@ export class CallBody {
   /** Frees the buffered messages once no further try can follow. */
   release(): void {
     this.isReplayable = false;
-    this.#pieces = [];
+    this.#chunks = [];
     this.#budget.addBuffered(-this.#bufferedBytes);
     this.#bufferedBytes = 0;
   }
 
   get #isFull(): boolean {
     return (
-      bufferedBodyMaxBytes < this.#bufferedBytes || piecesMax < this.#pieces.length || !this.#budget.canBuffer
+      bufferedBodyMaxBytes < this.#bufferedBytes || chunksMax < this.#chunks.length || !this.#budget.canBuffer
     );
   }
 
   #onData(bytes: Buffer): void {
     if (this.#sink?.write(bytes) === false) this.#source.pause();
     if (!this.isReplayable) return;
-    this.#pieces.push(bytes);
+    this.#chunks.push(bytes);
     this.#bufferedBytes += bytes.length;
     this.#budget.addBuffered(bytes.length);
     if (!this.#isFull) return;

@@ -16,7 +16,7 @@ import type { Metrics } from "../telemetry/metrics.ts";
 import { logError, logEvent } from "../telemetry/process-log.ts";
 
 /** The file with the edge's key and its certificate from the installation's CA, which listeners can use. */
-export const ownPairFile = (stateDir: string) => join(stateDir, "own.pem");
+export const edgeCertificateFile = (stateDir: string) => join(stateDir, "own.pem");
 
 export interface CertificateFiles {
   /** PEM: the certificate and its intermediate CAs, in any order. */
@@ -29,7 +29,7 @@ export interface CertificateOptions {
   /** The first is the default for clients that send no server name, or one that no certificate has. */
   readonly certificates: readonly CertificateFiles[];
   /** The file with the certificate and key obtained through ACME. It may not exist yet. */
-  readonly ordered?: string | undefined;
+  readonly managedFile?: string | undefined;
   readonly minVersion: SecureVersion;
   readonly reloadEveryMs: number;
 }
@@ -61,8 +61,11 @@ export class Certificates {
   constructor(options: CertificateOptions, metrics: Metrics) {
     this.#options = options;
     this.#metrics = metrics;
-    const { certificates, ordered, minVersion } = options;
-    this.#files = [...certificates, ...(ordered ? [{ certFile: ordered, keyFile: ordered }] : [])];
+    const { certificates, managedFile, minVersion } = options;
+    this.#files = [
+      ...certificates,
+      ...(managedFile ? [{ certFile: managedFile, keyFile: managedFile }] : []),
+    ];
     this.#loaded = this.#files.map(({ certFile, keyFile }) => {
       try {
         const loaded = loadCertificate(readBounded(certFile), readBounded(keyFile), minVersion);
@@ -70,7 +73,7 @@ export class Certificates {
         return loaded;
       } catch (error) {
         // The edge orders a new ACME certificate, and keeps serving plain-text clients meanwhile.
-        if (certFile === ordered) return null;
+        if (certFile === managedFile) return null;
         throw new ConfigError(`cannot use ${certFile} with ${keyFile}: ${reasonOf(error)}`, {
           cause: error,
         });

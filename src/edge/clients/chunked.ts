@@ -12,23 +12,23 @@ export class ChunkedReader {
   #remainingBytes = 0;
   #line = "";
   /** Number of bytes in the last piece after the end of the body. */
-  leftover = 0;
+  surplusBytes = 0;
 
   /** Passes each run of body bytes to `onData`. Must not be called again after `end` or `error`. */
-  read(piece: Buffer, onData: (bytes: Buffer) => void): ChunkedOutcome {
+  read(input: Buffer, onData: (bytes: Buffer) => void): ChunkedOutcome {
     let at = 0;
-    while (at < piece.length) {
+    while (at < input.length) {
       if (this.#phase === "data") {
-        const taken = Math.min(this.#remainingBytes, piece.length - at);
-        onData(piece.subarray(at, at + taken));
-        at += taken;
-        this.#remainingBytes -= taken;
+        const length = Math.min(this.#remainingBytes, input.length - at);
+        onData(input.subarray(at, at + length));
+        at += length;
+        this.#remainingBytes -= length;
         if (this.#remainingBytes === 0) this.#phase = "data-end";
         continue;
       }
-      const newline = piece.indexOf(10, at);
-      const until = newline < 0 ? piece.length : newline + 1;
-      this.#line += piece.toString("latin1", at, until);
+      const newline = input.indexOf(10, at);
+      const until = newline < 0 ? input.length : newline + 1;
+      this.#line += input.toString("latin1", at, until);
       at = until;
       if (lineMaxBytes < this.#line.length) return "error";
       if (newline < 0) break;
@@ -36,7 +36,7 @@ export class ChunkedReader {
       const outcome = this.#endLine(this.#line.slice(0, -2));
       this.#line = "";
       if (outcome === "more") continue;
-      this.leftover = piece.length - at;
+      this.surplusBytes = input.length - at;
       return outcome;
     }
     return "more";

@@ -20,12 +20,12 @@ import { parseProxyHeader } from "./proxy-protocol.ts";
 import { hasBareLineFeed, parseRequestHead, type RequestHead } from "./request-head.ts";
 import { reset } from "./reset.ts";
 import type { RequestHandler, Responder, UpgradedClient } from "./responder.ts";
-import { acceptWithSlab, copyIfShared, writeDirect } from "./slab.ts";
-import type { WebSocketEnd } from "./websocket.ts";
+import { acceptWithSharedBuffer, copyIfShared, writeDirect } from "./slab.ts";
+import type { WebSocketPeer } from "./websocket.ts";
 import { flushSoon } from "./write-batch.ts";
 
 /** Largest body that is written together with its head. Copying a larger one costs more than a second buffer. */
-const oneWriteUpToBytes = 16 * 1024;
+const singleWriteMaxBytes = 16 * 1024;
 const headEnd = Buffer.from("\r\n\r\n");
 const continueResponse = "HTTP/1.1 100 Continue\r\n\r\n";
 /** The first bytes of an HTTP/2 client (RFC 9113 section 3.4), which a strict HTTP/1.1 parser reads as a request line. */
@@ -65,7 +65,7 @@ export class ClientConnection implements Responder {
   isDraining = false;
   #socket: Socket;
   /** Whether to switch to the shared read buffer (`slab.ts`) once the client turns out to use HTTP/1. */
-  #awaitsSlab: boolean;
+  #awaitsSharedBuffer: boolean;
   readonly #localAuthority = () => localAuthorityOf(this.#socket);
   readonly #owner: RequestOwner;
   #phase: Phase = "head";
@@ -81,7 +81,7 @@ export class ClientConnection implements Responder {
   /** Created for the first request with a body, because most connections have none. */
   #body: BodyReader | null = null;
   #stream: PassThrough | null = null;
-  #isReadToEnd = true;
+  #isRequestComplete = true;
   #isResponding = false;
   /** The client has a part of the response. */
   #hasSentHead = false;
@@ -93,7 +93,7 @@ export class ClientConnection implements Responder {
   #lingersUntil = 0;
   #isFirstRequest = true;
   /** This is set only while the connection carries a WebSocket. */
-  #webSocket: WebSocketEnd | null = null;
+  #webSocket: WebSocketPeer | null = null;
 
   constructor(accepted: Socket, peer: ClientPeer, owner: RequestOwner) {
     this.#owner = owner;
@@ -101,9 +101,9 @@ export class ClientConnection implements Responder {
     const onBytes = (bytes: Buffer): void => this.#read(bytes);
     // TLS delivers its own buffers, and `node:http2` accepts no socket with `onread`.
     const isPlain = peer.scheme === "http" && !owner.acceptsPriorKnowledge;
-    this.#awaitsSlab = peer.scheme === "http" && !isPlain;
+    this.#awaitsSharedBuffer = peer.scheme === "http" && !isPlain;
     this.#socket = this.#attachListeners(
-      isPlain ? acceptWithSlab(accepted, true, onBytes) : accepted.on("data", onBytes),
+      isPlain ? acceptWithSharedBuffer(accepted, true, onBytes) : accepted.on("data", onBytes),
     );
     this.deadline = owner.coarseNow + owner.limits.headWithinMs;
   }
@@ -119,12 +119,14 @@ export class ClientConnection implements Responder {
   }
 
   /** Switches to the shared read buffer, so that HTTP/1.1 costs no more on a listener that also accepts HTTP/2. */
-  #switchToSlab(): void {
-    this.#awaitsSlab = false;
+  #switchToSharedBuffer(): void {
+    this.#awaitsSharedBuffer = false;
     const accepted = this.#socket;
     if (accepted.readableLength > 0) return;
     for (const event of ["data", "drain", "end", "close"]) accepted.removeAllListeners(event);
-    this.#socket = this.#attachListeners(acceptWithSlab(accepted, true, (bytes) => this.#read(bytes)));
+    this.#socket = this.#attachListeners(
+      acceptWithSharedBuffer(accepted, true, (bytes) => this.#read(bytes)),
+    );
   }
 
   get protocol(): "HTTP/1.1" {
@@ -234,7 +236,7 @@ export class ClientConnection implements Responder {
       return;
     }
     this.#isFirstRequest = false;
-    if (this.#awaitsSlab) this.#switchToSlab();
+    if (this.#awaitsSharedBuffer) this.#switchToSharedBuffer();
     const next = end + 4;
     this.#unread = next < buffered.length ? buffered.subarray(next) : null;
     this.#head = head;
@@ -242,7 +244,7 @@ export class ClientConnection implements Responder {
       this.#serve(null);
       return;
     }
-    this.#isReadToEnd = this.#hasSentHead = false;
+    this.#isRequestComplete = this.#hasSentHead = false;
     this.#chunks = [];
     this.#body ??= new BodyReader();
     this.#body.begin(head);
@@ -270,7 +272,7 @@ export class ClientConnection implements Responder {
     const body = this.#decodeBody(bytes);
     if (body === null) return;
     if (body.length > 0) this.#chunks.push(body);
-    if (this.#isReadToEnd) {
+    if (this.#isRequestComplete) {
       const completeBody =
         this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks);
       this.#chunks = [];
@@ -286,7 +288,7 @@ export class ClientConnection implements Responder {
       this.#refuse(400, "a body with invalid chunked encoding");
       return null;
     }
-    this.#isReadToEnd = reader.isAtEnd;
+    this.#isRequestComplete = reader.isAtEnd;
     if (reader.surplusBytes > 0) this.#unread = bytes.subarray(bytes.length - reader.surplusBytes);
     return body;
   }
@@ -312,7 +314,7 @@ export class ClientConnection implements Responder {
     const body = this.#decodeBody(bytes);
     if (body === null) return;
     if (body.length > 0 && !stream.write(body)) this.#socket.pause();
-    if (!this.#isReadToEnd) return;
+    if (!this.#isRequestComplete) return;
     stream.end();
     this.#stream = null;
     this.#phase = "response";
@@ -335,7 +337,7 @@ export class ClientConnection implements Responder {
       this.destroy();
       return;
     }
-    this.#isReadToEnd = false;
+    this.#isRequestComplete = false;
     this.#phase = "response";
     this.#isResponding = true;
     this.#owner.refuse(status, because, this);
@@ -354,9 +356,9 @@ export class ClientConnection implements Responder {
     if (!this.#isResponding) return;
     const text = this.#headText(status, headers);
     const hasBody = body !== null && this.#head?.method !== "HEAD";
-    if (!hasBody) this.#writeWhole(text);
+    if (!hasBody) this.#writeResponse(text);
     // In one write and as text, because a second buffer would need `writev`, which costs more than the copy.
-    else if (body.length <= oneWriteUpToBytes) this.#writeWhole(text + body.toString("latin1"));
+    else if (body.length <= singleWriteMaxBytes) this.#writeResponse(text + body.toString("latin1"));
     else {
       this.#socket.cork();
       this.#socket.write(text, "latin1");
@@ -366,7 +368,7 @@ export class ClientConnection implements Responder {
     this.#finishResponse();
   }
 
-  #writeWhole(text: string): void {
+  #writeResponse(text: string): void {
     if (this.#keepsAlive && this.#unread === null) {
       flushSoon(this);
       this.#unsent = text;
@@ -388,7 +390,7 @@ export class ClientConnection implements Responder {
     else this.#framing = this.#head?.supportsChunked ? "last-chunk" : "closing";
     const coding = this.#framing === "last-chunk" ? ["transfer-encoding", "chunked"] : [];
     this.#socket.write(this.#headText(status, [...headers, ...coding]), "latin1");
-    if (this.#isReadToEnd) this.deadline = this.#owner.coarseNow + this.#owner.limits.quietForMs;
+    if (this.#isRequestComplete) this.deadline = this.#owner.coarseNow + this.#owner.limits.quietForMs;
   }
 
   /** Returns false if the caller must wait for `onDrain` before it writes more. */
@@ -410,8 +412,8 @@ export class ClientConnection implements Responder {
   }
 
   #afterWrite(canWriteMore: boolean): boolean {
-    const { takenWithinMs, quietForMs } = this.#owner.limits;
-    this.deadline = this.#owner.coarseNow + (canWriteMore ? quietForMs : takenWithinMs);
+    const { takenWithinMs: sendTimeoutMs, quietForMs: streamIdleTimeoutMs } = this.#owner.limits;
+    this.deadline = this.#owner.coarseNow + (canWriteMore ? streamIdleTimeoutMs : sendTimeoutMs);
     return canWriteMore;
   }
 
@@ -455,7 +457,7 @@ export class ClientConnection implements Responder {
     this.#hasSentHead = true;
     const text = responseHeadText(status, headers);
     const mayKeepAlive = !this.isDraining && !this.#owner.isClosing && this.#framing !== "closing";
-    this.#keepsAlive = mayKeepAlive && this.#isReadToEnd && (this.#head?.keepAlive ?? false);
+    this.#keepsAlive = mayKeepAlive && this.#isRequestComplete && (this.#head?.keepAlive ?? false);
     if (!this.#keepsAlive) return `${text}connection: close\r\n\r\n`;
     return this.#head?.supportsChunked === false ? `${text}connection: keep-alive\r\n\r\n` : `${text}\r\n`;
   }
@@ -469,12 +471,12 @@ export class ClientConnection implements Responder {
     }
     this.#head = null;
     this.#phase = "head";
-    const { takenWithinMs, idleForMs } = this.#owner.limits;
+    const { takenWithinMs: sendTimeoutMs, idleForMs: keepAliveTimeoutMs } = this.#owner.limits;
     // A client that does not know yet that the edge is stopping may send one more request, and learns it from the response.
-    const waitMs = this.#owner.isClosing ? lingerMs : idleForMs;
+    const waitMs = this.#owner.isClosing ? lingerMs : keepAliveTimeoutMs;
     // With TLS the response is always still buffered at this point, so the longer timeout applies.
-    const sendTimeoutMs = this.#socket.writableLength > 0 ? takenWithinMs : 0;
-    this.deadline = this.#owner.coarseNow + Math.max(sendTimeoutMs, waitMs);
+    const flushTimeoutMs = this.#socket.writableLength > 0 ? sendTimeoutMs : 0;
+    this.deadline = this.#owner.coarseNow + Math.max(flushTimeoutMs, waitMs);
     // In a later turn of the event loop, so that many pipelined requests do not deepen the stack.
     if (this.#unread !== null && !this.#socket.writableNeedDrain) setImmediate(() => this.#readNext());
   }

@@ -172,7 +172,7 @@ export class ClientStream implements Responder {
     this.end();
   }
 
-  status(fields: readonly string[]): void {
+  respondTrailersOnly(fields: readonly string[]): void {
     if (this.#respond(200, fields, { endStream: true })) this.end();
   }
 

@@ -177,7 +177,7 @@ export class HttpListener implements RequestOwner, SessionOwner {
   }
 
   /** Starts or cancels a drain, according to the state of the edge's own region in the routing table. */
-  follow(state: RegionState | undefined, forceCloseAfterMs: number): void {
+  applyRegionState(state: RegionState | undefined, forceCloseAfterMs: number): void {
     if (state === "draining" || state === "drained") this.#drain(forceCloseAfterMs);
     else if (!this.#isRefusing) this.#cancelDrain();
   }

@@ -9,10 +9,10 @@ import type { Readable } from "node:stream";
 import type { CallBody } from "./call-body.ts";
 import type { ClientPeer } from "./client-peer.ts";
 import type { RequestHead } from "./request-head.ts";
-import type { WebSocketEnd } from "./websocket.ts";
+import type { WebSocketPeer } from "./websocket.ts";
 
 export interface UpgradedClient {
-  readonly end: WebSocketEnd;
+  readonly end: WebSocketPeer;
   readonly earlyBytes: Buffer | null;
 }
 
@@ -30,7 +30,7 @@ export interface Responder {
   /** Sends a complete response. `headers` (alternating names and values) contain its length if it has one. */
   respond(status: number, headers: readonly string[], body: Buffer | null): void;
   /** Sends a trailers-only gRPC response. Only for a `call`. */
-  status?(fields: readonly string[]): void;
+  respondTrailersOnly?(fields: readonly string[]): void;
   /** Begins a streamed response. */
   begin(status: number, headers: readonly string[], hasLength: boolean): void;
   /** Returns false if the caller must wait for `onDrain` before it writes more. */

@@ -11,21 +11,21 @@ import { connect, type OnReadOpts, Socket, type TcpNetConnectOpts } from "node:n
 import { TLSSocket } from "node:tls";
 
 /** The size that libuv asks for. */
-const slab = Buffer.allocUnsafeSlow(64 * 1024);
+const sharedBuffer = Buffer.allocUnsafeSlow(64 * 1024);
 /** Cached, because reading `buffer` is a call into C++. */
-const slabMemory = slab.buffer;
+const sharedMemory = sharedBuffer.buffer;
 /**
  * Preallocated views of the slab by length, so that a short read allocates nothing. With the copy in `copyIfShared`, this saves 7 %
  * of a point read's CPU time.
  */
-const views = Array.from({ length: 1024 }, (_, length) => slab.subarray(0, length));
+const views = Array.from({ length: 1024 }, (_, length) => sharedBuffer.subarray(0, length));
 /** Up to this size Node writes a string from its stack, while it would hold on to a buffer. */
 const stringWriteMaxBytes = 16 * 1024;
 
 export type OnBytes = (bytes: Buffer) => void;
 
 /** Like `net.connect`, but passes what it reads to `onBytes`. */
-export function connectWithSlab(options: TcpNetConnectOpts, onBytes: OnBytes): Socket {
+export function connectWithSharedBuffer(options: TcpNetConnectOpts, onBytes: OnBytes): Socket {
   return connect({ ...options, onread: readInto(onBytes) });
 }
 
@@ -33,7 +33,7 @@ export function connectWithSlab(options: TcpNetConnectOpts, onBytes: OnBytes): S
  * Replaces a socket that a server has just accepted; the old one must not be used afterwards. `net.Server` has no `onread`
  * option, so this uses internals of Node. If they are missing, the accepted socket is used as it is.
  */
-export function acceptWithSlab(accepted: Socket, allowHalfOpen: boolean, onBytes: OnBytes): Socket {
+export function acceptWithSharedBuffer(accepted: Socket, allowHalfOpen: boolean, onBytes: OnBytes): Socket {
   const internals = accepted as unknown as SocketInternals;
   if (!internals._handle || !internals._server) return accepted.on("data", onBytes);
   const socket = new Socket({
@@ -65,9 +65,9 @@ export function readReceived(socket: Socket, onBytes: OnBytes): boolean {
     };
   try {
     while (!socket.destroyed) {
-      const length = readSync(fd, slab);
+      const length = readSync(fd, sharedBuffer);
       if (length === 0) return true;
-      const bytes = slab.subarray(0, length);
+      const bytes = sharedBuffer.subarray(0, length);
       if (isTls) handle?.receive?.(bytes);
       else onBytes(bytes);
     }
@@ -84,18 +84,18 @@ export function writeDirect(socket: Socket, text: string): void {
 }
 
 /** Writes to the descriptor; the socket's write buffer must be empty. Returns the bytes sent, or 0 without internals of Node. */
-export function writeToKernel(socket: Socket, piece: Piece): number {
+export function writeToKernel(socket: Socket, chunk: Chunk): number {
   // Subclasses are excluded, because the descriptor of a TLS socket carries the encrypted bytes.
   if (socket.constructor !== Socket || socket.connecting) return 0;
   const handle = (socket as { _handle?: Handle | null })._handle;
   if (!handle) return 0;
-  handle.knownFd ??= handle.fd ?? -1;
-  const fd = handle.knownFd;
+  handle.cachedFd ??= handle.fd ?? -1;
+  const fd = handle.cachedFd;
   if (fd < 0) return 0;
   try {
-    return typeof piece === "string"
-      ? writeSync(fd, piece, null, "latin1")
-      : writeSync(fd, piece, 0, piece.length);
+    return typeof chunk === "string"
+      ? writeSync(fd, chunk, null, "latin1")
+      : writeSync(fd, chunk, 0, chunk.length);
   } catch {
     // The socket's stream then waits for buffer space, or reports the error.
     return 0;
@@ -106,7 +106,7 @@ export function writeToKernel(socket: Socket, piece: Piece): number {
 interface Handle {
   readonly fd?: number;
   /** Our cached copy of `fd`, because reading `fd` is a call into C++. */
-  knownFd?: number;
+  cachedFd?: number;
   /** TLS only: the underlying connection. */
   readonly _parent?: { readonly fd?: number };
   /** TLS only: accepts encrypted bytes. */
@@ -120,9 +120,9 @@ interface SocketInternals {
 
 function readInto(onBytes: OnBytes): OnReadOpts {
   return {
-    buffer: slab,
+    buffer: sharedBuffer,
     callback(length) {
-      onBytes(views[length] ?? slab.subarray(0, length));
+      onBytes(views[length] ?? sharedBuffer.subarray(0, length));
       return true;
     },
   };
@@ -130,25 +130,25 @@ function readInto(onBytes: OnBytes): OnReadOpts {
 
 /** SLAB-1. Returns `bytes` in a form that stays valid. */
 export function copyIfShared(bytes: Buffer): Buffer {
-  if (bytes !== views[bytes.length] && bytes.buffer !== slabMemory) return bytes;
+  if (bytes !== views[bytes.length] && bytes.buffer !== sharedMemory) return bytes;
   const copy = Buffer.allocUnsafe(bytes.length);
   copy.set(bytes);
   return copy;
 }
 
 /** Bytes that outlive the shared read buffer, in the form that is cheapest to write. */
-export type Piece = string | Buffer;
+export type Chunk = string | Buffer;
 
-export function pieceOf(bytes: Buffer): Piece {
+export function toChunk(bytes: Buffer): Chunk {
   return bytes.length <= stringWriteMaxBytes ? bytes.toString("latin1") : copyIfShared(bytes);
 }
 
 /** Returns false if the caller must wait for `drain`. */
-export function writePiece(socket: Socket, piece: Piece): boolean {
-  return typeof piece === "string" ? socket.write(piece, "latin1") : socket.write(piece);
+export function writeChunk(socket: Socket, chunk: Chunk): boolean {
+  return typeof chunk === "string" ? socket.write(chunk, "latin1") : socket.write(chunk);
 }
 
 /** Writes bytes that are valid only during this call. Returns false if the caller must wait for `drain`. */
 export function writeNow(socket: Socket, bytes: Buffer): boolean {
-  return writePiece(socket, pieceOf(bytes));
+  return writeChunk(socket, toChunk(bytes));
 }

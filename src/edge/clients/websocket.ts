@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import type { Socket } from "node:net";
 
 /** One end of a WebSocket: its socket, and the callback for what it reads. */
-export interface WebSocketEnd {
+export interface WebSocketPeer {
   readonly socket: Socket;
   /** The bytes are valid only during the call (SLAB-1 of `slab.ts`). */
   onBytes: ((bytes: Buffer) => void) | null;

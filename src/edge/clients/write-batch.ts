@@ -22,10 +22,10 @@ export function flushSoon(writer: Writer): void {
   batch.push(writer);
   if (isScheduled) return;
   isScheduled = true;
-  setImmediate(endTurn);
+  setImmediate(flushScheduled);
 }
 
-function endTurn(): void {
+function flushScheduled(): void {
   isScheduled = false;
   flushAll();
 }

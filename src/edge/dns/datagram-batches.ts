@@ -14,23 +14,23 @@ export type DatagramHandler = (message: string, address: string) => string | nul
 
 const slots = 64;
 /** A thousand responses take a few milliseconds. The loop then yields to timers and routing tables. */
-const batchesPerTurnMax = 16;
+const batchesPerCallMax = 16;
 
 /** Size of a slot. Longer queries are truncated, and thus malformed; a response has at most 1232 bytes plus a signature. */
 const messageBytes = 4096;
 /** `struct sockaddr_in`: family, port, four bytes of address, zeros. */
-const nameBytes = 16;
+const addressBytes = 16;
 /** `struct iovec`: address, length. */
 const vectorBytes = 16;
 /** `struct mmsghdr`: address and length of the name, address and number of vectors, control data, flags, bytes of the message. */
 const headerBytes = 64;
 const messageLengthAt = 56;
 
-/** Offsets into `#memory`. Queries and responses share the socket addresses (`names`). */
+/** Offsets into `#memory`. Queries and responses share the socket addresses (`addresses`). */
 const queries = 0;
 const responses = queries + slots * messageBytes;
-const names = responses + slots * messageBytes;
-const queryVectors = names + slots * nameBytes;
+const addresses = responses + slots * messageBytes;
+const queryVectors = addresses + slots * addressBytes;
 const responseVectors = queryVectors + slots * vectorBytes;
 const queryHeaders = responseVectors + slots * vectorBytes;
 const responseHeaders = queryHeaders + slots * headerBytes;
@@ -61,13 +61,13 @@ export class DatagramBatches {
   readonly #calls: SystemCalls;
   readonly #socket: number;
   readonly #memory = Buffer.from(new ArrayBuffer(memoryBytes));
-  readonly #words = new Uint32Array(this.#memory.buffer);
-  readonly #start: number;
+  readonly #uint32s = new Uint32Array(this.#memory.buffer);
+  readonly #baseAddress: number;
 
   constructor(calls: SystemCalls, socket: number) {
     this.#calls = calls;
     this.#socket = socket;
-    this.#start = calls.addressOf(this.#memory);
+    this.#baseAddress = calls.addressOf(this.#memory);
     for (let slot = 0; slot < slots; slot++) {
       this.#initializeSlot(slot, queries, queryVectors, queryHeaders);
       this.#initializeSlot(slot, responses, responseVectors, responseHeaders);
@@ -75,8 +75,8 @@ export class DatagramBatches {
   }
 
   respondToQueued(respond: DatagramHandler): void {
-    for (let batch = 0; batch < batchesPerTurnMax; batch++) {
-      const count = this.#calls.receive(this.#socket, this.#start + queryHeaders, slots);
+    for (let batch = 0; batch < batchesPerCallMax; batch++) {
+      const count = this.#calls.receive(this.#socket, this.#baseAddress + queryHeaders, slots);
       if (0 < count) this.#send(this.#respondToBatch(count, respond));
       if (count < slots) return;
     }
@@ -88,15 +88,16 @@ export class DatagramBatches {
     let responseCount = 0;
     for (let slot = 0; slot < count; slot++) {
       const query = queries + slot * messageBytes;
-      const length = this.#words[(queryHeaders + slot * headerBytes + messageLengthAt) >> 2] as number;
-      const name = names + slot * nameBytes;
-      const address = `${memory[name + 4]}.${memory[name + 5]}.${memory[name + 6]}.${memory[name + 7]}`;
+      const length = this.#uint32s[(queryHeaders + slot * headerBytes + messageLengthAt) >> 2] as number;
+      const addressAt = addresses + slot * addressBytes;
+      const address = `${memory[addressAt + 4]}.${memory[addressAt + 5]}.${memory[addressAt + 6]}.${memory[addressAt + 7]}`;
       const response = respond(memory.toString("latin1", query, query + length), address);
       if (response === null || messageBytes < response.length) continue;
       memory.write(response, responses + responseCount * messageBytes, "latin1");
-      this.#words[(responseVectors + responseCount * vectorBytes + 8) >> 2] = response.length;
+      this.#uint32s[(responseVectors + responseCount * vectorBytes + 8) >> 2] = response.length;
       // The socket addresses of earlier slots are no longer needed.
-      if (responseCount < slot) memory.copyWithin(names + responseCount * nameBytes, name, name + nameBytes);
+      if (responseCount < slot)
+        memory.copyWithin(addresses + responseCount * addressBytes, addressAt, addressAt + addressBytes);
       responseCount++;
     }
     return responseCount;
@@ -104,7 +105,7 @@ export class DatagramBatches {
 
   #send(count: number): void {
     for (let slot = 0; slot < count; ) {
-      const headers = this.#start + responseHeaders + slot * headerBytes;
+      const headers = this.#baseAddress + responseHeaders + slot * headerBytes;
       // Skip a datagram that cannot be sent: clients retry their queries.
       slot += Math.max(1, this.#calls.send(this.#socket, headers, count - slot));
     }
@@ -113,11 +114,11 @@ export class DatagramBatches {
   #initializeSlot(slot: number, messages: number, vectors: number, headers: number): void {
     const put = (value: number, at: number) => this.#memory.writeBigUInt64LE(BigInt(value), at);
     const [vector, header] = [vectors + slot * vectorBytes, headers + slot * headerBytes];
-    put(this.#start + messages + slot * messageBytes, vector);
+    put(this.#baseAddress + messages + slot * messageBytes, vector);
     put(messageBytes, vector + 8);
-    put(this.#start + names + slot * nameBytes, header);
-    put(nameBytes, header + 8);
-    put(this.#start + vector, header + 16);
+    put(this.#baseAddress + addresses + slot * addressBytes, header);
+    put(addressBytes, header + 8);
+    put(this.#baseAddress + vector, header + 16);
     put(1, header + 24);
   }
 }

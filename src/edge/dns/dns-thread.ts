@@ -55,7 +55,7 @@ function send(message: FromDnsThread): void {
 function rebuildZones(): void {
   const avoided = new Set([...downRegions, ...withdrawn]);
   for (const zone of zones) {
-    if (table === null || !zone.follow(table, avoided, wallSeconds()) || zone.views === null) continue;
+    if (table === null || !zone.rebuild(table, avoided, wallSeconds()) || zone.views === null) continue;
     for (const [at, { address }] of zone.config.secondaries.entries()) {
       const key = zone.keys[at];
       if (key) notifier.notify(zone.views.plain, address, key);
@@ -71,7 +71,7 @@ function reportState(): void {
 
 function refresh(): void {
   const due = zones.filter((zone) => zone.needsSigning(wallSeconds()));
-  for (const zone of due) zone.read(wallSeconds());
+  for (const zone of due) zone.readFiles(wallSeconds());
   if (due.length > 0 || zones.some((zone) => zone.needsNewSerial(wallSeconds()))) rebuildZones();
   else reportState();
 }
@@ -79,7 +79,7 @@ function refresh(): void {
 function handleMessage(message: ToDnsThread): void {
   if (message.kind === "table") table = message.table;
   else if (message.kind === "withdrawn") withdrawn = message.keys;
-  else for (const zone of zones) zone.read(wallSeconds());
+  else for (const zone of zones) zone.readFiles(wallSeconds());
   rebuildZones();
 }
 

@@ -60,7 +60,7 @@ export class DnsServer {
     return this.#listening.promise;
   }
 
-  follow(table: RoutingTable): void {
+  applyTable(table: RoutingTable): void {
     const zoneServices = new Set(
       this.#options.zones.flatMap(({ names }) => Object.values(names).map(({ service }) => service)),
     );

@@ -53,12 +53,12 @@ export class DynamicUpdates implements UpdateTarget {
     return `${host}:${port}`;
   }
 
-  async sync(from: Zone, mark: TableMark): Promise<void> {
-    await this.#write(from, mark, false);
+  async sync(from: Zone, version: TableMark): Promise<void> {
+    await this.#write(from, version, false);
     const cnames = await this.#findCnames();
     const wasCnameRemoved = this.#cnames.some((name) => !cnames.includes(name));
     this.#cnames = cnames;
-    if (wasCnameRemoved) await this.#write(from, mark, true);
+    if (wasCnameRemoved) await this.#write(from, version, true);
     if (cnames.length === 0) return;
     const nameList = cnames.map((name) => formatName(name).slice(0, -1)).join(", ");
     throw new Error(
@@ -80,7 +80,7 @@ export class DynamicUpdates implements UpdateTarget {
   }
 
   /** `force`: write even if the server already has this table. */
-  async #write(from: Zone, mark: TableMark, force: boolean): Promise<void> {
+  async #write(from: Zone, version: TableMark, force: boolean): Promise<void> {
     const { zone, names } = this.#options;
     for (let round = 0; round < roundsMax; round++) {
       // Accepted without a signature, because Knot does not sign plain responses. A forged one could only cause another check:
@@ -89,11 +89,11 @@ export class DynamicUpdates implements UpdateTarget {
         (id) => writeQuestion(id, markNameOf(from.origin), types.TXT),
         false,
       );
-      const serverMark = readMark(reply.answers);
-      const comparison = serverMark === null ? -1 : compareMarks(serverMark, mark);
-      if (0 < comparison || (comparison === 0 && !serverMark?.isUnfinished && !force)) return;
+      const serverVersion = readMark(reply.answers);
+      const comparison = serverVersion === null ? -1 : compareMarks(serverVersion, version);
+      if (0 < comparison || (comparison === 0 && !serverVersion?.isUnfinished && !force)) return;
       let code: number = updateCodes.ok;
-      for (const part of writeUpdates({ id: 0, zone, names, from, mark, before: serverMark }))
+      for (const part of writeUpdates({ id: 0, zone, names, from, mark: version, before: serverVersion }))
         if (code === updateCodes.ok) code = (await this.#exchange((id) => writeUpdate({ ...part, id }))).code;
       if (code === updateCodes.ok) return;
       if (code !== updateCodes.exists && code !== updateCodes.absent)

@@ -52,9 +52,9 @@ export class EdgeHealth {
 }
 
 /** Requires a response if the edge speaks HTTP, because the kernel accepts connections even for a frozen process. */
-function acceptsClients({ host, port, isPlain }: EdgeAddress): Promise<boolean> {
+function acceptsClients({ host, port, isPlain: isPlainHttp }: EdgeAddress): Promise<boolean> {
   return new Promise((resolve) => {
-    const probe = isPlain
+    const probe = isPlainHttp
       ? get({ host, port, path: "/.holdfast/livez", agent: false }, (response) => {
           response.resume();
           finish(response.statusCode === 200);

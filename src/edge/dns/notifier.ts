@@ -8,18 +8,18 @@ import { localHost } from "../../host/network/nat.ts";
 import { hmac } from "./keys.ts";
 
 /** Retry delays. A secondary that misses every NOTIFY polls after a minute, the SOA refresh interval. */
-const pausesMs = [500, 1000, 2000, 4000, 8000] as const;
+const retryDelaysMs = [500, 1000, 2000, 4000, 8000] as const;
 
 export class Notifier {
   /** Retry timers by destination. A NOTIFY for a newer zone replaces the pending one. */
   readonly #retryTimers = new Map<string, NodeJS.Timeout>();
   readonly #sockets = new Map<string, Socket>();
-  readonly #from: string;
+  readonly #sourceHost: string;
   #nextId = 1;
 
   /** `from`: where the edge listens. Secondaries refuse a NOTIFY that does not come from their primary. */
-  constructor(from: string) {
-    this.#from = localHost(from);
+  constructor(sourceHost: string) {
+    this.#sourceHost = localHost(sourceHost);
   }
 
   notify(zone: Zone, to: Address, key: TsigKey): void {
@@ -37,16 +37,17 @@ export class Notifier {
     const send = (tries: number): void => {
       const signed = signMessage(message, key, Math.floor(Date.now() / 1000), hmac).message;
       socket.send(Buffer.from(signed, "latin1"), to.port, to.host, () => undefined);
-      const pauseMs = pausesMs[tries];
-      const retry = () => (pauseMs === undefined ? this.#cancel(destination) : send(tries + 1));
-      this.#retryTimers.set(destination, setTimeout(retry, pauseMs ?? 1000));
+      const delayMs = retryDelaysMs[tries];
+      const retry = () => (delayMs === undefined ? this.#cancel(destination) : send(tries + 1));
+      this.#retryTimers.set(destination, setTimeout(retry, delayMs ?? 1000));
     };
     const begin = (): void => {
       socket.off("error", begin).on("error", () => undefined);
       if (this.#sockets.get(destination) === socket) send(0);
     };
     // If the address is not local, the kernel chooses the source address.
-    if (this.#from.includes(":") === isIpv6) socket.once("error", begin).bind({ address: this.#from }, begin);
+    if (this.#sourceHost.includes(":") === isIpv6)
+      socket.once("error", begin).bind({ address: this.#sourceHost }, begin);
     else begin();
   }
 

@@ -12,8 +12,8 @@ export function providerUpdateTarget(
   const api = providerApi(provider.kind, provider.zoneId);
   return {
     server: api.title,
-    sync: async (from, mark) => {
-      const because = await runExchange(provider, syncRecords(api, { names, from }, mark));
+    sync: async (from, version) => {
+      const because = await runExchange(provider, syncRecords(api, { names, from }, version));
       if (because !== "") throw new Error(`${api.title}: ${because}`);
     },
   };

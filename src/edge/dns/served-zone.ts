@@ -62,7 +62,7 @@ export class ServedZone {
     this.origin = originOf(config);
     const hasAliases = Object.keys(config.aliases).length > 0;
     this.#aliases = hasAliases ? new Aliases(config.aliases, this.origin, onChange) : null;
-    this.read(nowSeconds);
+    this.readFiles(nowSeconds);
   }
 
   get keys(): readonly TsigKey[] {
@@ -74,7 +74,7 @@ export class ServedZone {
     return this.#files?.signer != null && this.#files.signingPeriod !== signingPeriodAt(nowSeconds);
   }
 
-  read(nowSeconds: number): void {
+  readFiles(nowSeconds: number): void {
     const { dnssec, secondaries, updates, providers } = this.config;
     const names = serviceNamesOf(this.config);
     const signingPeriod = signingPeriodAt(nowSeconds);
@@ -111,7 +111,7 @@ export class ServedZone {
   }
 
   /** Rebuilds the zone, and returns whether to notify secondaries. If the result is invalid, the previous zone stays in use. */
-  follow(table: RoutingTable, avoidedRegions: ReadonlySet<RegionName>, nowSeconds: number): boolean {
+  rebuild(table: RoutingTable, avoidedRegions: ReadonlySet<RegionName>, nowSeconds: number): boolean {
     const period = periodAt(nowSeconds);
     if (this.#period !== period && period % fullTransferEveryPeriods === 0) this.history.forget();
     this.#period = period;
@@ -132,7 +132,7 @@ export class ServedZone {
       this.#tableError = `cannot build a DNS zone from routing table ${table.generation}: ${(error as Error).message}`;
       return false;
     }
-    for (const updater of updaters) updater.follow(this.views.plain, table);
+    for (const updater of updaters) updater.setDesired(this.views.plain, table);
     // A secondary without the addresses of an alias would respond that there are none.
     return this.#aliases?.isReady !== false && this.history.add(this.views.plain);
   }

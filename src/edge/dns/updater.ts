@@ -8,8 +8,8 @@ import type { Zone } from "../../core/dns/zone.ts";
 export interface UpdateTarget {
   /** The server's display name. */
   readonly server: string;
-  /** Resolves when the server has the records of the routing table that `mark` identifies, or of a newer one. */
-  sync(zone: Zone, mark: TableMark): Promise<void>;
+  /** Resolves when the server has the records of the routing table that `version` identifies, or of a newer one. */
+  sync(zone: Zone, version: TableMark): Promise<void>;
 }
 
 /** Backoff after a failure, and the check interval after a success: the server's zone may be restored from an old backup. */
@@ -19,7 +19,7 @@ const checkEveryMs = 30_000;
 
 export class Updater {
   readonly #target: UpdateTarget;
-  #desired: { readonly zone: Zone; readonly mark: TableMark } | null = null;
+  #desired: { readonly zone: Zone; readonly version: TableMark } | null = null;
   #timer: NodeJS.Timeout | null = null;
   #isSyncing = false;
   #isClosed = false;
@@ -40,8 +40,8 @@ export class Updater {
     if (this.#timer) clearTimeout(this.#timer);
   }
 
-  follow(zone: Zone, mark: TableMark): void {
-    this.#desired = { zone, mark };
+  setDesired(zone: Zone, version: TableMark): void {
+    this.#desired = { zone, version };
     this.#failures = 0;
     this.#reconcile();
   }
@@ -67,12 +67,12 @@ export class Updater {
         this.#isSyncing = false;
         if (this.#isClosed) return;
         if (this.#desired !== desired) return this.#reconcile();
-        const pauseMs = Math.min(retryMaxMs, retryAfterMs * 2 ** this.#failures);
-        this.#timer = setTimeout(() => this.#reconcile(), this.#failures > 0 ? pauseMs : checkEveryMs);
+        const backoffMs = Math.min(retryMaxMs, retryAfterMs * 2 ** this.#failures);
+        this.#timer = setTimeout(() => this.#reconcile(), this.#failures > 0 ? backoffMs : checkEveryMs);
       });
   }
 
   async #sync(): Promise<void> {
-    if (this.#desired) await this.#target.sync(this.#desired.zone, this.#desired.mark);
+    if (this.#desired) await this.#target.sync(this.#desired.zone, this.#desired.version);
   }
 }

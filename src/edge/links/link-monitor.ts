@@ -34,11 +34,11 @@ export class LinkMonitor {
   }
 
   /** The regions that this edge reaches directly, each with the cost of its best link in milliseconds. */
-  get reaches(): PeerLink["reaches"] {
+  get reachableRegions(): PeerLink["reaches"] {
     return costsByRegion(this.#probes);
   }
 
-  follow(table: RoutingTable): void {
+  applyTable(table: RoutingTable): void {
     const sites = (table.sites ?? []).filter(({ region }) => region !== this.region);
     if (isSameJson(sites, this.sites)) return;
     this.sites = sites;

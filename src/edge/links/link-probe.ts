@@ -24,7 +24,7 @@ export const probeAuthority = "probe.invalid:1";
 
 const reconnectAfterMs: SpanMs = 1000;
 const lineMaxLength = 16_384;
-const reachesShape = z.record(z.string(), z.number());
+const reachableRegionsSchema = z.record(z.string(), z.number());
 const unreachableCodes = new Set([
   "ETIMEDOUT",
   "EHOSTUNREACH",
@@ -80,21 +80,21 @@ export class LinkProbe implements PeerLink {
     try {
       const socket = await this.#client.connectThrough(this, probeAuthority);
       if (this.#isClosed) socket.destroy();
-      else this.#use(socket);
+      else this.#attach(socket);
     } catch (error) {
       if (!isUnreachable(error)) this.health = unknownLink;
     }
     this.#connectAt = monotonicNow() + reconnectAfterMs;
   }
 
-  #use(socket: Socket): void {
+  #attach(socket: Socket): void {
     this.#socket = socket;
     this.#sentAt = [];
-    let rest = "";
+    let partialLine = "";
     socket.on("data", (bytes: Buffer) => {
-      const lines = (rest + bytes.toString("latin1")).split("\n");
-      rest = lines.pop() ?? "";
-      if (lineMaxLength < rest.length) socket.destroy();
+      const lines = (partialLine + bytes.toString("latin1")).split("\n");
+      partialLine = lines.pop() ?? "";
+      if (lineMaxLength < partialLine.length) socket.destroy();
       for (const line of lines) this.#receive(line);
     });
     socket.on("close", () => {
@@ -106,17 +106,17 @@ export class LinkProbe implements PeerLink {
     const sentAt = this.#sentAt.shift();
     if (sentAt === undefined) return;
     this.health = afterResponse(this.health, monotonicNow() - sentAt, this.#sentAt.length);
-    this.reaches = readAs(reachesShape, line) ?? {};
+    this.reaches = readAs(reachableRegionsSchema, line) ?? {};
   }
 }
 
 /** The other end of a `LinkProbe`. */
-export function respondToProbes(socket: Socket, reaches: () => PeerLink["reaches"]): void {
+export function respondToProbes(socket: Socket, reachableRegions: () => PeerLink["reaches"]): void {
   socket
     .setTimeout(10_000, () => socket.destroy())
     .on("end", () => socket.destroy())
     .on("data", ({ length }: Buffer) => {
       if (cutAfterProbes < length || socket.writableNeedDrain) socket.destroy();
-      else socket.write(`${JSON.stringify(reaches())}\n`.repeat(length));
+      else socket.write(`${JSON.stringify(reachableRegions())}\n`.repeat(length));
     });
 }

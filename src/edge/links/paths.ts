@@ -18,7 +18,7 @@ export class Paths {
   readonly #client: RelayClient;
   readonly #listeners: (() => void)[] = [];
   #view = directPaths;
-  #silentSince = new Map<string, InstantMs>();
+  #unresponsiveSince = new Map<string, InstantMs>();
   #table: RoutingTable | null = null;
   /** Computed only while there is a detour. */
   #destinations: ReadonlyMap<string, Destination> | null = null;
@@ -32,11 +32,11 @@ export class Paths {
     this.#listeners.push(listener);
   }
 
-  follow(table: RoutingTable): void {
+  applyTable(table: RoutingTable): void {
     this.#table = table;
     this.#destinations = null;
     // The caller first passes the table to the sessions.
-    if (this.#hasDetours) queueMicrotask(() => this.#notify());
+    if (this.#hasRelays) queueMicrotask(() => this.#notify());
   }
 
   update(view: PathsView, linkKey: string): void {
@@ -44,16 +44,18 @@ export class Paths {
     const previous = this.#view;
     this.#view = view;
     const now = monotonicNow();
-    this.#silentSince = new Map(view.silent.map((region) => [region, this.silentSince(region) ?? now]));
+    this.#unresponsiveSince = new Map(
+      view.silent.map((region) => [region, this.unresponsiveSince(region) ?? now]),
+    );
     if (!isSameJson([previous.cut, previous.detours], [view.cut, view.detours])) this.#notify();
   }
 
-  hasDetourTo(region: string): boolean {
+  hasRelayTo(region: string): boolean {
     return region in this.#view.detours;
   }
 
-  silentSince(region: string): InstantMs | undefined {
-    return this.#silentSince.get(region);
+  unresponsiveSince(region: string): InstantMs | undefined {
+    return this.#unresponsiveSince.get(region);
   }
 
   /** The path for a new connection to `host:port`. */
@@ -62,9 +64,9 @@ export class Paths {
   }
 
   /** Whether new connections to the primary of a data store pass through a third region. */
-  isDetoured(store: string): boolean {
-    const writer = this.#table?.stores[store]?.writer;
-    return writer ? this.pathTo(authorityOfAddress(writer.gate)) !== null : false;
+  isPrimaryRelayed(store: string): boolean {
+    const primary = this.#table?.stores[store]?.writer;
+    return primary ? this.pathTo(authorityOfAddress(primary.gate)) !== null : false;
   }
 
   /** The status of an open connection's path. `outdated`: replace the connection when it is idle. `broken`: close it now. */
@@ -72,11 +74,11 @@ export class Paths {
     const relays = this.#relaysTo(authority);
     const isCurrent = path === null ? relays.length === 0 : relays.some((relay) => isSameJson(relay, path));
     if (isCurrent) return "current";
-    const { cut } = this.#view;
+    const { cut: downRegions } = this.#view;
     // Without another path, the connection may still recover.
-    if (cut.includes(region) && relays.length === 0) return "current";
-    if (cut.includes(path?.region ?? region)) return "broken";
-    if (!cut.includes(region)) return "outdated";
+    if (downRegions.includes(region) && relays.length === 0) return "current";
+    if (downRegions.includes(path?.region ?? region)) return "broken";
+    if (!downRegions.includes(region)) return "outdated";
     // A silent relay gets as long to recover as a direct link. One that responds has lost the destination.
     return path !== null && this.#view.silent.includes(path.region) ? "current" : "broken";
   }
@@ -86,12 +88,12 @@ export class Paths {
     return this.#client.connectThrough(relay, authority);
   }
 
-  get #hasDetours(): boolean {
+  get #hasRelays(): boolean {
     return Object.keys(this.#view.detours).length > 0;
   }
 
   #relaysTo(authority: string): readonly PeerEdge[] {
-    if (this.#table === null || !this.#hasDetours) return [];
+    if (this.#table === null || !this.#hasRelays) return [];
     this.#destinations ??= destinationsOf(this.#table, authorityOf);
     const destination = this.#destinations.get(authority);
     if (destination === undefined) return [];

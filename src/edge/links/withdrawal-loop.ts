@@ -22,9 +22,9 @@ import type { LinkMonitor } from "./link-monitor.ts";
 import { isUnreachable } from "./link-probe.ts";
 
 const everyMs: SpanMs = 1000;
-const turnCheckEveryMs: SpanMs = 50;
+const rotationCheckEveryMs: SpanMs = 50;
 const connectTimeoutMs: SpanMs = 900;
-const servingShape = z.object({ services: z.array(z.string()) });
+const servingSchema = z.object({ services: z.array(z.string()) });
 
 export interface WithdrawalOptions {
   readonly monitor: LinkMonitor;
@@ -37,7 +37,7 @@ export interface WithdrawalOptions {
 export class WithdrawalLoop {
   readonly #options: WithdrawalOptions;
   #timer: NodeJS.Timeout | null = null;
-  #turnTimer: NodeJS.Timeout | undefined;
+  #rotationTimer: NodeJS.Timeout | undefined;
   #areListenersClosed = false;
   #isClosed = false;
   current = noWithdrawal;
@@ -49,16 +49,16 @@ export class WithdrawalLoop {
   /** Call when the paths have changed. The loop runs until no link is cut. */
   wake(afterMs: SpanMs = 0): void {
     const isIdle = this.#options.monitor.view.cut.length === 0 && this.current === noWithdrawal;
-    if (!isIdle && !this.#isClosed) this.#timer ??= setTimeout(() => void this.#round(), afterMs).unref();
+    if (!isIdle && !this.#isClosed) this.#timer ??= setTimeout(() => void this.#runOnce(), afterMs).unref();
   }
 
   close(): void {
     this.#isClosed = true;
     if (this.#timer) clearTimeout(this.#timer);
-    clearTimeout(this.#turnTimer);
+    clearTimeout(this.#rotationTimer);
   }
 
-  async #round(): Promise<void> {
+  async #runOnce(): Promise<void> {
     const beganAt = monotonicNow();
     const previous = this.current;
     this.current = await this.#decide(beganAt);
@@ -77,13 +77,16 @@ export class WithdrawalLoop {
     const { monitor } = this.#options;
     const { isRefusing, isConfirmed } = this.current;
     // If all links fail, every edge finds itself isolated. The regions then take turns, so that one always accepts connections.
-    const takesTurns = isRefusing && !isConfirmed;
+    const rotatesListeners = isRefusing && !isConfirmed;
     const otherRegions = monitor.sites.flatMap(({ region, edges }) => (edges.length > 0 ? region : []));
-    const areClosed = takesTurns ? !isTurnToListen(monitor.region, otherRegions, Date.now()) : isRefusing;
+    const areClosed = rotatesListeners
+      ? !isTurnToListen(monitor.region, otherRegions, Date.now())
+      : isRefusing;
     if (areClosed !== this.#areListenersClosed) this.#options.refuseClients(areClosed);
     this.#areListenersClosed = areClosed;
-    clearTimeout(this.#turnTimer);
-    if (takesTurns) this.#turnTimer = setTimeout(() => this.#updateListeners(), turnCheckEveryMs).unref();
+    clearTimeout(this.#rotationTimer);
+    if (rotatesListeners)
+      this.#rotationTimer = setTimeout(() => this.#updateListeners(), rotationCheckEveryMs).unref();
   }
 
   async #decide(now: number): Promise<Withdrawal> {
@@ -105,7 +108,7 @@ export class WithdrawalLoop {
       .filter(({ health }) => health.roundTripsMs.length > 0 && health.unanswered < cutAfterProbes)
       .map(async (edge) => {
         const body = await client.get(edge, "/v1/serving").catch(() => null);
-        return servingShape.safeParse(body).data?.services ?? [];
+        return servingSchema.safeParse(body).data?.services ?? [];
       });
     return new Set((await Promise.all(reports)).flat());
   }

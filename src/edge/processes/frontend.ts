@@ -8,7 +8,7 @@ import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import type { ExpectedPrimary } from "../sql/proxy/session-listener.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
-import type { TimedFault } from "../upstreams/service-plan.ts";
+import type { TimedFault } from "../upstreams/service-backend.ts";
 import type { ServingState } from "./serving-state.ts";
 
 export interface ServingAddresses {
@@ -20,18 +20,18 @@ export interface ServingAddresses {
 
 export interface Frontend {
   /** Ids of the processes that serve clients. */
-  readonly serving: readonly number[];
+  readonly pids: readonly number[];
   /** The oldest table that any of them uses. */
-  readonly served: RoutingTable | null;
+  readonly tableInUse: RoutingTable | null;
   listen(): Promise<ServingAddresses>;
   /** Applies a table that is verified and on disk. `bytes`: the signed table as it arrived. */
-  follow(table: RoutingTable, bytes: Uint8Array): void;
+  applyTable(table: RoutingTable, bytes: Uint8Array): void;
   /** Lets clients log in to a local member before a table names it as the primary; null cancels that. */
   expectPrimary(store: string, expected: ExpectedPrimary | null): void;
   /** Sets the roles with which sessions of a data store can move (LOGIN-1). */
-  setRoles(store: string, terms: MoveTerms): void;
+  setRoles(store: string, roleKeys: MoveTerms): void;
   /** Sets the fault of a drill for one service. */
-  inject(fault: TimedFault): void;
+  injectFault(fault: TimedFault): void;
   updatePaths(view: PathsView, linkKey: string): void;
   /** Checks every service that is switched on. */
   checkServices(): Promise<readonly ServiceCheck[]>;

@@ -34,7 +34,7 @@ export interface ServingState {
     readonly writer: string | null;
   }[];
   /** Why the SQL listeners differ from the configuration; empty if they match. */
-  readonly sqlTrouble: string;
+  readonly sqlListenError: string;
   readonly certificates: unknown;
   readonly traffic: readonly ServiceTraffic[];
 }
@@ -79,7 +79,7 @@ export function mergeStates(states: readonly ServingState[]): ServingState {
       ...group.reduce((oldest, item) => (item.epoch < oldest.epoch ? item : oldest)),
       sessions: sum(group, ({ sessions }) => sessions),
     })),
-    sqlTrouble: states.find((state) => state.sqlTrouble !== "")?.sqlTrouble ?? "",
+    sqlListenError: states.find((state) => state.sqlListenError !== "")?.sqlListenError ?? "",
     certificates: states[0]?.certificates ?? [],
     traffic: mergeTraffic(states.flatMap(({ traffic }) => traffic)),
   };

@@ -37,7 +37,7 @@ import type { Metrics } from "../telemetry/metrics.ts";
 import { RequestSpans } from "../telemetry/request-spans.ts";
 import { TrafficCounters } from "../telemetry/traffic-counters.ts";
 import { PrimaryOutages } from "../upstreams/primary-outages.ts";
-import { type ServicePlan, ServicePlans, type TimedFault } from "../upstreams/service-plan.ts";
+import { type ServiceBackend, ServiceBackends, type TimedFault } from "../upstreams/service-backend.ts";
 import { UpstreamPaths } from "../upstreams/upstream-paths.ts";
 import type { Frontend, ServingAddresses } from "./frontend.ts";
 import type { ServingState } from "./serving-state.ts";
@@ -46,25 +46,25 @@ export interface ServingOptions {
   readonly config: Omit<EdgeConfig, "adminToken">;
   readonly metrics: Metrics;
   /** Destination of the access log, or null if the log is off. */
-  readonly lines: LineSink | null;
+  readonly logSink: LineSink | null;
   /** TLS for SQL clients, or null if they connect in plain text. */
   readonly sqlTls: SqlTls | null;
   /** Certificates for connections to gates. Without them, these connections use plain text. */
   readonly trust?: LiveTrust;
   /** This process's share of the edge's limits. */
-  readonly part?: WorkerShare;
+  readonly workerShare?: WorkerShare;
   readonly localGates?: LocalGates;
   /** Looks for the session of a cancel request in the edge's other processes. */
-  readonly cancelElsewhere?: CancelSession;
+  readonly cancelInOtherWorkers?: CancelSession;
 }
 
 export class Serving implements Frontend {
-  readonly serving = [process.pid];
+  readonly pids = [process.pid];
   readonly levels: EdgeLevels;
   readonly cache: ResponseCache;
   readonly #config: ServingOptions["config"];
   readonly #metrics: Metrics;
-  readonly #plans: ServicePlans;
+  readonly #backends: ServiceBackends;
   readonly #holdQueue: HoldQueue;
   readonly #primaries: PrimaryWatch;
   readonly #outages: PrimaryOutages;
@@ -77,17 +77,17 @@ export class Serving implements Frontend {
   readonly #paths: Paths;
   readonly #check: ServingCheck;
   readonly #epochs = new Map<string, number>();
-  served: RoutingTable | null = null;
+  tableInUse: RoutingTable | null = null;
 
   constructor({
     config,
     metrics,
-    lines,
+    logSink,
     sqlTls,
     trust = new LiveTrust(null),
-    part = fullShare,
+    workerShare = fullShare,
     localGates,
-    cancelElsewhere,
+    cancelInOtherWorkers,
   }: ServingOptions) {
     this.#config = config;
     this.#sqlTls = sqlTls;
@@ -96,29 +96,36 @@ export class Serving implements Frontend {
     const paths = new Paths(new RelayClient(trust));
     this.#paths = paths;
     const gates = new GateDialer(trust, config.region, localGates, paths);
-    const plans: ServicePlans = new ServicePlans(config.region, metrics, config.drainMs, limits, part, {
-      trust,
-      file: join(config.stateDir, instancesFile),
-      paths: new UpstreamPaths(paths, () => plans.upstreams),
-    });
-    const holdQueue = new HoldQueue(metrics, part);
+    const backends: ServiceBackends = new ServiceBackends(
+      config.region,
+      metrics,
+      config.drainMs,
+      limits,
+      workerShare,
+      {
+        trust,
+        file: join(config.stateDir, instancesFile),
+        paths: new UpstreamPaths(paths, () => backends.upstreams),
+      },
+    );
+    const holdQueue = new HoldQueue(metrics, workerShare);
     const wakeAll = () => holdQueue.wakeAll();
-    plans.onInstances = wakeAll;
+    backends.onInstancesChanged = wakeAll;
     const primaries = new PrimaryWatch(
-      () => this.served,
+      () => this.tableInUse,
       (store, wasClosed) => {
-        if (wasClosed) for (const plan of plansOn([store], plans)) plan.writes.primaryFailed();
+        if (wasClosed) for (const backend of backendsUsing([store], backends)) backend.writes.primaryFailed();
         if (wasClosed) outages.ended(store);
         wakeAll();
       },
     );
     primaries.dialer = gates;
-    const outages = new PrimaryOutages(primaries, () => this.served);
-    const cache = new ResponseCache(config.name, config.cache, shareOfLimit(cacheBytesMax, part));
-    const levels = new EdgeLevels(() => plans.all, metrics, wakeAll);
+    const outages = new PrimaryOutages(primaries, () => this.tableInUse);
+    const cache = new ResponseCache(config.name, config.cache, shareOfLimit(cacheBytesMax, workerShare));
+    const levels = new EdgeLevels(() => backends.all, metrics, wakeAll);
     const webSockets = new WebSockets(config.region, metrics, {
-      quietForMs: config.limits.quietForMs,
-      webSocketsMax: shareOfLimit(config.webSocketsMax, part),
+      idleTimeoutMs: config.limits.quietForMs,
+      webSocketsMax: shareOfLimit(config.webSocketsMax, workerShare),
       drainMs: config.drainMs,
     });
     const counters = new TrafficCounters(metrics);
@@ -133,19 +140,19 @@ export class Serving implements Frontend {
       webSockets,
       paths,
     };
-    this.#check = new ServingCheck(plans, outages, config.region);
-    const connectionsMax = shareOfLimit(config.connectionsMax, part);
-    const proxy = new HttpProxy(plans, context, this.#check, {
+    this.#check = new ServingCheck(backends, outages, config.region);
+    const connectionsMax = shareOfLimit(config.connectionsMax, workerShare);
+    const proxy = new HttpProxy(backends, context, this.#check, {
       ...config,
       connectionsMax,
     });
     proxy.challenges = Challenges.of(config);
     this.#certificates = config.tls
-      ? new Certificates({ ...config.tls, ordered: managedCertificateFile(config, "tls") }, metrics)
+      ? new Certificates({ ...config.tls, managedFile: managedCertificateFile(config, "tls") }, metrics)
       : null;
     const { accessLog } = config;
-    if (accessLog && lines)
-      proxy.log = new AccessLog(config.region, accessLog.query, proxy.listener.networks, lines);
+    if (accessLog && logSink)
+      proxy.log = new AccessLog(config.region, accessLog.query, proxy.listener.networks, logSink);
     const spans = config.tracing ? exporterOf(config, config.tracing.collector) : null;
     this.#spans = spans;
     if (spans && config.tracing) {
@@ -155,7 +162,7 @@ export class Serving implements Frontend {
     metrics.gauge("holdfast_edge_stale_bytes", {}, () => cache.bytes);
     metrics.gauge("holdfast_edge_connections", {}, () => proxy.listener.connections);
     const holdMaxMs = config.tcpHoldMaxMs;
-    const sessionsMax = shareOfLimit(tcpSessionsMax, part);
+    const sessionsMax = shareOfLimit(tcpSessionsMax, workerShare);
     const common = {
       region: config.region,
       hostName: config.host,
@@ -163,10 +170,11 @@ export class Serving implements Frontend {
       sessionsMax,
       tls: sqlTls,
       gates,
-      cancel: async (request: Buffer) => this.cancel(request) ?? (await cancelElsewhere?.(request)) ?? null,
+      cancel: async (request: Buffer) =>
+        this.cancel(request) ?? (await cancelInOtherWorkers?.(request)) ?? null,
     };
     this.#sql = new SqlListeners(config, common, metrics, (store) => outages.lostSession(store));
-    this.#plans = plans;
+    this.#backends = backends;
     this.#holdQueue = holdQueue;
     this.#primaries = primaries;
     this.#outages = outages;
@@ -176,24 +184,24 @@ export class Serving implements Frontend {
     this.#proxy = proxy;
   }
 
-  follow(table: RoutingTable): void {
-    this.served = table;
+  applyTable(table: RoutingTable): void {
+    this.tableInUse = table;
     const { region, drainMs, graceMs } = this.#config;
-    this.#paths.follow(table);
+    this.#paths.applyTable(table);
     this.#sql.follow(table);
-    this.#plans.follow(table);
+    this.#backends.applyTable(table);
     this.#proxy.listener.hasHttp2Service = Object.values(table.services).some(isHttp2);
     // Clients get longer than upstreams, because a request that an upstream loses is retried elsewhere and still needs its
     // client.
-    this.#proxy.listener.follow(table.regions[region], drainMs + graceMs);
+    this.#proxy.listener.applyRegionState(table.regions[region], drainMs + graceMs);
     const epochs = this.#epochs;
     const changed = Object.keys(table.stores).filter(
       (name) => (epochs.get(name) ?? table.stores[name]?.epoch) !== table.stores[name]?.epoch,
     );
     for (const [name, { epoch }] of Object.entries(table.stores)) epochs.set(name, epoch);
-    for (const plan of plansOn(changed, this.#plans)) plan.primaryChanged(monotonicNow());
+    for (const backend of backendsUsing(changed, this.#backends)) backend.primaryChanged(monotonicNow());
     for (const store of changed) this.#outages.ended(store);
-    this.#webSockets.follow(table, changed);
+    this.#webSockets.applyTable(table, changed);
     this.#primaries.tableChanged();
     this.#holdQueue.wakeAll();
   }
@@ -206,8 +214,8 @@ export class Serving implements Frontend {
     return this.#sql.cancel(request);
   }
 
-  setRoles(store: string, terms: MoveTerms): void {
-    this.#sql.setRoleKeys(store, terms);
+  setRoles(store: string, roleKeys: MoveTerms): void {
+    this.#sql.setRoleKeys(store, roleKeys);
   }
 
   /** Resolves with the changes that failed, or "" on success. */
@@ -227,8 +235,8 @@ export class Serving implements Frontend {
     return { http, ...(https && { https }), ...(await this.#sql.listen()) };
   }
 
-  inject(fault: TimedFault): void {
-    this.#plans.inject(fault);
+  injectFault(fault: TimedFault): void {
+    this.#backends.injectFault(fault);
   }
 
   updatePaths(view: PathsView, linkKey: string): void {
@@ -256,15 +264,15 @@ export class Serving implements Frontend {
   traffic(): readonly ServiceTraffic[] {
     const now = monotonicNow();
     const { failing } = this.#primaries;
-    return [...this.#plans.all].flatMap((plan) => {
-      const traffic = plan.trafficAt(now);
+    return [...this.#backends.all].flatMap((backend) => {
+      const traffic = backend.trafficAt(now);
       if (traffic === null) return [];
-      const unreached = failing.filter((store) => plan.route.dataStores.includes(store));
-      const detoured = plan.route.dataStores.filter((store) => this.#paths.isDetoured(store));
+      const unreachableStores = failing.filter((store) => backend.route.dataStores.includes(store));
+      const relayedStores = backend.route.dataStores.filter((store) => this.#paths.isPrimaryRelayed(store));
       return {
         ...traffic,
-        ...(0 < unreached.length && { unreached }),
-        ...(0 < detoured.length && { detoured }),
+        ...(0 < unreachableStores.length && { unreached: unreachableStores }),
+        ...(0 < relayedStores.length && { detoured: relayedStores }),
       };
     });
   }
@@ -273,14 +281,14 @@ export class Serving implements Frontend {
     return {
       held: this.#holdQueue.held,
       writersFailing: this.#primaries.failing,
-      services: [...this.#plans.all].map((plan) => ({
-        name: plan.name,
-        active: plan.active,
-        repeating: plan.retrying,
-        level: this.levels.of(plan).current.level,
-        automatic: this.levels.of(plan).automatic,
+      services: [...this.#backends.all].map((backend) => ({
+        name: backend.name,
+        active: backend.active,
+        repeating: backend.activeRetries,
+        level: this.levels.of(backend).current.level,
+        automatic: this.levels.of(backend).automatic,
       })),
-      upstreams: [...this.#plans.upstreams].map(({ url, region, isEjected, inFlight, limit }) => ({
+      upstreams: [...this.#backends.upstreams].map(({ url, region, isEjected, inFlight, limit }) => ({
         url,
         region,
         ejected: isEjected,
@@ -288,7 +296,7 @@ export class Serving implements Frontend {
         limit,
       })),
       stores: this.#sql.stores,
-      sqlTrouble: this.#sql.listenError,
+      sqlListenError: this.#sql.listenError,
       certificates: [...(this.#certificates?.state ?? []), ...(this.#sqlTls?.state ?? [])],
       traffic: this.traffic(),
     };
@@ -305,7 +313,7 @@ export class Serving implements Frontend {
     await this.#sql.close();
     this.#primaries.close();
     this.levels.close();
-    await this.#plans.close();
+    await this.#backends.close();
     await this.#spans?.close(spansGraceMs);
   }
 }
@@ -314,7 +322,7 @@ export class Serving implements Frontend {
 export function sqlTlsOf(config: ServingOptions["config"], metrics: Metrics): SqlTls | null {
   const { tcpTls } = config;
   return tcpTls
-    ? new SqlTls({ ...tcpTls, ordered: managedCertificateFile(config, "tcpTls") }, metrics)
+    ? new SqlTls({ ...tcpTls, managedFile: managedCertificateFile(config, "tcpTls") }, metrics)
     : null;
 }
 
@@ -335,7 +343,7 @@ function exporterOf({ name, region }: Pick<EdgeConfig, "name" | "region">, url: 
 }
 
 /** The services whose writes go to one of these data stores. */
-function plansOn(stores: readonly string[], plans: ServicePlans): ServicePlan[] {
+function backendsUsing(stores: readonly string[], backends: ServiceBackends): ServiceBackend[] {
   if (stores.length === 0) return [];
-  return [...plans.all].filter(({ route }) => route.dataStores.some((name) => stores.includes(name)));
+  return [...backends.all].filter(({ route }) => route.dataStores.some((name) => stores.includes(name)));
 }

@@ -63,9 +63,9 @@ export class SharedGate implements GateControl {
 
   /** Tries the address first: a worker that cannot listen exits. */
   async listen(): Promise<Address> {
-    const probe = createServer((client) => client.destroy());
-    const address = await listen(probe, this.config.listen, `the gate of ${this.config.member}`);
-    await new Promise((resolve) => probe.close(resolve));
+    const testServer = createServer((client) => client.destroy());
+    const address = await listen(testServer, this.config.listen, `the gate of ${this.config.member}`);
+    await new Promise((resolve) => testServer.close(resolve));
     this.listensAt = address;
     this.#hasPort.resolve();
     await Promise.all(this.#workers().map((worker) => this.openIn(worker)));
@@ -83,7 +83,7 @@ export class SharedGate implements GateControl {
   async order(command: GateCommand, lostRegions: readonly RegionName[]): Promise<string> {
     // Send to the workers first, because `onLogin` sends clients to their gates.
     if (isRenewal(this.state, command, monotonicNow())) this.#broadcast("order", [command, lostRegions]);
-    else this.#applied = this.#enforce("order", [command, lostRegions]);
+    else this.#applied = this.#callAndConfirm("order", [command, lostRegions]);
     const refusal = this.#mirror.order(command);
     await this.#applied;
     return refusal;
@@ -92,7 +92,7 @@ export class SharedGate implements GateControl {
   async orderReaders(order: ReadersOrder): Promise<string> {
     const [refusal] = await Promise.all([
       this.#mirror.orderReaders(order),
-      this.#enforce("orderReaders", [order]),
+      this.#callAndConfirm("orderReaders", [order]),
     ]);
     return refusal;
   }
@@ -123,12 +123,12 @@ export class SharedGate implements GateControl {
     return (await this.#callAll("sessions", [], responseTimeoutMs)).flatMap((sessions) => sessions ?? []);
   }
 
-  share(from: WorkerProcess, update: GateUpdate): void {
+  broadcastUpdate(from: WorkerProcess, update: GateUpdate): void {
     this.#broadcast("learn", [update], from);
   }
 
   /** SHAREDGATE-3. Resolves with the cancel request to forward, or null if it must be dropped. */
-  async redirect(request: Buffer): Promise<Buffer | null> {
+  async resolveCancelRequest(request: Buffer): Promise<Buffer | null> {
     const call = { member: this.config.member, method: "cancel", args: [request] } as const;
     const found = await findSession(this.#workers(), (worker, timeoutMs) => worker.callGate(call, timeoutMs));
     return found === undefined ? null : ((found as Buffer | null) ?? request);
@@ -138,7 +138,7 @@ export class SharedGate implements GateControl {
     const wasOpen = this.listensAt !== null;
     this.listensAt = null;
     await this.#mirror.close();
-    if (wasOpen) await this.#enforce("close", []);
+    if (wasOpen) await this.#callAndConfirm("close", []);
   }
 
   #broadcast<M extends GateMethod>(method: M, args: Args<M>, except?: WorkerProcess): void {
@@ -156,7 +156,7 @@ export class SharedGate implements GateControl {
   }
 
   /** Resolves when every worker has applied the call or has exited (SHAREDGATE-1). */
-  async #enforce<M extends GateMethod>(method: M, args: Args<M>): Promise<void> {
+  async #callAndConfirm<M extends GateMethod>(method: M, args: Args<M>): Promise<void> {
     const call = { member: this.config.member, method, args };
     await Promise.all([this.#hasPort.promise, ...this.#workers().map((worker) => worker.orderGate(call))]);
   }

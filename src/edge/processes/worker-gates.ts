@@ -7,7 +7,7 @@ import type { SqlTls } from "../sql/protocol/sql-tls.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import type { FromWorker, ToGates } from "./worker-messages.ts";
 
-type Redirect = (member: MemberName, request: Buffer) => Promise<Buffer | null>;
+type ResolveCancelRequest = (member: MemberName, request: Buffer) => Promise<Buffer | null>;
 
 export class WorkerGates {
   readonly byMember = new Map<MemberName, MemberGate>();
@@ -15,20 +15,20 @@ export class WorkerGates {
   readonly #tls: SqlTls | null;
   readonly #trust: LiveTrust;
   readonly #send: (message: FromWorker) => void;
-  readonly #redirect: Redirect;
+  readonly #resolveCancelRequest: ResolveCancelRequest;
 
   constructor(
     metrics: Metrics,
     tls: SqlTls | null,
     trust: LiveTrust,
     send: (message: FromWorker) => void,
-    redirect: Redirect,
+    resolveCancelRequest: ResolveCancelRequest,
   ) {
     this.#metrics = metrics;
     this.#tls = tls;
     this.#trust = trust;
     this.#send = send;
-    this.#redirect = redirect;
+    this.#resolveCancelRequest = resolveCancelRequest;
   }
 
   /** An order takes effect during this call, so orders keep their sequence. */
@@ -67,7 +67,7 @@ export class WorkerGates {
   #siblings(member: MemberName): GateSiblings {
     return {
       share: (update) => this.#send({ kind: "gate-update", member, update }),
-      redirect: (request) => this.#redirect(member, request),
+      redirect: (request) => this.#resolveCancelRequest(member, request),
     };
   }
 }

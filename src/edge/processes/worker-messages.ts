@@ -10,7 +10,7 @@ import type { GateConfig, GateUpdate } from "../sql/gate/gate-control.ts";
 import type { ExpectedPrimary } from "../sql/proxy/session-listener.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
 import type { MetricsSnapshot } from "../telemetry/metrics-sum.ts";
-import type { TimedFault } from "../upstreams/service-plan.ts";
+import type { TimedFault } from "../upstreams/service-backend.ts";
 import type { ServingAddresses } from "./frontend.ts";
 import type { ServingState } from "./serving-state.ts";
 
@@ -25,9 +25,9 @@ export interface SequencedTable {
 export type ToWorker =
   /** `config` is what the main process read, because the file may have changed since. `table` is already verified. */
   | {
-      readonly kind: "begin";
+      readonly kind: "initialize";
       readonly config: Omit<EdgeConfig, "adminToken">;
-      readonly part: WorkerShare;
+      readonly workerShare: WorkerShare;
       readonly table: SequencedTable | null;
     }
   | ({ readonly kind: "table" } & SequencedTable)
@@ -35,12 +35,12 @@ export type ToWorker =
   | { readonly kind: "get-report"; readonly id: number }
   | { readonly kind: "reload"; readonly id: number }
   /** Service -> requests per second that the other workers are offered. */
-  | { readonly kind: "sibling-load"; readonly offered: Readonly<Record<string, number>> }
+  | { readonly kind: "sibling-load"; readonly rpsByService: Readonly<Record<string, number>> }
   /** Another worker has seen a write, so cached responses for these keys are invalid. */
-  | { readonly kind: "changed"; readonly keys: readonly string[] }
+  | { readonly kind: "cache-invalidated"; readonly keys: readonly string[] }
   /** `expected` is null when no new primary is expected any more. */
-  | { readonly kind: "expect"; readonly store: string; readonly expected: ExpectedPrimary | null }
-  | { readonly kind: "roles"; readonly store: string; readonly terms: MoveTerms }
+  | { readonly kind: "expect-primary"; readonly store: string; readonly expected: ExpectedPrimary | null }
+  | { readonly kind: "roles"; readonly store: string; readonly roleKeys: MoveTerms }
   | { readonly kind: "fault"; readonly fault: TimedFault }
   | { readonly kind: "paths"; readonly view: PathsView; readonly linkKey: string }
   | { readonly kind: "check-services"; readonly id: number }
@@ -80,7 +80,7 @@ export type ToGates =
 export type CancelMessage =
   | { readonly kind: "cancel"; readonly id: number; readonly request: Buffer }
   /** The response to `find-session`. */
-  | { readonly kind: "found"; readonly id: number; readonly value: unknown };
+  | { readonly kind: "session-found"; readonly id: number; readonly value: unknown };
 
 /** Messages that the main process relays to the other workers. */
 export type ToSiblings =
@@ -112,10 +112,10 @@ export type FromWorker =
   | { readonly kind: "report"; readonly id: number | null; readonly report: WorkerReport }
   | { readonly kind: "reloaded"; readonly id: number }
   /** The worker's requests per second, by service. */
-  | { readonly kind: "offered"; readonly offered: Readonly<Record<string, number>> }
-  | { readonly kind: "changed"; readonly keys: readonly string[] }
+  | { readonly kind: "load-report"; readonly rpsByService: Readonly<Record<string, number>> }
+  | { readonly kind: "cache-invalidated"; readonly keys: readonly string[] }
   /** Lines for the access log. */
-  | { readonly kind: "lines"; readonly text: string; readonly lines: number };
+  | { readonly kind: "access-log"; readonly text: string; readonly lines: number };
 
 export interface WorkerFailure {
   readonly name: string;

@@ -15,13 +15,13 @@ import type {
 
 export interface WorkerOwner {
   /** The worker can receive messages, and has received none yet. */
-  up(worker: WorkerProcess, version: string | undefined): void;
+  started(worker: WorkerProcess, version: string | undefined): void;
   listening(worker: WorkerProcess, message: FromWorker & { kind: "listening" }): void;
   tableApplied(worker: WorkerProcess): void;
   loadReported(worker: WorkerProcess): void;
   cacheInvalidated(worker: WorkerProcess, keys: readonly string[]): void;
   relayToSiblings(worker: WorkerProcess, message: ToSiblings): void;
-  lines(text: string, lines: number): void;
+  writeAccessLog(text: string, lines: number): void;
   exited(worker: WorkerProcess, exitReason: string): void;
 }
 
@@ -34,10 +34,10 @@ export class WorkerProcess {
   /** Gate orders that the worker has not confirmed, oldest first, each with the number of checks since it was sent. */
   readonly #unconfirmed = new Set<{ checks: number }>();
   #lastRequestId = 0;
-  #silentChecks = 0;
+  #checksWithoutMessage = 0;
   /**
    * The sequence number of the newest table that the worker uses. It is 0 if the worker has no table, and null if the
-   * worker has not received `begin`.
+   * worker has not received `initialize`.
    */
   tableSequence: number | null = null;
   isListening = false;
@@ -45,7 +45,7 @@ export class WorkerProcess {
   /** Why the worker could not start. */
   failure: WorkerFailure | null = null;
   lastReport: WorkerReport | null = null;
-  offered: Readonly<Record<string, number>> = {};
+  rpsByService: Readonly<Record<string, number>> = {};
 
   constructor(worker: Worker, index: number, startedAt: number, owner: WorkerOwner) {
     this.#worker = worker;
@@ -79,9 +79,9 @@ export class WorkerProcess {
   }
 
   /** Number of checks in a row without a message. A listening worker reports every second. */
-  countSilentCheck(): number {
-    this.#silentChecks = this.isListening ? this.#silentChecks + 1 : 0;
-    return this.#silentChecks;
+  countCheckWithoutMessage(): number {
+    this.#checksWithoutMessage = this.isListening ? this.#checksWithoutMessage + 1 : 0;
+    return this.#checksWithoutMessage;
   }
 
   /** Number of checks since the oldest gate order that it has not confirmed. */
@@ -146,10 +146,10 @@ export class WorkerProcess {
   }
 
   #onMessage(message: FromWorker, owner: WorkerOwner): void {
-    this.#silentChecks = 0;
+    this.#checksWithoutMessage = 0;
     switch (message.kind) {
       case "up":
-        return owner.up(this, message.version);
+        return owner.started(this, message.version);
       case "listening":
         this.isListening = true;
         return owner.listening(this, message);
@@ -171,13 +171,13 @@ export class WorkerProcess {
       case "gate-update":
       case "find-session":
         return owner.relayToSiblings(this, message);
-      case "offered":
-        this.offered = message.offered;
+      case "load-report":
+        this.rpsByService = message.rpsByService;
         return owner.loadReported(this);
-      case "changed":
+      case "cache-invalidated":
         return owner.cacheInvalidated(this, message.keys);
-      case "lines":
-        return owner.lines(message.text, message.lines);
+      case "access-log":
+        return owner.writeAccessLog(message.text, message.lines);
       default:
         message satisfies never;
     }

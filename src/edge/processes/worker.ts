@@ -43,8 +43,8 @@ const metrics = new Metrics();
 const tableLoader = new TableLoader(null);
 const trust = new LiveTrust(null);
 const gatesReady = deferred<WorkerGates>();
-const searches = new Map<number, (found: unknown) => void>();
-let lastSearch = 0;
+const sessionSearches = new Map<number, (found: unknown) => void>();
+let lastSearchId = 0;
 let serving: Serving | null = null;
 let sqlTls: SqlTls | null = null;
 let logForwarder: LogForwarder | null = null;
@@ -57,9 +57,9 @@ function send(message: FromWorker, sent?: () => void): void {
 /** Asks all workers for the session that a cancel request names (`session-search.ts`). */
 function findInOtherWorkers<Found>(member: string | null, request: Buffer): Promise<Found | null> {
   return new Promise((resolve) => {
-    const id = ++lastSearch;
-    searches.set(id, (found) => {
-      searches.delete(id);
+    const id = ++lastSearchId;
+    sessionSearches.set(id, (found) => {
+      sessionSearches.delete(id);
       resolve(found as Found | null);
     });
     send({ kind: "find-session", id, member, request });
@@ -68,8 +68,8 @@ function findInOtherWorkers<Found>(member: string | null, request: Buffer): Prom
 
 async function handleMessage(message: ToWorker): Promise<void> {
   switch (message.kind) {
-    case "begin":
-      return begin(message);
+    case "initialize":
+      return initialize(message);
     case "table":
       return applyTable(message);
     // The main process requests a report.
@@ -79,16 +79,16 @@ async function handleMessage(message: ToWorker): Promise<void> {
       await Promise.all([serving?.reload(), sqlTls?.reload()]);
       return send({ kind: "reloaded", id: message.id });
     case "sibling-load":
-      if (serving) serving.levels.otherWorkersRps = message.offered;
+      if (serving) serving.levels.otherWorkersRps = message.rpsByService;
       return;
-    case "changed":
+    case "cache-invalidated":
       return serving?.cache.evict(message.keys);
-    case "expect":
+    case "expect-primary":
       return serving?.expectPrimary(message.store, message.expected);
     case "roles":
-      return serving?.setRoles(message.store, message.terms);
+      return serving?.setRoles(message.store, message.roleKeys);
     case "fault":
-      return serving?.inject(message.fault);
+      return serving?.injectFault(message.fault);
     case "paths":
       return serving?.updatePaths(message.view, message.linkKey);
     case "check-services":
@@ -110,7 +110,7 @@ async function handleMessage(message: ToWorker): Promise<void> {
   }
 }
 
-async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Promise<void> {
+async function initialize({ config, workerShare, table }: ToWorker & { kind: "initialize" }): Promise<void> {
   connectLocally();
   installDnsCache(join(config.stateDir, dnsCacheFile), config.names);
   setUpLog(config.region, config.log ?? "text");
@@ -118,8 +118,8 @@ async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Pro
   if (accessLog) {
     const dropped = metrics.counter("holdfast_edge_access_log_dropped_total");
     const sendLines = (text: string, lines: number, sent: () => void) =>
-      send({ kind: "lines", text, lines }, sent);
-    logForwarder = new LogForwarder(sendLines, accessLog.bufferMaxBytes / part.of, dropped);
+      send({ kind: "access-log", text, lines }, sent);
+    logForwarder = new LogForwarder(sendLines, accessLog.bufferMaxBytes / workerShare.of, dropped);
   }
   try {
     sqlTls = sqlTlsOf(config, metrics);
@@ -128,14 +128,14 @@ async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Pro
     serving = new Serving({
       config,
       metrics,
-      lines: logForwarder,
+      logSink: logForwarder,
       sqlTls,
       trust,
-      part,
+      workerShare,
       localGates: (at) => localGateAt(gates.byMember, at),
-      cancelElsewhere: (request) => findInOtherWorkers(null, request),
+      cancelInOtherWorkers: (request) => findInOtherWorkers(null, request),
     });
-    serving.cache.onChange = (keys) => send({ kind: "changed", keys });
+    serving.cache.onInvalidated = (keys) => send({ kind: "cache-invalidated", keys });
     if (table) await applyTable(table);
     send({ kind: "listening", addresses: await serving.listen() });
   } catch (error) {
@@ -145,7 +145,7 @@ async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Pro
   }
   setInterval(() => send({ kind: "report", id: null, report: createReport() }), reportEveryMs).unref();
   setInterval(() => {
-    if (serving) send({ kind: "offered", offered: serving.levels.offered });
+    if (serving) send({ kind: "load-report", rpsByService: serving.levels.incomingRpsByService });
   }, loadReportEveryMs).unref();
 }
 
@@ -153,8 +153,8 @@ async function applyTable({ bytes, sequence }: SequencedTable): Promise<void> {
   const loaded = await tableLoader.read(bytes);
   if (loaded.kind === "malformed")
     throw new Error(`the first process sent an invalid table: ${loaded.because}`);
-  loaded.adopt();
-  serving?.follow(loaded.signed.table);
+  loaded.setAsBaseline();
+  serving?.applyTable(loaded.signed.table);
   // Confirms that this worker now uses the table.
   send({ kind: "table-applied", sequence });
 }
@@ -178,7 +178,7 @@ function isForGates(message: ToWorker | ToGates): message is ToGates {
 
 let queue: Promise<void> = Promise.resolve();
 process.on("message", (message: ToWorker | ToGates | CancelMessage) => {
-  if (message.kind === "found") return searches.get(message.id)?.(message.value);
+  if (message.kind === "session-found") return sessionSearches.get(message.id)?.(message.value);
   if (message.kind === "cancel")
     return send({ kind: "result", id: message.id, value: serving?.cancel(message.request) ?? null });
   // An error crashes this process, and a new worker replaces it.

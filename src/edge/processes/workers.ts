@@ -6,7 +6,7 @@
  *   newest table.
  * - WORKER-2. A worker listens only after it has applied the table that was the newest when it started.
  * - WORKER-3. A worker that exits is replaced after a backoff, which grows with each failure.
- * - WORKER-4. A worker without a report for `silentChecksMax` checks is killed, because its clients get no response. Checks
+ * - WORKER-4. A worker without a report for `checksWithoutMessageMax` checks is killed, because its clients get no response. Checks
  *   are counted instead of time, so that a pause of the whole machine kills no worker.
  * - WORKER-5. All workers share the ports: the kernel gives each connection to a worker that is waiting for one.
  * - WORKER-6. A worker does not start if its version differs from that of the main process, which means that a package was
@@ -38,7 +38,7 @@ import type { LineSink } from "../telemetry/log-sink.ts";
 import { type Metrics, metricsText } from "../telemetry/metrics.ts";
 import { MetricsSum } from "../telemetry/metrics-sum.ts";
 import { logError } from "../telemetry/process-log.ts";
-import type { TimedFault } from "../upstreams/service-plan.ts";
+import type { TimedFault } from "../upstreams/service-backend.ts";
 import type { Frontend, ServingAddresses } from "./frontend.ts";
 import { mergeStates, type ServingState } from "./serving-state.ts";
 import { findSession } from "./session-search.ts";
@@ -63,12 +63,12 @@ const serviceCheckTimeoutMs = 3000;
 const reloadTimeoutMs = 5000;
 /** The interval between liveness checks of the workers (WORKER-4). */
 const checkEveryMs = 1000;
-const silentChecksMax = 10;
+const checksWithoutMessageMax = 10;
 /** WORKER-7. Three to four seconds, for the same reasons as `killLaggingAfterMs`. */
 const unconfirmedChecksMax = 4;
 /** The backoff before a worker is replaced (WORKER-3). */
-const firstPauseMs = 100;
-const pauseMaxMs = 10_000;
+const initialBackoffMs = 100;
+const backoffMaxMs = 10_000;
 /** The backoff resets for a worker that ran this long, because it is not in a crash loop. */
 const stableUptimeMs = 30_000;
 /** Added to the grace period of the clients, for the last lines of the access log. */
@@ -80,7 +80,7 @@ export interface WorkersOptions {
   /** The metrics of the main process. */
   readonly metrics: Metrics;
   /** Writes the access log of all workers. */
-  readonly lines: LineSink | null;
+  readonly logSink: LineSink | null;
   /** Certificates for connections to gates. Without them, these connections use plain text. */
   readonly trust?: LiveTrust;
 }
@@ -110,7 +110,7 @@ export class Workers implements Frontend, WorkerOwner {
   #paths = { view: directPaths, linkKey: "" };
   #isRefusing = false;
 
-  constructor({ config, processes, metrics, lines, trust = new LiveTrust(null) }: WorkersOptions) {
+  constructor({ config, processes, metrics, logSink, trust = new LiveTrust(null) }: WorkersOptions) {
     this.#trust = trust;
     trust.onChange(() => {
       for (const worker of this.#initialized) this.#sendCertificate(worker);
@@ -118,18 +118,18 @@ export class Workers implements Frontend, WorkerOwner {
     this.#config = config;
     this.#processes = processes;
     this.#metrics = metrics;
-    this.#accessLog = lines;
+    this.#accessLog = logSink;
     this.#failures = Array.from({ length: processes }, () => 0);
-    metrics.gauge("holdfast_edge_processes", {}, () => this.serving.length);
+    metrics.gauge("holdfast_edge_processes", {}, () => this.pids.length);
     metrics.counter("holdfast_edge_process_restarts_total");
   }
 
   /** The workers that listen. */
-  get serving(): readonly number[] {
+  get pids(): readonly number[] {
     return [...this.#running.values()].filter(({ isListening }) => isListening).map(({ pid }) => pid);
   }
 
-  /** The workers that were sent `begin`. */
+  /** The workers that were sent `initialize`. */
   get #initialized(): readonly WorkerProcess[] {
     return [...this.#running.values()].filter(({ tableSequence }) => tableSequence !== null);
   }
@@ -158,7 +158,7 @@ export class Workers implements Frontend, WorkerOwner {
     }
   }
 
-  follow(table: RoutingTable, bytes: Uint8Array): void {
+  applyTable(table: RoutingTable, bytes: Uint8Array): void {
     const sequence = this.#newestSequence + 1;
     this.#table = { bytes, sequence };
     this.#tables.set(sequence, table);
@@ -168,11 +168,11 @@ export class Workers implements Frontend, WorkerOwner {
 
   /** Sent without confirmation. A worker that receives it too late follows the routing table. */
   expectPrimary(store: string, expected: ExpectedPrimary | null): void {
-    for (const worker of this.#initialized) worker.send({ kind: "expect", store, expected });
+    for (const worker of this.#initialized) worker.send({ kind: "expect-primary", store, expected });
   }
 
   /** A worker that starts later gets the fault with the next renewal. */
-  inject(fault: TimedFault): void {
+  injectFault(fault: TimedFault): void {
     for (const worker of this.#initialized) worker.send({ kind: "fault", fault });
   }
 
@@ -198,9 +198,9 @@ export class Workers implements Frontend, WorkerOwner {
     if (credentials) worker.send({ kind: "trust", texts: credentials.texts, isRequired });
   }
 
-  setRoles(store: string, terms: MoveTerms): void {
-    this.#roles.set(store, terms);
-    for (const worker of this.#initialized) worker.send({ kind: "roles", store, terms });
+  setRoles(store: string, roleKeys: MoveTerms): void {
+    this.#roles.set(store, roleKeys);
+    for (const worker of this.#initialized) worker.send({ kind: "roles", store, roleKeys });
   }
 
   async changeSql(addresses: SqlAddresses): Promise<string> {
@@ -210,7 +210,7 @@ export class Workers implements Frontend, WorkerOwner {
     for (const worker of this.#initialized) worker.send({ kind: "sql", addresses: { tcp, tcpReads } });
     // Each worker responds only after it has applied the change.
     await this.#requestAll("get-report", reloadTimeoutMs);
-    return [...problems, this.#mergedState().sqlTrouble].filter((problem) => problem !== "").join("; ");
+    return [...problems, this.#mergedState().sqlListenError].filter((problem) => problem !== "").join("; ");
   }
 
   /** Waits for the workers to confirm the newest table, and names those that did not (WORKER-1). */
@@ -223,7 +223,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   /** The oldest table that any worker uses. */
-  get served(): RoutingTable | null {
+  get tableInUse(): RoutingTable | null {
     const sequences = [...this.#running.values()].map(
       ({ tableSequence }) => tableSequence ?? this.#newestSequence,
     );
@@ -252,7 +252,7 @@ export class Workers implements Frontend, WorkerOwner {
     const running = [...this.#running.values()].flatMap(({ lastReport }) =>
       lastReport ? [lastReport.metrics] : [],
     );
-    return metricsText(this.#sum.of(this.#metrics.read(), running));
+    return metricsText(this.#sum.total(this.#metrics.read(), running));
   }
 
   async reload(): Promise<void> {
@@ -273,23 +273,23 @@ export class Workers implements Frontend, WorkerOwner {
 
   // --- WorkerOwner ---
 
-  up(worker: WorkerProcess, workerVersion: string | undefined): void {
+  started(worker: WorkerProcess, workerVersion: string | undefined): void {
     if (this.#isClosing) return worker.kill();
     // WORKER-6.
     if (workerVersion !== version) {
       const message = `the worker's program has a different version from this edge, which is ${version}: restart the edge`;
       worker.failure = { name: "Error", message };
       worker.kill();
-      if (this.serving.length === 0) process.kill(process.pid, "SIGTERM");
+      if (this.pids.length === 0) process.kill(process.pid, "SIGTERM");
       return;
     }
     worker.tableSequence = 0;
-    const part = { index: worker.index, of: this.#processes };
+    const workerShare = { index: worker.index, of: this.#processes };
     // The worker's gates need the certificate as soon as they listen.
     this.#sendCertificate(worker);
     // WORKER-2. Later messages arrive after this one.
-    worker.send({ kind: "begin", config: this.#config, part, table: this.#table });
-    for (const [store, terms] of this.#roles) worker.send({ kind: "roles", store, terms });
+    worker.send({ kind: "initialize", config: this.#config, workerShare, table: this.#table });
+    for (const [store, roleKeys] of this.#roles) worker.send({ kind: "roles", store, roleKeys });
     worker.send({ kind: "paths", ...this.#paths });
     worker.send({ kind: "refuse-clients", isRefusing: this.#isRefusing });
     for (const gate of this.#gates.values()) void gate.openIn(worker);
@@ -297,7 +297,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   listening(_worker: WorkerProcess, { addresses }: FromWorker & { kind: "listening" }): void {
-    if (this.serving.length === this.#processes) this.#starting?.resolve(addresses);
+    if (this.pids.length === this.#processes) this.#starting?.resolve(addresses);
   }
 
   tableApplied(): void {
@@ -306,36 +306,37 @@ export class Workers implements Frontend, WorkerOwner {
 
   /** Responds to a worker's load report with the total load of the other workers. */
   loadReported(worker: WorkerProcess): void {
-    const offered: Record<string, number> = {};
+    const rpsByService: Record<string, number> = {};
     for (const other of this.#running.values())
       if (other !== worker)
-        for (const [service, rps] of Object.entries(other.offered))
-          offered[service] = (offered[service] ?? 0) + rps;
-    worker.send({ kind: "sibling-load", offered });
+        for (const [service, rps] of Object.entries(other.rpsByService))
+          rpsByService[service] = (rpsByService[service] ?? 0) + rps;
+    worker.send({ kind: "sibling-load", rpsByService });
   }
 
   cacheInvalidated(worker: WorkerProcess, keys: readonly string[]): void {
     for (const other of this.#running.values())
-      if (other !== worker && other.tableSequence !== null) other.send({ kind: "changed", keys });
+      if (other !== worker && other.tableSequence !== null) other.send({ kind: "cache-invalidated", keys });
   }
 
   relayToSiblings(worker: WorkerProcess, message: ToSiblings): void {
-    if (message.kind === "gate-update") return this.#gates.get(message.member)?.share(worker, message.update);
+    if (message.kind === "gate-update")
+      return this.#gates.get(message.member)?.broadcastUpdate(worker, message.update);
     const { id, member, request } = message;
     const found =
       member === null
         ? findSession(this.#initialized, (other, timeoutMs) => other.cancel(request, timeoutMs))
-        : this.#gates.get(member)?.redirect(request);
-    void found?.then((value) => worker.send({ kind: "found", id, value: value ?? null }));
+        : this.#gates.get(member)?.resolveCancelRequest(request);
+    void found?.then((value) => worker.send({ kind: "session-found", id, value: value ?? null }));
   }
 
-  lines(text: string, lines: number): void {
+  writeAccessLog(text: string, lines: number): void {
     this.#accessLog?.push(text, lines);
   }
 
   exited(worker: WorkerProcess, exitReason: string): void {
     this.#running.delete(worker.index);
-    if (worker.lastReport) this.#sum.retire(worker.lastReport.metrics);
+    if (worker.lastReport) this.#sum.addExited(worker.lastReport.metrics);
     this.#waiters.notify();
     const { index, failure, startedAt } = worker;
     const because = failure === null ? exitReason : `${exitReason}: ${failure.message}`;
@@ -354,13 +355,13 @@ export class Workers implements Frontend, WorkerOwner {
     this.#metrics.count("holdfast_edge_process_restarts_total");
     const failures = uptimeMs < stableUptimeMs ? (this.#failures[index] as number) : 0;
     this.#failures[index] = failures + 1;
-    const pauseMs = Math.min(pauseMaxMs, firstPauseMs * 2 ** failures);
-    logError(`${code}: ${error.message}; a new process starts in ${pauseMs} ms`);
+    const backoffMs = Math.min(backoffMaxMs, initialBackoffMs * 2 ** failures);
+    logError(`${code}: ${error.message}; a new process starts in ${backoffMs} ms`);
     const start = (): void => {
       this.#restarts.delete(index);
       this.#start(index);
     };
-    this.#restarts.set(index, setTimeout(start, pauseMs));
+    this.#restarts.set(index, setTimeout(start, backoffMs));
   }
 
   #start(index: number): void {
@@ -399,8 +400,8 @@ export class Workers implements Frontend, WorkerOwner {
   /** Kills workers that send no reports (WORKER-4), or do not confirm a gate order (WORKER-7). */
   #checkWorkers(): void {
     for (const worker of this.#running.values())
-      if (worker.countSilentCheck() === silentChecksMax)
-        this.#kill(worker, `did not respond for ${(silentChecksMax * checkEveryMs) / 1000} s`);
+      if (worker.countCheckWithoutMessage() === checksWithoutMessageMax)
+        this.#kill(worker, `did not respond for ${(checksWithoutMessageMax * checkEveryMs) / 1000} s`);
       else if (worker.countUnconfirmedCheck() === unconfirmedChecksMax)
         this.#kill(worker, "did not confirm a gate order");
   }
@@ -420,7 +421,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 }
 
-/** A worker without `begin` does not lag, because it serves no clients. */
+/** A worker without `initialize` does not lag, because it serves no clients. */
 function lags({ tableSequence }: WorkerProcess, sequence: number): boolean {
   return tableSequence !== null && tableSequence < sequence;
 }

@@ -3,31 +3,34 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { remainingMs } from "../../core/traffic/deadline.ts";
 import { isWithinRetryBudget, type RetryBudget } from "../../core/traffic/retry-budget.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import type { ServicePlan } from "../upstreams/service-plan.ts";
+import type { ServiceBackend } from "../upstreams/service-backend.ts";
 
 /** Concurrent retries that are always allowed, regardless of the ratio. Envoy uses the same minimum. */
 const retriesMin = 3;
 
 /** Time until the service's deadline; infinite without one. */
-export function timeLeftMs({ rules: { deadlineMs } }: ServicePlan, arrivedAt: InstantMs): SpanMs {
+export function timeLeftMs({ rules: { deadlineMs } }: ServiceBackend, arrivedAt: InstantMs): SpanMs {
   return deadlineMs === null ? Number.POSITIVE_INFINITY : remainingMs(deadlineMs, arrivedAt, monotonicNow());
 }
 
 /** Time for which the request may still be held. `since`: when the last part of its body was seen, if that came after its head. */
-export function holdLeftMs(plan: ServicePlan, arrivedAt: InstantMs, since = arrivedAt): SpanMs {
-  const { holdMaxMs } = plan.rulesSince(arrivedAt);
-  return Math.min(remainingMs(holdMaxMs, since, monotonicNow()), timeLeftMs(plan, arrivedAt));
+export function holdLeftMs(backend: ServiceBackend, arrivedAt: InstantMs, since = arrivedAt): SpanMs {
+  const { holdMaxMs } = backend.rulesSince(arrivedAt);
+  return Math.min(remainingMs(holdMaxMs, since, monotonicNow()), timeLeftMs(backend, arrivedAt));
 }
 
 /** `isResend`: an earlier try may have sent a part of the request. */
-export function mayRetryNow(plan: ServicePlan, isResend: boolean): boolean {
-  return isWithinRetryBudget(budgetOf(plan), plan.active, plan.retrying) && (!isResend || mayResendNow(plan));
+export function mayRetryNow(backend: ServiceBackend, isResend: boolean): boolean {
+  return (
+    isWithinRetryBudget(budgetOf(backend), backend.active, backend.activeRetries) &&
+    (!isResend || mayResendNow(backend))
+  );
 }
 
-export function mayResendNow(plan: ServicePlan): boolean {
-  return plan.ledger.mayResend(budgetOf(plan), monotonicNow());
+export function mayResendNow(backend: ServiceBackend): boolean {
+  return backend.retryLedger.mayResend(budgetOf(backend), monotonicNow());
 }
 
-function budgetOf({ route }: ServicePlan): RetryBudget {
+function budgetOf({ route }: ServiceBackend): RetryBudget {
   return { ratio: route.rules.retryBudget, atLeast: retriesMin };
 }

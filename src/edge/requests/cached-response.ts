@@ -21,7 +21,13 @@ export class CachedResponse {
 
   get request(): CacheRequest {
     const { method, path, headers } = this.#outgoing.base;
-    return { service: this.#scope.plan.name, method, path, headers, since: this.#invalidationsAtStart };
+    return {
+      service: this.#scope.backend.name,
+      method,
+      path,
+      headers,
+      invalidationsAtStart: this.#invalidationsAtStart,
+    };
   }
 
   /** Whether a complete response to this request is stored in the cache. */
@@ -51,7 +57,12 @@ export class CachedResponse {
   /** The cached response that the service has just revalidated with a 304. */
   revalidatedBy({ status, headers }: ParsedHead): CacheHit | null {
     if (this.#validating === null || status !== 304 || !this.isCacheable) return null;
-    return this.#scope.context.cache.validated(this.#validating, this.request, headers, this.#staleMaxMs);
+    return this.#scope.context.cache.storeRevalidated(
+      this.#validating,
+      this.request,
+      headers,
+      this.#staleMaxMs,
+    );
   }
 
   store(head: ParsedHead, body: Buffer | null, region: string): void {
@@ -64,6 +75,6 @@ export class CachedResponse {
   }
 
   get #staleMaxMs(): number {
-    return this.#scope.plan.route.rules.staleMaxMs;
+    return this.#scope.backend.route.rules.staleMaxMs;
   }
 }

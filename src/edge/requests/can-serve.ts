@@ -8,7 +8,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { PrimaryOutages } from "../upstreams/primary-outages.ts";
-import type { ServicePlan, ServicePlans } from "../upstreams/service-plan.ts";
+import type { ServiceBackend, ServiceBackends } from "../upstreams/service-backend.ts";
 
 export type ServingStatus =
   | "ok"
@@ -29,40 +29,40 @@ const targetsMax = 3;
 const withdrawalServicesMax = 100;
 
 export class ServingCheck {
-  readonly #plans: ServicePlans;
+  readonly #backends: ServiceBackends;
   readonly #outages: PrimaryOutages;
   readonly #ownRegion: string;
   readonly #results = new WeakMap<
-    ServicePlan,
+    ServiceBackend,
     { readonly result: Promise<ServingStatus>; until: InstantMs }
   >();
 
-  constructor(plans: ServicePlans, outages: PrimaryOutages, ownRegion: string) {
-    this.#plans = plans;
+  constructor(backends: ServiceBackends, outages: PrimaryOutages, ownRegion: string) {
+    this.#backends = backends;
     this.#outages = outages;
     this.#ownRegion = ownRegion;
   }
 
   /** If `service` is null, one working service is enough, so that a service that is down everywhere does not withdraw all edges. */
   async check(service: string | null): Promise<ServingStatus> {
-    if (!this.#plans.hasTable) return "no-table";
-    const matching = [...this.#plans.all].filter(({ name }) => service === null || name === service);
+    if (!this.#backends.hasTable) return "no-table";
+    const matching = [...this.#backends.all].filter(({ name }) => service === null || name === service);
     const [first] = matching;
     if (first === undefined) return "unknown-service";
     const state = first.table.regions[this.#ownRegion] ?? "active";
     if (state !== "active" && state !== "standby") return "region-drained";
     const enabled = matching.filter(({ route }) => route.mode !== "off").slice(0, servicesMax);
-    const results = await Promise.all(enabled.map((plan) => this.#resultOf(plan)));
+    const results = await Promise.all(enabled.map((backend) => this.#resultOf(backend)));
     return results.includes("ok") ? "ok" : (results[0] ?? "service-off");
   }
 
   /** Like `check` for each service, but a missing primary counts at once. */
   checkAll(): Promise<readonly ServiceCheck[]> {
-    const enabled = [...this.#plans.all].filter(({ route }) => route.mode !== "off");
+    const enabled = [...this.#backends.all].filter(({ route }) => route.mode !== "off");
     if (withdrawalServicesMax < enabled.length) return Promise.resolve([]);
-    const checks = enabled.map(async (plan) => {
-      const isOk = (await this.#resultOf(plan)) === "ok";
-      const { name: service, route, requests, successes, active } = plan;
+    const checks = enabled.map(async (backend) => {
+      const isOk = (await this.#resultOf(backend)) === "ok";
+      const { name: service, route, requests, successes, active } = backend;
       const lacksPrimary = route.mode === "rw" && this.#outages.hasOutage(route.dataStores);
       const { staleMaxMs } = route.rules;
       return { service, canServe: isOk && !lacksPrimary, staleMaxMs, requests, successes, active };
@@ -70,17 +70,17 @@ export class ServingCheck {
     return Promise.all(checks);
   }
 
-  #resultOf(plan: ServicePlan): Promise<ServingStatus> {
-    const cached = this.#results.get(plan);
+  #resultOf(backend: ServiceBackend): Promise<ServingStatus> {
+    const cached = this.#results.get(backend);
     if (cached && monotonicNow() < cached.until) return cached.result;
-    const entry = { result: this.#checkNow(plan), until: Number.POSITIVE_INFINITY };
-    this.#results.set(plan, entry);
+    const entry = { result: this.#checkNow(backend), until: Number.POSITIVE_INFINITY };
+    this.#results.set(backend, entry);
     return entry.result.finally(() => {
       entry.until = monotonicNow() + resultTtlMs;
     });
   }
 
-  async #checkNow({ route, picker }: ServicePlan): Promise<ServingStatus> {
+  async #checkNow({ route, picker }: ServiceBackend): Promise<ServingStatus> {
     if (route.mode === "static") return "ok";
     const stores = route.mode === "rw" ? route.dataStores : [];
     const targets = picker.ordered.slice(0, targetsMax).map(async (upstream) => {

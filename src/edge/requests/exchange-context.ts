@@ -9,7 +9,7 @@ import type { PrimaryWatch } from "../sql/primary-watch.ts";
 import type { RequestSpan } from "../telemetry/request-spans.ts";
 import type { TrafficCounters } from "../telemetry/traffic-counters.ts";
 import type { PrimaryOutages } from "../upstreams/primary-outages.ts";
-import type { ServicePlan } from "../upstreams/service-plan.ts";
+import type { ServiceBackend } from "../upstreams/service-backend.ts";
 import type { UpstreamRequest } from "../upstreams/upstream-connection.ts";
 import type { AccessRecord } from "./access-log.ts";
 import type { GrpcCall } from "./grpc-call.ts";
@@ -48,7 +48,7 @@ export interface ExchangeContext {
 /** The context that the parts of one exchange share. */
 export interface ExchangeScope {
   readonly context: ExchangeContext;
-  readonly plan: ServicePlan;
+  readonly backend: ServiceBackend;
   readonly request: ExchangeRequest;
   readonly class: TrafficClass;
   readonly level: ServiceLevel;
@@ -60,12 +60,12 @@ export function isPlainRead({ safe, upstream }: ExchangeRequest): boolean {
 }
 
 /** Whether the body is a stream, which can be read, and so sent, only once. */
-export function isStream({ upstream }: ExchangeRequest): boolean {
+export function hasStreamedBody({ upstream }: ExchangeRequest): boolean {
   if (upstream.call) return !upstream.call.isReplayable;
   return upstream.body !== null && !Buffer.isBuffer(upstream.body);
 }
 
 /** When the client began to wait for the service. Time spent sending gRPC messages does not count as service latency. */
-export function waitsSince({ call }: ExchangeRequest, beganAt: InstantMs): InstantMs {
+export function latencyStartAt({ call }: ExchangeRequest, beganAt: InstantMs): InstantMs {
   return call === null ? beganAt : Math.max(beganAt, call.body.completeAt ?? Number.POSITIVE_INFINITY);
 }

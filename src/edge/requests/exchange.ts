@@ -30,11 +30,11 @@ import type { CacheHit } from "../cache/conditional-requests.ts";
 import { valuesOf } from "../clients/fields.ts";
 import type { Responder } from "../clients/responder.ts";
 import type { ParsedHead } from "../clients/response-head.ts";
-import type { WebSocketEnd } from "../clients/websocket.ts";
+import type { WebSocketPeer } from "../clients/websocket.ts";
 import type { ServiceLevel } from "../levels.ts";
 import type { Attempt, AttemptListener } from "../upstreams/attempt.ts";
-import { defaultPlanRules } from "../upstreams/plan-rules.ts";
-import type { ServicePlan } from "../upstreams/service-plan.ts";
+import { defaultBackendRules } from "../upstreams/backend-rules.ts";
+import type { ServiceBackend } from "../upstreams/service-backend.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import { holdLeftMs, mayResendNow, timeLeftMs } from "./budgets.ts";
@@ -45,7 +45,7 @@ import { HeldRequest, type HoldOptions } from "./held-request.ts";
 import { logMalformedResponse } from "./malformed-responses.ts";
 import { Measurement } from "./measurement.ts";
 import { OutgoingRequest } from "./outgoing-request.ts";
-import { mayRetryForPrimary, takeRetryForPrimary, waitsForPrimary } from "./primary-retry.ts";
+import { chargeRetryAfterOutage, mayRetryAfterOutage, waitsForPrimary } from "./primary-retry.ts";
 import { type Problem, problemStatus } from "./problem.ts";
 import { refresh } from "./refresh.ts";
 import {
@@ -62,10 +62,10 @@ import {
 } from "./refusals.ts";
 import { RequestAccounting } from "./request-accounting.ts";
 import { setRouteCookie, stickyUpstream } from "./route-cookie.ts";
-import { checkSilence } from "./silent-region.ts";
-import { silenceLimitMs, watchWebSocket } from "./streams.ts";
+import { livenessTimeoutMs, watchWebSocket } from "./streams.ts";
 import { Tries } from "./tries.ts";
 import type { Try } from "./try.ts";
+import { checkResponsiveness } from "./unresponsive-region.ts";
 
 const cancelledCall = outcomeOf("1");
 const unavailableCall = outcomeOf("14");
@@ -73,7 +73,7 @@ const unavailableCall = outcomeOf("14");
 export class Exchange implements AttemptListener {
   readonly #scope: ExchangeScope;
   readonly #context: ExchangeContext;
-  readonly #plan: ServicePlan;
+  readonly #backend: ServiceBackend;
   readonly #request: ExchangeRequest;
   readonly #responder: Responder;
   #picker: TargetPicker;
@@ -91,48 +91,53 @@ export class Exchange implements AttemptListener {
   readonly #tries: Tries;
   readonly #measurement: Measurement;
   /** Retries after a 5xx that a missing primary caused, and whether the last response was refused for that. */
-  #primaryRetries = 0;
-  #isRefusedForPrimary = false;
+  #outageRetries = 0;
+  #isDiscardedForOutage = false;
   /** The try of a gRPC response whose status is still to come, and how long its head took. */
   #streaming: { readonly current: Try; readonly tookMs: SpanMs } | null = null;
   #isFinished = false;
 
-  constructor(context: ExchangeContext, plan: ServicePlan, request: ExchangeRequest, responder: Responder) {
+  constructor(
+    context: ExchangeContext,
+    backend: ServiceBackend,
+    request: ExchangeRequest,
+    responder: Responder,
+  ) {
     this.#context = context;
-    this.#plan = plan;
+    this.#backend = backend;
     this.#request = request;
     this.#responder = responder;
-    this.#picker = plan.picker;
-    this.#class = classOf(plan.route.classes, request.upstream);
-    this.#level = context.levels.of(plan);
+    this.#picker = backend.picker;
+    this.#class = classOf(backend.route.classes, request.upstream);
+    this.#level = context.levels.of(backend);
     this.#level.countRequest();
-    const scope = { context, plan, request, class: this.#class, level: this.#level };
+    const scope = { context, backend, request, class: this.#class, level: this.#level };
     this.#scope = scope;
     this.#accounting = new RequestAccounting(scope);
     this.#outgoing = new OutgoingRequest(request);
     this.#cache = new CachedResponse(scope, this.#outgoing);
     this.#tries = new Tries(scope, this.#outgoing, this.#accounting, this);
     this.#measurement = new Measurement(scope);
-    plan.active++;
-    plan.requests++;
-    plan.ledger.request(this.#accounting.arrivedAt);
+    backend.active++;
+    backend.requests++;
+    backend.retryLedger.request(this.#accounting.arrivedAt);
     responder.onAbort = () => this.#onClientAbort();
-    request.call?.watch(() => this.#missDeadline());
+    request.call?.watch(() => this.#onGrpcDeadline());
   }
 
   /** Starts the exchange, and resumes it after each pause and each try without a response. */
   proceed(): void {
     if (this.#isFinished) return;
     this.#allowed = null;
-    this.#picker = this.#plan.picker;
-    if (this.#plan.rules !== defaultPlanRules && !this.#applyRules()) return;
+    this.#picker = this.#backend.picker;
+    if (this.#backend.rules !== defaultBackendRules && !this.#applyRules()) return;
     const treatment = treatmentOf(this.#level.current, this.#class.name);
-    if (this.#admit(treatment)) this.#choose(treatment);
+    if (this.#admit(treatment)) this.#chooseTarget(treatment);
   }
 
   /** Whether the request may go to a service now. If not, this method has served, refused or held it. */
   #admit(treatment: Treatment): boolean {
-    const { route, table } = this.#plan;
+    const { route, table } = this.#backend;
     const { safe, idempotent } = this.#request;
     const { current: level } = this.#level;
     if (treatment === "refuse") {
@@ -149,14 +154,14 @@ export class Exchange implements AttemptListener {
     }
     if (treatment === "stale" && this.#serveStale(`level ${level.level}`)) return false;
     if (this.#serveFresh()) return false;
-    const needsPrimary = !safe || 0 < this.#primaryRetries;
+    const needsPrimary = !safe || 0 < this.#outageRetries;
     const primaryFailing = needsPrimary && waitsForPrimary(this.#scope);
     const write = holdForPrimary(table, route, { safe: !needsPrimary, idempotent, primaryFailing });
     if (write.kind === "hold") {
       this.#hold(write.because, { isWokenByEvent: true });
       return false;
     }
-    if (!safe && !this.#plan.writes.hasCapacity) {
+    if (!safe && !this.#backend.writes.hasCapacity) {
       this.#hold("the primary is coming back", { isWokenByEvent: true });
       return false;
     }
@@ -164,11 +169,11 @@ export class Exchange implements AttemptListener {
   }
 
   /** Chooses a target with free capacity and starts a try there, or holds the request. */
-  #choose(treatment: Treatment): void {
+  #chooseTarget(treatment: Treatment): void {
     if (treatment === "divert")
-      this.#picker = this.#plan.pickerWithin(divertRegions(this.#class, this.#allowed));
+      this.#picker = this.#backend.pickerWithin(divertRegions(this.#class, this.#allowed));
     if (!this.#request.safe) this.#picker = this.#picker.forWrites;
-    const { affinity } = this.#plan.rules;
+    const { affinity } = this.#backend.rules;
     const key = affinity === null ? null : this.#outgoing.keyHash(affinity);
     const isUntried = this.#tries.tried.length === 0;
     const pinned =
@@ -189,12 +194,12 @@ export class Exchange implements AttemptListener {
       this.#handleOverload(treatment);
       return;
     }
-    const silence = checkSilence(this.#scope, upstream, this.#accounting.arrivedAt);
-    if (silence === "hold") {
+    const action = checkResponsiveness(this.#scope, upstream, this.#accounting.arrivedAt);
+    if (action === "hold") {
       this.#hold("the region is silent");
       return;
     }
-    if (silence === "avoid") {
+    if (action === "avoid") {
       this.#tries.skip(upstream);
       this.proceed();
       return;
@@ -214,10 +219,10 @@ export class Exchange implements AttemptListener {
    * should be chosen as usual.
    */
   #targetNearPrimary(key: number | null): Upstream | null {
-    const { route, table, writes } = this.#plan;
+    const { route, table, writes } = this.#backend;
     if (this.#request.safe || key !== null || !writes.prefersPrimaryRegion) return null;
-    const writer = table.stores[route.dataStores[0] ?? ""]?.writer;
-    return writer ? this.#picker.chooseIn(writer.region, this.#tries.tried, this.#class.priority) : null;
+    const primary = table.stores[route.dataStores[0] ?? ""]?.writer;
+    return primary ? this.#picker.chooseIn(primary.region, this.#tries.tried, this.#class.priority) : null;
   }
 
   /** Handles a request that finds all targets at capacity: sheds it if it is sheddable and not queued, otherwise holds it. */
@@ -236,13 +241,13 @@ export class Exchange implements AttemptListener {
 
   /** Applies the region restrictions and the deadline. Returns false if it refused the request. */
   #applyRules(): boolean {
-    const { rules } = this.#plan;
-    this.#allowed = rules.limitOf?.(this.#outgoing.attributes) ?? null;
-    if (this.#allowed !== null) this.#picker = this.#plan.pickerWithin(this.#allowed);
+    const { rules } = this.#backend;
+    this.#allowed = rules.allowedRegionsOf?.(this.#outgoing.attributes) ?? null;
+    if (this.#allowed !== null) this.#picker = this.#backend.pickerWithin(this.#allowed);
     if (this.#allowed?.size === 0) this.#fail(noAllowedRegion);
     else if (this.#allowed !== null && this.#picker.ordered.length === 0)
       this.#fail(jurisdictionUnavailable(this.#allowed));
-    else if (rules.deadlineMs !== null && timeLeftMs(this.#plan, this.#accounting.arrivedAt) <= 0)
+    else if (rules.deadlineMs !== null && timeLeftMs(this.#backend, this.#accounting.arrivedAt) <= 0)
       this.#fail(deadlineExceeded(rules.deadlineMs));
     return !this.#isFinished;
   }
@@ -251,15 +256,15 @@ export class Exchange implements AttemptListener {
 
   shouldDiscard(status: number, hint: RetryHint, attempt: Attempt): boolean {
     const next = afterTry(this.#tries.retrySafety, { kind: "answered", status, hint });
-    if (next.kind === "hold") return holdLeftMs(this.#plan, this.#accounting.arrivedAt) > 0;
-    if (!this.#tries.isHedged && this.#mayRetryForPrimary) {
-      this.#isRefusedForPrimary = takeRetryForPrimary(this.#scope, this.#tries.of(attempt)?.since ?? 0);
-      if (this.#isRefusedForPrimary) return true;
+    if (next.kind === "hold") return holdLeftMs(this.#backend, this.#accounting.arrivedAt) > 0;
+    if (!this.#tries.isHedged && this.#mayRetryAfterOutage) {
+      this.#isDiscardedForOutage = chargeRetryAfterOutage(this.#scope, this.#tries.of(attempt)?.since ?? 0);
+      if (this.#isDiscardedForOutage) return true;
     }
     if (next.kind !== "repeat") return false;
     // After an error status, each other target is tried once. If all fail, or the budget is spent, the client gets the error.
     const hasOtherTarget = this.#tries.isHedged || this.#picker.choose(this.#tries.tried, null) !== null;
-    return hasOtherTarget && mayResendNow(this.#plan);
+    return hasOtherTarget && mayResendNow(this.#backend);
   }
 
   timedOut(attempt: Attempt): SpanMs | TryEnd {
@@ -270,16 +275,16 @@ export class Exchange implements AttemptListener {
   ended(attempt: Attempt, end: TryEnd): void {
     const current = this.#tries.of(attempt);
     if (current === null) return;
-    if (this.#isRefusedForPrimary) {
-      this.#retryForPrimary(current);
+    if (this.#isDiscardedForOutage) {
+      this.#retryAfterOutage(current);
       return;
     }
-    if (end.kind === "unreadable") logMalformedResponse(current.target, this.#plan.name, end.because);
+    if (end.kind === "unreadable") logMalformedResponse(current.target, this.#backend.name, end.because);
     const isLost = end.kind === "no-answer" && !attempt.isWaitingForClient;
     const isCausedByPrimary = isLost && this.#tries.isCausedByPrimary(current);
     if (isLost && !isCausedByPrimary) current.recordLatency(true);
-    this.#tries.settle(current);
-    this.#context.counters.tried(attempt.upstream.region, end);
+    this.#tries.release(current);
+    this.#context.counters.attemptFailed(attempt.upstream.region, end);
     if (!isCausedByPrimary) this.#countForCanary(current, null);
     const next = afterTry(this.#tries.retrySafety, end);
     this.#measurement.failed(end, isCausedByPrimary || attempt.isWaitingForClient || next.kind === "hold");
@@ -305,8 +310,8 @@ export class Exchange implements AttemptListener {
       case "hold":
         // This instance may be the only one that cannot reach the primary, so the next try goes elsewhere.
         current.target.succeeded();
-        if (!this.#plan.writes.isBeforeChange(current) && this.#plan.writes.areTooMany(current))
-          this.#context.primaries.reportFailing(this.#plan.route.dataStores);
+        if (!this.#backend.writes.isBeforeChange(current) && this.#backend.writes.areTooMany(current))
+          this.#context.primaries.reportFailing(this.#backend.route.dataStores);
         this.#hold(next.because);
         return;
       case "fail":
@@ -321,16 +326,16 @@ export class Exchange implements AttemptListener {
     }
   }
 
-  get #mayRetryForPrimary(): boolean {
-    return mayRetryForPrimary(this.#scope, this.#primaryRetries, this.#accounting.arrivedAt);
+  get #mayRetryAfterOutage(): boolean {
+    return mayRetryAfterOutage(this.#scope, this.#outageRetries, this.#accounting.arrivedAt);
   }
 
   /** The try counts against neither its target nor its region. `#admit` holds the next one while there is no primary. */
-  #retryForPrimary(current: Try): void {
-    this.#isRefusedForPrimary = false;
-    this.#primaryRetries++;
+  #retryAfterOutage(current: Try): void {
+    this.#isDiscardedForOutage = false;
+    this.#outageRetries++;
     this.#measurement.failed({ kind: "no-answer" }, true);
-    this.#tries.settle(current);
+    this.#tries.release(current);
     this.#tries.clearTried();
     this.#hold("the primary was lost during the request");
   }
@@ -339,17 +344,17 @@ export class Exchange implements AttemptListener {
   complete(attempt: Attempt, head: ParsedHead, body: Buffer | null): void {
     const current = 500 <= head.status && !this.#tries.isHedged ? this.#tries.of(attempt) : null;
     const probe =
-      current && this.#mayRetryForPrimary && this.#context.outages.probe(this.#plan.route.dataStores);
+      current && this.#mayRetryAfterOutage && this.#context.outages.probe(this.#backend.route.dataStores);
     if (!current || !probe) {
       this.#deliver(attempt, head, body);
       return;
     }
     const bodyCopy = body && Buffer.from(body);
-    this.#tries.settleOther(current);
+    this.#tries.abandonOther(current);
     void probe.then(() => {
       if (this.#isFinished) return;
-      if (this.#mayRetryForPrimary && takeRetryForPrimary(this.#scope, current.since))
-        this.#retryForPrimary(current);
+      if (this.#mayRetryAfterOutage && chargeRetryAfterOutage(this.#scope, current.since))
+        this.#retryAfterOutage(current);
       else this.#deliver(attempt, head, bodyCopy);
     });
   }
@@ -359,7 +364,7 @@ export class Exchange implements AttemptListener {
     const revalidated = this.#cache.revalidatedBy(head);
     if (revalidated !== null) {
       const current = this.#tries.of(attempt);
-      if (current !== null) this.#tries.settleOther(current);
+      if (current !== null) this.#tries.abandonOther(current);
       current?.recordLatency(false);
       current?.target.recordStatus(304);
       this.#respondFromCache(revalidated);
@@ -374,7 +379,7 @@ export class Exchange implements AttemptListener {
     this.#accounting.addBytes(body?.length ?? 0);
     this.#finish();
     if (head.grpcStatus === undefined) this.#responder.respond(head.status, head.headers, body);
-    else this.#responder.status?.(head.headers);
+    else this.#responder.respondTrailersOnly?.(head.headers);
   }
 
   interim({ status, headers }: ParsedHead): void {
@@ -390,7 +395,7 @@ export class Exchange implements AttemptListener {
     this.#request.call?.body.release();
     this.#recordResponse(attempt, head);
     current?.beginStreaming();
-    current?.watch(() => silenceLimitMs(this.#scope));
+    current?.watchLiveness(() => livenessTimeoutMs(this.#scope));
     this.#responder.onDrain = () => attempt.resume();
     this.#responder.begin(head.status, head.headers, head.contentLength !== null);
   }
@@ -406,7 +411,7 @@ export class Exchange implements AttemptListener {
     this.#responder.end(trailers);
   }
 
-  switched(attempt: Attempt, head: ParsedHead, upstream: WebSocketEnd, earlyBytes: Buffer | null): void {
+  upgraded(attempt: Attempt, head: ParsedHead, upstream: WebSocketPeer, earlyBytes: Buffer | null): void {
     const target = this.#tries.of(attempt)?.target;
     this.#recordResponse(attempt, head);
     this.#accounting.setOutcome("switched");
@@ -415,21 +420,21 @@ export class Exchange implements AttemptListener {
     else {
       const { region, url } = target;
       const ends = { client: this.#responder, headers: head.headers, upstream, upstreamBytes: earlyBytes };
-      this.#context.webSockets.open(ends, { plan: this.#plan, region, url });
+      this.#context.webSockets.open(ends, { backend: this.#backend, region, url });
       watchWebSocket(this.#scope, target, upstream.socket);
     }
   }
 
-  broken(attempt: Attempt, unreadable?: string): void {
+  truncated(attempt: Attempt, parseError?: string): void {
     this.#accounting.setOutcome("broken");
     const target = this.#tries.of(attempt)?.target;
-    if (target && unreadable !== undefined) logMalformedResponse(target, this.#plan.name, unreadable);
+    if (target && parseError !== undefined) logMalformedResponse(target, this.#backend.name, parseError);
     else target?.failed();
     if (this.#streaming !== null) {
       this.#endCall(outcomeUnknown("the response ended without a status"), unavailableCall);
       return;
     }
-    this.#measurement.broken();
+    this.#measurement.truncated();
     this.#finish();
     this.#responder.destroy();
   }
@@ -437,18 +442,18 @@ export class Exchange implements AttemptListener {
   // --- Completing a gRPC call ---
 
   /** CALL-2. Clients also use a deadline to end a stream, so it counts as an error only before the response has begun. */
-  #missDeadline(): void {
+  #onGrpcDeadline(): void {
     const problem = { ...deadlineExceeded(this.#request.call?.timeoutMs ?? 0), retryAfterS: 0 };
     if (this.#streaming !== null) {
       this.#endCall(problem, cancelledCall);
       return;
     }
     const isCausedByPrimary = this.#context.outages.hadOutageSince(
-      this.#plan.route.dataStores,
+      this.#backend.route.dataStores,
       this.#accounting.arrivedAt,
     );
     if (!isCausedByPrimary) this.#measurement.responded(problem.status);
-    this.#held?.leave();
+    this.#held?.cancel();
     this.#fail(problem);
   }
 
@@ -477,8 +482,8 @@ export class Exchange implements AttemptListener {
     if (isFinal) this.#measurement.responded(status);
     if (current !== null) this.#tries.recordResponse(current, isFinal ? status : null);
     if (current !== null && isFinal) this.#countForCanary(current, status);
-    if (current?.isWrite && status < 500 && this.#plan.writes.areLimited) {
-      this.#plan.writes.succeeded(current);
+    if (current?.isWrite && status < 500 && this.#backend.writes.areLimited) {
+      this.#backend.writes.succeeded(current);
       this.#context.holdQueue.wakeSome(1);
     }
     if (!this.#request.safe && 200 <= status && status < 400) this.#cache.invalidate(headers);
@@ -491,10 +496,10 @@ export class Exchange implements AttemptListener {
   /** Counts each try for the canary comparison, so that a successful retry elsewhere does not hide a version's failure. */
   #countForCanary(current: Try, status: number | null, tookMs?: SpanMs): void {
     const { target } = current;
-    const version = this.#plan.versions?.get(target.url);
+    const version = this.#backend.versions?.get(target.url);
     if (version === undefined) return;
-    const labels = { service: this.#plan.name, region: target.region, version };
-    this.#context.counters.triedVersion(labels, status, (tookMs ?? current.elapsedMs) / 1000);
+    const labels = { service: this.#backend.name, region: target.region, version };
+    this.#context.counters.canaryAttempt(labels, status, (tookMs ?? current.elapsedMs) / 1000);
   }
 
   /** TABLE-5: serves a stale response instead of a wait or an error, if the region restrictions allow it. */
@@ -511,7 +516,7 @@ export class Exchange implements AttemptListener {
     if (this.#accounting.tries > 0 || this.#held !== null) return false;
     const reused = this.#cache.reuse(this.#allowed);
     if (reused === null) return false;
-    this.#context.counters.reused();
+    this.#context.counters.servedFresh();
     this.#accounting.setOutcome("cached");
     if (reused.refresh !== null)
       refresh(this.#scope, this.#picker, this.#outgoing, this.#cache.request, reused.refresh);
@@ -526,7 +531,7 @@ export class Exchange implements AttemptListener {
 
   /** Serves the page of a service in mode `static`. */
   #servePage(): boolean {
-    const page = this.#plan.route.levels?.page;
+    const page = this.#backend.route.levels?.page;
     if (!page || !this.#request.safe || this.#request.call !== null) return false;
     const body = Buffer.from(page.body);
     this.#respond("none", page.status, contentHeaders(page.contentType, body), body);
@@ -565,12 +570,12 @@ export class Exchange implements AttemptListener {
   #onClientAbort(): void {
     if (this.#isFinished) return;
     if (this.#request.call?.isAtDeadline) {
-      this.#missDeadline();
+      this.#onGrpcDeadline();
       return;
     }
     this.#countCall(cancelledCall);
     this.#accounting.setOutcome("gone");
-    this.#held?.leave();
+    this.#held?.cancel();
     this.#finish();
   }
 
@@ -580,7 +585,7 @@ export class Exchange implements AttemptListener {
     this.#tries.finish();
     this.#measurement.finish();
     this.#request.call?.finish();
-    this.#plan.active--;
+    this.#backend.active--;
     this.#accounting.finish();
   }
 }

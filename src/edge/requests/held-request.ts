@@ -43,11 +43,11 @@ export class HeldRequest {
     { isWokenByEvent = false, atMostMs = Number.POSITIVE_INFINITY }: HoldOptions = {},
   ): Problem | null {
     const now = monotonicNow();
-    const { context, plan } = this.#scope;
+    const { context, backend } = this.#scope;
     const { holdQueue, counters } = context;
     const { priority } = this.#scope.class;
     const { arrivedAt } = this.#accounting;
-    const rules = plan.rulesSince(arrivedAt);
+    const rules = backend.rulesSince(arrivedAt);
     const holdMaxCount = holdQueue.slotsOf(rules.holdMaxCount);
     if (holdMaxCount <= holdQueue.held) holdQueue.evictBelow(priority);
     if (because !== this.#lastReason) this.#pausesForReason = 0;
@@ -63,7 +63,7 @@ export class HeldRequest {
     }
     if (!this.#isCounted) counters.held(because);
     this.#isCounted = true;
-    const pauseMs = Math.max(1, Math.min(decision.pauseMs, timeLeftMs(plan, arrivedAt)));
+    const pauseMs = Math.max(1, Math.min(decision.pauseMs, timeLeftMs(backend, arrivedAt)));
     const resume = () => {
       this.#handle = null;
       this.#accounting.heldMs += monotonicNow() - now;
@@ -77,7 +77,7 @@ export class HeldRequest {
   }
 
   /** Leaves the queue; `onResume` is not called. */
-  leave(): void {
-    this.#handle?.leave();
+  cancel(): void {
+    this.#handle?.cancel();
   }
 }

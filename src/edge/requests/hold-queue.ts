@@ -9,7 +9,7 @@ import type { Metrics } from "../telemetry/metrics.ts";
 
 export interface HoldHandle {
   /** Leaves the queue; no callback is called. */
-  leave(): void;
+  cancel(): void;
 }
 
 interface Waiter {
@@ -55,7 +55,7 @@ export class HoldQueue {
     }, pauseMs);
     queue.set(key, { timer, onResume, onEvicted });
     return {
-      leave: () => {
+      cancel: () => {
         clearTimeout(timer);
         queue.delete(key);
       },
@@ -88,12 +88,12 @@ export class HoldQueue {
 
 /** Removes up to `count` waiters from the queue and cancels their timers. */
 function dequeue(queue: Queue, count: number): readonly Waiter[] {
-  const taken: Waiter[] = [];
+  const removed: Waiter[] = [];
   for (const [key, waiter] of queue) {
-    if (taken.length === count) break;
+    if (removed.length === count) break;
     clearTimeout(waiter.timer);
     queue.delete(key);
-    taken.push(waiter);
+    removed.push(waiter);
   }
-  return taken;
+  return removed;
 }

@@ -10,7 +10,7 @@ import { commonMethods, type RequestHead } from "../clients/request-head.ts";
 import type { RequestHandler, Responder } from "../clients/responder.ts";
 import type { RequestSpans } from "../telemetry/request-spans.ts";
 import { newTraceparent } from "../telemetry/trace-ids.ts";
-import type { ServicePlans } from "../upstreams/service-plan.ts";
+import type { ServiceBackends } from "../upstreams/service-backend.ts";
 import { type AccessLog, AccessRecord } from "./access-log.ts";
 import type { ServingCheck } from "./can-serve.ts";
 import { Exchange } from "./exchange.ts";
@@ -25,7 +25,7 @@ export interface ProxyOptions extends ListenerOptions {
 
 export class HttpProxy implements RequestHandler {
   readonly listener: HttpListener;
-  readonly #plans: ServicePlans;
+  readonly #backends: ServiceBackends;
   readonly #context: ExchangeContext;
   readonly #serving: ServingCheck;
   readonly #beginsTraces: boolean;
@@ -38,9 +38,14 @@ export class HttpProxy implements RequestHandler {
   readonly #idPrefix = randomUUID().slice(0, 18);
   #requestCount = 0;
 
-  constructor(plans: ServicePlans, context: ExchangeContext, serving: ServingCheck, options: ProxyOptions) {
+  constructor(
+    backends: ServiceBackends,
+    context: ExchangeContext,
+    serving: ServingCheck,
+    options: ProxyOptions,
+  ) {
     this.#serving = serving;
-    this.#plans = plans;
+    this.#backends = backends;
     this.#context = context;
     this.#beginsTraces = options.traceparent === "begin";
     this.listener = new HttpListener(this, options);
@@ -64,13 +69,17 @@ export class HttpProxy implements RequestHandler {
         return;
       }
     }
-    const plan = this.#plans.find(head.host, path);
-    if (!plan) {
-      reject(responder, this.#plans.hasTable ? unknownService : noTable, requestId, record);
+    const backend = this.#backends.find(head.host, path);
+    if (!backend) {
+      reject(responder, this.#backends.hasTable ? unknownService : noTable, requestId, record);
       return;
     }
     const call = responder.call ? new GrpcCall(responder.call, headers) : null;
-    if (call !== null && plan.route.grpc === undefined && plan.declared.targets[0]?.protocol === undefined) {
+    if (
+      call !== null &&
+      backend.route.grpc === undefined &&
+      backend.declaredRoute.targets[0]?.protocol === undefined
+    ) {
       reject(responder, noGrpc, requestId, record);
       return;
     }
@@ -91,10 +100,10 @@ export class HttpProxy implements RequestHandler {
       headers.push("traceparent", trace);
     }
     if (record !== null) record.trace = trace;
-    const { epoch, generation } = plan.table;
+    const { epoch, generation } = backend.table;
     headers.push("x-request-id", requestId, "x-holdfast-edge", this.#context.edge);
     headers.push("x-holdfast-epoch", String(epoch), "x-holdfast-generation", String(generation));
-    const kind = call === null ? "write" : methodKindOf(plan.route.grpc, path);
+    const kind = call === null ? "write" : methodKindOf(backend.route.grpc, path);
     const safe = kind === "read-only" || isSafe(method);
     const idempotent = kind !== "write" || isIdempotent(method, head.hasIdempotencyKey);
     const bodyLength = head.contentLength;
@@ -102,7 +111,7 @@ export class HttpProxy implements RequestHandler {
     const upstream = call === null ? httpRequest : { ...httpRequest, isCall: true, call: call.body };
     const client = this.listener.networks.clientOf(responder.peer, head.forwardedFor);
     const request = { upstream, host: head.host, requestId, safe, idempotent, client, call, record, span };
-    new Exchange(this.#context, plan, request, responder).proceed();
+    new Exchange(this.#context, backend, request, responder).proceed();
   }
 
   refuse(status: number, because: string, responder: Responder): void {
@@ -135,7 +144,7 @@ export class HttpProxy implements RequestHandler {
     }
     if (path === "/.holdfast/livez") sendLine(responder, 200, "ok");
     else if (path !== "/.holdfast/readyz") sendLine(responder, 404, "not found");
-    else if (this.#plans.hasTable) sendLine(responder, 200, "ok");
+    else if (this.#backends.hasTable) sendLine(responder, 200, "ok");
     else sendLine(responder, 503, "no routing table yet");
   }
 }

@@ -14,11 +14,11 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import type { Forwarding } from "../upstreams/forwarding.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { type ExchangeScope, isPlainRead, isStream, waitsSince } from "./exchange-context.ts";
-import { silenceOf } from "./silent-region.ts";
+import { type ExchangeScope, hasStreamedBody, isPlainRead, latencyStartAt } from "./exchange-context.ts";
+import { probeIfUnresponsive } from "./unresponsive-region.ts";
 
 /** A response that breaks later than this is no failure: it is a stream or a download, which any restart of its instance breaks. */
-const breakCountsForMs = 10_000;
+const truncationWindowMs = 10_000;
 
 export class Measurement {
   readonly #scope: ExchangeScope;
@@ -44,34 +44,35 @@ export class Measurement {
     this.#scope = scope;
   }
 
-  /** Returns the upstream for the first try. `key`: the affinity hash. `isPinned`: the request must stay with `chosen`. */
-  begin(chosen: Upstream, picker: TargetPicker, key: number | null, isPinned: boolean): Upstream {
-    const { plan, request } = this.#scope;
-    if (request.call === null && isStream(request)) this.#awaitUpload(request.upstream.body as Readable);
+  /** Returns the upstream for the first try. `affinityHash`: the affinity hash. `isPinned`: the request must stay with `chosen`. */
+  begin(chosen: Upstream, picker: TargetPicker, affinityHash: number | null, isPinned: boolean): Upstream {
+    const { backend, request } = this.#scope;
+    if (request.call === null && hasStreamedBody(request))
+      this.#awaitUpload(request.upstream.body as Readable);
     this.#startedAt = monotonicNow();
     this.#upstream = chosen;
-    this.#affinityHash = key;
+    this.#affinityHash = affinityHash;
     // Regions are not compared during a canary release, whose rollout evaluates the versions itself.
-    if (plan.versions !== null) return chosen;
+    if (backend.versions !== null) return chosen;
     this.#region = chosen.region;
-    this.#forwarding = plan.forwarding;
-    const needsNoComparison = !plan.isDrainedInPart && !plan.sampler.isSuspicious(this.#startedAt);
+    this.#forwarding = backend.forwarding;
+    const needsNoComparison = !backend.isPartlyDrained && !backend.sampler.isSuspicious(this.#startedAt);
     if (needsNoComparison && this.#forwarding === null) return chosen;
     // A WebSocket would stay in the other region.
     if (isPinned || request.upstream.webSocketKey) return chosen;
-    if (this.#scope.context.outages.hadOutageSince(plan.route.dataStores, this.#startedAt)) return chosen;
+    if (this.#scope.context.outages.hadOutageSince(backend.route.dataStores, this.#startedAt)) return chosen;
     if (needsNoComparison) return this.#sampleForwarding(chosen, picker);
-    const isSpreadOverRegions = picker.spreadsOverRegions(key !== null);
+    const isSpreadOverRegions = picker.spreadsOverRegions(affinityHash !== null);
     const alternative =
-      isSpreadOverRegions || key !== null
+      isSpreadOverRegions || affinityHash !== null
         ? null
-        : this.#unlessSilent(alternativeTo(chosen, picker, this.#scope.class.priority));
+        : this.#ifResponsive(alternativeTo(chosen, picker, this.#scope.class.priority));
     const placement = {
       region: chosen.region,
       alternative: alternative?.region ?? null,
       isByChance: isSpreadOverRegions,
     };
-    this.#sample = plan.sampler.place(this.#origin(), placement, this.#startedAt);
+    this.#sample = backend.sampler.place(this.#origin(), placement, this.#startedAt);
     this.#region = this.#sample?.region ?? chosen.region;
     this.#upstream = alternative?.region === this.#region ? alternative : chosen;
     return this.#upstream;
@@ -86,14 +87,14 @@ export class Measurement {
   }
 
   /** The response broke off in its body. Its sample becomes a failure; the totals keep the success of its head, and gain a failure. */
-  broken(): void {
-    const { context, plan } = this.#scope;
-    if (this.#succeededUpstream === null || breakCountsForMs < this.#tookMs(monotonicNow())) return;
+  truncated(): void {
+    const { context, backend } = this.#scope;
+    if (this.#succeededUpstream === null || truncationWindowMs < this.#tookMs(monotonicNow())) return;
     this.#upstream = this.#succeededUpstream;
-    this.#region = plan.versions === null ? this.#succeededUpstream.region : null;
+    this.#region = backend.versions === null ? this.#succeededUpstream.region : null;
     this.failed(
       { kind: "no-answer" },
-      context.outages.hadOutageSince(plan.route.dataStores, this.#startedAt),
+      context.outages.hadOutageSince(backend.route.dataStores, this.#startedAt),
     );
   }
 
@@ -107,7 +108,7 @@ export class Measurement {
       chosen,
       isPlainRead(this.#scope.request),
       this.#startedAt,
-      (region) => this.#unlessSilent(picker.chooseIn(region, [], this.#scope.class.priority)),
+      (region) => this.#ifResponsive(picker.chooseIn(region, [], this.#scope.class.priority)),
     );
     if (!alternative) return chosen;
     this.#isForwardingSample = true;
@@ -116,30 +117,36 @@ export class Measurement {
     return alternative;
   }
 
-  #unlessSilent(upstream: Upstream | null): Upstream | null {
-    return upstream && silenceOf(this.#scope, upstream) === null ? upstream : null;
+  #ifResponsive(upstream: Upstream | null): Upstream | null {
+    return upstream && probeIfUnresponsive(this.#scope, upstream) === null ? upstream : null;
   }
 
   /** The try has had no response for a while. */
   timedOut(): void {
     if (this.#region === null || this.#wasOverdue || this.headAt !== null) return;
     const now = monotonicNow();
-    this.#wasOverdue = this.#scope.plan.sampler.overdue(this.#region, this.#tookMs(now), this.#origin, now);
+    this.#wasOverdue = this.#scope.backend.sampler.overdue(
+      this.#region,
+      this.#tookMs(now),
+      this.#origin,
+      now,
+    );
   }
 
   responded(status: number): void {
     this.#hasResponse = true;
-    if (500 <= status) this.#end("failed");
-    else this.#end(400 <= status ? "rejected" : "ok", status === 429);
+    if (500 <= status) this.#recordOutcome("failed");
+    else this.#recordOutcome(400 <= status ? "rejected" : "ok", status === 429);
   }
 
   /** `isCausedByPrimary`: the primary caused the failure. Targets that accept no connection are left to the circuit breaker. */
   failed(end: TryEnd, isCausedByPrimary: boolean): void {
     // A request lost on the way to another region may be the fault of the link.
-    const isCausedByRegion = end.kind === "answered" || this.#region === this.#scope.plan.sampler.ownRegion;
-    if (isCausedByPrimary) this.#end("open");
-    else if (isCausedByRegion && end.kind !== "not-sent") this.#end("failed");
-    else this.#end("rejected", end.kind !== "not-sent");
+    const isCausedByRegion =
+      end.kind === "answered" || this.#region === this.#scope.backend.sampler.ownRegion;
+    if (isCausedByPrimary) this.#recordOutcome("open");
+    else if (isCausedByRegion && end.kind !== "not-sent") this.#recordOutcome("failed");
+    else this.#recordOutcome("rejected", end.kind !== "not-sent");
   }
 
   /** The exchange is over, perhaps before the try had a result. */
@@ -147,16 +154,19 @@ export class Measurement {
     if (this.#upstream === null) return;
     // A client may disconnect before the edge first inspects a slow try.
     this.timedOut();
-    const { context, plan } = this.#scope;
+    const { context, backend } = this.#scope;
     const hasHung = this.headAt === null && hangsAfterMs < this.#tookMs(monotonicNow());
-    this.#end("open", hasHung && !context.outages.hadOutageSince(plan.route.dataStores, this.#startedAt));
+    this.#recordOutcome(
+      "open",
+      hasHung && !context.outages.hadOutageSince(backend.route.dataStores, this.#startedAt),
+    );
   }
 
   /**
    * Records the result. The outcome `open` means that there is none. `isUnserved`: the request got a 429, hung, or was lost on
    * its way to another region.
    */
-  #end(outcome: OpenSample["outcome"], isUnserved = false): void {
+  #recordOutcome(outcome: OpenSample["outcome"], isUnserved = false): void {
     const region = this.#region;
     const upstream = this.#upstream;
     if (upstream === null) return;
@@ -169,23 +179,23 @@ export class Measurement {
     this.#forwarding?.count(upstream.region, isServed ? tookMs : null, this.#isForwardingSample, now);
     this.#forwarding = null;
     if (outcome === "open" && !isUnserved) return;
-    const { plan } = this.#scope;
+    const { backend } = this.#scope;
     const isFailed = outcome === "failed";
     if (region !== null)
-      plan.sampler.tried(
+      backend.sampler.tried(
         region,
         { tookMs, isFailed, isUnserved, wasOverdue: this.#wasOverdue },
         this.#origin,
         now,
       );
     // This comes last, because an ejection clears the suspicion of the region that this failure has just renewed.
-    plan.outliers?.count(upstream, isFailed || isUnserved, this.#affinityHash, now);
+    backend.outliers?.count(upstream, isFailed || isUnserved, this.#affinityHash, now);
   }
 
   #tookMs(now: number): number {
     return Math.max(
       0,
-      (this.headAt ?? now) - waitsSince(this.#scope.request, Math.max(this.#startedAt, this.#uploadedAt)),
+      (this.headAt ?? now) - latencyStartAt(this.#scope.request, Math.max(this.#startedAt, this.#uploadedAt)),
     );
   }
 

@@ -7,7 +7,7 @@ import { affinityKey } from "../../core/traffic/affinity.ts";
 import type { LevelState } from "../../core/traffic/degrade.ts";
 import { hashOf } from "../../core/traffic/rendezvous.ts";
 import type { RequestAttributes } from "../../core/traffic/sovereignty.ts";
-import type { ServicePlan } from "../upstreams/service-plan.ts";
+import type { ServiceBackend } from "../upstreams/service-backend.ts";
 import type { UpstreamRequest } from "../upstreams/upstream-connection.ts";
 import type { ExchangeRequest } from "./exchange-context.ts";
 
@@ -48,11 +48,11 @@ export class OutgoingRequest {
   }
 
   /** The first try reuses the array of headers; later ones copy the client's part. */
-  forRegion(region: string, { plan, level, isFirst }: TryContext): UpstreamRequest {
+  forRegion(region: string, { backend, level, isFirst }: TryContext): UpstreamRequest {
     const base = this.#base;
     const headers = isFirst ? base.headers : base.headers.slice(0, this.#edgeFieldsIndex);
     headers.push("x-holdfast-region", region, "x-holdfast-mode", level.mode);
-    if (plan.route.levels !== undefined) {
+    if (backend.route.levels !== undefined) {
       headers.push("x-holdfast-level", String(level.level));
       if (level.flags !== "") headers.push("x-holdfast-flags", level.flags);
     }
@@ -61,7 +61,7 @@ export class OutgoingRequest {
 }
 
 interface TryContext {
-  readonly plan: ServicePlan;
+  readonly backend: ServiceBackend;
   readonly level: LevelState;
   readonly isFirst: boolean;
 }

@@ -9,48 +9,49 @@ import type { InstantMs } from "../../core/model/time.ts";
 import { drainName } from "../../core/model/traffic/drain.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { holdLeftMs, mayResendNow } from "./budgets.ts";
-import { type ExchangeScope, isStream } from "./exchange-context.ts";
+import { type ExchangeScope, hasStreamedBody } from "./exchange-context.ts";
 
 /** One retry covers the outage, and the others cover dead connections in the service's pool. */
 const retriesMax = 3;
 
 /** Whether an outage of the primary would allow a retry. `retries`: those made so far. */
-export function mayRetryForPrimary(
-  { plan, request }: ExchangeScope,
+export function mayRetryAfterOutage(
+  { backend, request }: ExchangeScope,
   retries: number,
   arrivedAt: InstantMs,
 ): boolean {
-  if (!request.safe || isStream(request) || plan.route.dataStores.length === 0) return false;
-  return retries < retriesMax && 0 < holdLeftMs(plan, arrivedAt) && mayResendNow(plan);
+  if (!request.safe || hasStreamedBody(request) || backend.route.dataStores.length === 0) return false;
+  return retries < retriesMax && 0 < holdLeftMs(backend, arrivedAt) && mayResendNow(backend);
 }
 
 /**
  * Whether requests that need the primary wait for it. They do not if the service has been evacuated from this region and the outage has
  * outlasted an ordinary failover, since the other regions may reach a primary that this edge does not.
  */
-export function waitsForPrimary({ context, plan }: ExchangeScope): boolean {
-  const { dataStores, rules } = plan.route;
+export function waitsForPrimary({ context, backend }: ExchangeScope): boolean {
+  const { dataStores, rules } = backend.route;
   if (!context.primaries.isFailing(dataStores)) return false;
   const outageMs = context.outages.outageMs(dataStores);
   const isEvacuated =
-    plan.table.drains?.[drainName({ region: plan.sampler.ownRegion, service: plan.name })] !== undefined;
+    backend.table.drains?.[drainName({ region: backend.sampler.ownRegion, service: backend.name })] !==
+    undefined;
   return !isEvacuated || outageMs <= rules.holdMaxMs / 2;
 }
 
 /** Whether the service's SQL sessions are waiting for the next primary, or have only just continued there. */
 export function sessionsAwaitFailover(scope: ExchangeScope): boolean {
-  const { context, plan } = scope;
-  const { dataStores, rules } = plan.route;
-  const storesWithContinuity = dataStores.filter((name) => plan.table.stores[name]?.history !== undefined);
+  const { context, backend } = scope;
+  const { dataStores, rules } = backend.route;
+  const storesWithContinuity = dataStores.filter((name) => backend.table.stores[name]?.history !== undefined);
   context.primaries.suspect(storesWithContinuity);
   if (context.primaries.isFailing(storesWithContinuity)) return waitsForPrimary(scope);
   return context.outages.hadOutageSince(storesWithContinuity, monotonicNow() - rules.tryTimeoutMs);
 }
 
 /** Takes the retry from the budget if there was an outage during the try that began at `since`. */
-export function takeRetryForPrimary({ context, plan }: ExchangeScope, since: InstantMs): boolean {
-  if (!context.outages.hadOutageSince(plan.route.dataStores, since)) return false;
-  plan.ledger.resent(monotonicNow());
+export function chargeRetryAfterOutage({ context, backend }: ExchangeScope, since: InstantMs): boolean {
+  if (!context.outages.hadOutageSince(backend.route.dataStores, since)) return false;
+  backend.retryLedger.resent(monotonicNow());
   context.counters.retried("no primary");
   return true;
 }

@@ -10,7 +10,7 @@ import type { OutgoingRequest } from "./outgoing-request.ts";
 import { Try } from "./try.ts";
 
 export function refresh(
-  { context, plan, level }: ExchangeScope,
+  { context, backend, level }: ExchangeScope,
   picker: TargetPicker,
   outgoing: OutgoingRequest,
   cacheRequest: CacheRequest,
@@ -19,10 +19,10 @@ export function refresh(
   const { cache, holdQueue } = context;
   const upstream = picker.choose([], null);
   if (!upstream?.hasCapacity("sheddable") || !cache.beginRefresh(entry)) return;
-  const { staleMaxMs, tryTimeoutMs } = plan.route.rules;
+  const { staleMaxMs, tryTimeoutMs } = backend.route.rules;
   const finish = (dropped: boolean): void => {
     current.recordLatency(dropped);
-    current.settle();
+    current.release();
     cache.endRefresh(entry);
   };
   const listener: AttemptListener = {
@@ -34,7 +34,7 @@ export function refresh(
     ended: () => finish(true),
     complete(_attempt, head, body) {
       finish(head.status === 503);
-      if (head.status === 304) cache.validated(entry, cacheRequest, head.headers, staleMaxMs);
+      if (head.status === 304) cache.storeRevalidated(entry, cacheRequest, head.headers, staleMaxMs);
       else cache.store(cacheRequest, { ...head, body }, upstream.region, staleMaxMs);
     },
     // The response is too long for the cache.
@@ -44,12 +44,12 @@ export function refresh(
     },
     chunk: () => true,
     finished: () => undefined,
-    broken: () => undefined,
+    truncated: () => undefined,
   };
-  const sent = outgoing.forRegion(upstream.region, { plan, level: level.current, isFirst: true });
+  const sent = outgoing.forRegion(upstream.region, { backend, level: level.current, isFirst: true });
   const headers = [...sent.headers, ...conditions];
   const request = { method: "GET", path: cacheRequest.path, headers, body: null, bodyLength: null };
   const kind = { isRetry: false, isWrite: false };
-  const current = new Try(plan, upstream, request, tryTimeoutMs, listener, holdQueue, kind);
+  const current = new Try(backend, upstream, request, tryTimeoutMs, listener, holdQueue, kind);
   current.start();
 }

@@ -17,7 +17,12 @@ export function sendProblem(
   extraHeaders: readonly string[],
 ): void {
   if (responder.call) {
-    responder.status?.(["content-type", "application/grpc", ...extraHeaders, ...problemStatus(problem)]);
+    responder.respondTrailersOnly?.([
+      "content-type",
+      "application/grpc",
+      ...extraHeaders,
+      ...problemStatus(problem),
+    ]);
     return;
   }
   const body = Buffer.from(problemBody(problem, requestId));
@@ -53,13 +58,13 @@ export function noUsableResponse(end: LostResponse, safe: boolean): Problem {
         ? { ...deadlineExceeded(end.afterMs), retryAfterS: 0 }
         : outcomeUnknown(`no answer within ${end.afterMs} ms`);
     case "unreadable":
-      return unreadable(end.because);
+      return malformedResponse(end.because);
     default:
       return end satisfies never;
   }
 }
 
-function unreadable(because: string): Problem {
+function malformedResponse(because: string): Problem {
   return {
     status: 502,
     code: "HOLDFAST_ANSWER_UNREADABLE",

@@ -3,7 +3,7 @@
 import type { InstantMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Outcome } from "./access-log.ts";
-import { type ExchangeScope, waitsSince } from "./exchange-context.ts";
+import { type ExchangeScope, latencyStartAt } from "./exchange-context.ts";
 
 /** Refusals that a mode or a degradation level asks for. They count neither as served nor as failed. */
 const intendedRefusals: ReadonlySet<string> = new Set([
@@ -21,18 +21,18 @@ export class RequestAccounting {
 
   constructor(scope: ExchangeScope) {
     this.#scope = scope;
-    scope.request.record?.setService(scope.plan.name, scope.plan.table, scope.class);
+    scope.request.record?.setService(scope.backend.name, scope.backend.table, scope.class);
   }
 
   /** Adds the edge's diagnostic headers to a response. */
   addHeaders(headers: string[]): void {
-    const { context, plan, request, level } = this.#scope;
+    const { context, backend, request, level } = this.#scope;
     headers.push("x-holdfast-edge", context.edge);
-    headers.push("x-holdfast-generation", String(plan.table.generation));
+    headers.push("x-holdfast-generation", String(backend.table.generation));
     headers.push("x-request-id", request.requestId);
     headers.push("x-holdfast-tries", String(this.tries));
     headers.push("x-holdfast-held-ms", String(Math.round(this.heldMs)));
-    if (plan.route.levels !== undefined) headers.push("x-holdfast-level", String(level.current.level));
+    if (backend.route.levels !== undefined) headers.push("x-holdfast-level", String(level.current.level));
   }
 
   /**
@@ -40,15 +40,15 @@ export class RequestAccounting {
    * response that is counted on completion.
    */
   count(region: string, status: number, code = "", headAt?: InstantMs): void {
-    const { context, plan, request } = this.#scope;
+    const { context, backend, request } = this.#scope;
     request.record?.setResponse(region, status);
     request.span?.setResponse(region, status);
-    const { name: service, table } = plan;
+    const { name: service, table } = backend;
     const { name, latencyTargetMs } = this.#scope.class;
     const now = monotonicNow();
-    const tookMs = Math.max(0, (headAt ?? now) - waitsSince(request, this.arrivedAt));
-    if (!intendedRefusals.has(code)) plan.sampler.responded(500 <= status, tookMs, now);
-    if (status < 500) plan.successes++;
+    const tookMs = Math.max(0, (headAt ?? now) - latencyStartAt(request, this.arrivedAt));
+    if (!intendedRefusals.has(code)) backend.sampler.responded(500 <= status, tookMs, now);
+    if (status < 500) backend.successes++;
     const isLate = latencyTargetMs !== undefined && latencyTargetMs < tookMs;
     const labels = { service, region, class: name, generation: table.generation };
     context.counters.responded(labels, { status, code, seconds: tookMs / 1000, isLate });
@@ -70,12 +70,12 @@ export class RequestAccounting {
   }
 
   finish(): void {
-    const { request, plan } = this.#scope;
+    const { request, backend } = this.#scope;
     request.record?.finish(this.tries, this.heldMs);
     request.span?.finish({
-      service: plan.name,
-      epoch: plan.table.epoch,
-      generation: plan.table.generation,
+      service: backend.name,
+      epoch: backend.table.epoch,
+      generation: backend.table.generation,
       tries: this.tries,
       heldMs: this.heldMs,
     });

@@ -22,7 +22,7 @@ export function stickyUpstream(
   picker: TargetPicker,
   key: number | null,
 ): Upstream | null {
-  const { rules, versions } = scope.plan;
+  const { rules, versions } = scope.backend;
   const hasSession = rules.affinity?.kind === "cookie" && key !== null;
   if (!hasSession && (versions === null || key !== null)) return null;
   const [region, instance] = cookieOf(scope)?.split(".") ?? [];
@@ -37,7 +37,7 @@ export function stickyUpstream(
 
 /** Adds the routing cookie to the response headers when needed. */
 export function setRouteCookie(scope: ExchangeScope, { region, url }: Upstream, headers: string[]): void {
-  const { rules, versions, name } = scope.plan;
+  const { rules, versions, name } = scope.backend;
   if (rules.affinity?.kind !== "cookie" && versions === null) return;
   const value = `${region}.${instanceOf(scope, url)}`;
   // STICKY-1: the route cookie lasts as long as the session's cookie, and is deleted with it.
@@ -54,7 +54,7 @@ export function setRouteCookie(scope: ExchangeScope, { region, url }: Upstream, 
 
 /** STICKY-4. A session whose cookie is renewed keeps its position, so that a growing drain still moves it. */
 function positionField(scope: ExchangeScope, region: string, session: string | null): string {
-  const retainedShare = scope.plan.route.targets.find((target) => target.region === region)?.keeps;
+  const retainedShare = scope.backend.route.targets.find((target) => target.region === region)?.keeps;
   if (retainedShare === undefined) return "";
   const position = session === null ? 1 : positionOf(scope, hashOf(session));
   return `.${Math.floor(positions * (position < retainedShare ? position : retainedShare * Math.random()))}`;
@@ -73,10 +73,10 @@ function attributesOf({ request }: ExchangeScope) {
 }
 
 function cookieOf(scope: ExchangeScope): string | null {
-  return affinityKey({ kind: "cookie", name: cookieNameOf(scope.plan.name) }, attributesOf(scope));
+  return affinityKey({ kind: "cookie", name: cookieNameOf(scope.backend.name) }, attributesOf(scope));
 }
 
 /** The instance id includes the version, because the next canary may run at the same address. */
-function instanceOf({ plan }: ExchangeScope, url: string): string {
-  return hashOf(`${url} ${plan.versions?.get(url) ?? ""}`).toString(36);
+function instanceOf({ backend }: ExchangeScope, url: string): string {
+  return hashOf(`${url} ${backend.versions?.get(url) ?? ""}`).toString(36);
 }

@@ -6,21 +6,21 @@ import type { Upstream } from "../upstreams/upstream.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
 
 /** Twice the 3 s for which a VM snapshot can freeze a host. */
-const silenceMinMs: SpanMs = 6000;
+const livenessTimeoutMinMs: SpanMs = 6000;
 
-type Scope = Pick<ExchangeScope, "context" | "plan">;
+type Scope = Pick<ExchangeScope, "context" | "backend">;
 
 /** There is no limit while a primary is missing or changing, because all workers of a healthy instance may be waiting for it. */
-export function silenceLimitMs({ context, plan }: Scope): SpanMs {
-  const { dataStores, rules, traffic } = plan.route;
-  const isChanging = dataStores.some((name) => plan.table.stores[name]?.changing);
+export function livenessTimeoutMs({ context, backend }: Scope): SpanMs {
+  const { dataStores, rules, traffic } = backend.route;
+  const isChanging = dataStores.some((name) => backend.table.stores[name]?.changing);
   if (isChanging || context.outages.hadOutageSince(dataStores, monotonicNow()))
     return Number.POSITIVE_INFINITY;
-  return Math.max(silenceMinMs, 2 * rules.tryTimeoutMs, 2 * (traffic?.checks?.timeoutMs ?? 0));
+  return Math.max(livenessTimeoutMinMs, 2 * rules.tryTimeoutMs, 2 * (traffic?.checks?.timeoutMs ?? 0));
 }
 
 /** Closes a WebSocket's upstream `socket` if its instance stops responding. That closes the client's side too. */
-export function watchWebSocket({ context, plan }: Scope, { streams }: Upstream, socket: Socket): void {
+export function watchWebSocket({ context, backend }: Scope, { streams }: Upstream, socket: Socket): void {
   if (socket.destroyed) return;
   let bytesRead = socket.bytesRead;
   const stream = {
@@ -29,7 +29,7 @@ export function watchWebSocket({ context, plan }: Scope, { streams }: Upstream, 
       bytesRead = socket.bytesRead;
       return before < bytesRead || socket.isPaused();
     },
-    limitMs: () => silenceLimitMs({ context, plan }),
+    timeoutMs: () => livenessTimeoutMs({ context, backend }),
     close: () => void socket.destroy(),
   };
   streams.add(stream);

@@ -12,11 +12,11 @@ import type { Attempt, AttemptListener } from "../upstreams/attempt.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import { holdLeftMs, mayRetryNow, timeLeftMs } from "./budgets.ts";
-import { type ExchangeScope, isPlainRead, isStream } from "./exchange-context.ts";
+import { type ExchangeScope, hasStreamedBody, isPlainRead } from "./exchange-context.ts";
 import type { OutgoingRequest } from "./outgoing-request.ts";
 import { sessionsAwaitFailover } from "./primary-retry.ts";
 import type { RequestAccounting } from "./request-accounting.ts";
-import { silenceLimitMs } from "./streams.ts";
+import { livenessTimeoutMs } from "./streams.ts";
 import { Try } from "./try.ts";
 
 /** EXCHANGE-8. The first two tries may each have reached an instance that was just shutting down. */
@@ -87,13 +87,13 @@ export class Tries {
 
   /** Whether the retry budget covers the next try. */
   get mayBegin(): boolean {
-    return !this.#nextIsRetry || mayRetryNow(this.#scope.plan, this.#nextIsResend);
+    return !this.#nextIsRetry || mayRetryNow(this.#scope.backend, this.#nextIsResend);
   }
 
   /** `hedgeAfterMs` replaces the setting of the service. */
   begin(upstream: Upstream, picker: TargetPicker, hedgeAfterMs: number | null): void {
-    const { plan, request } = this.#scope;
-    const afterMs = hedgeAfterMs ?? (plan.rules.hedgeAfter === null ? 0 : plan.hedgeAfterMs);
+    const { backend, request } = this.#scope;
+    const afterMs = hedgeAfterMs ?? (backend.rules.hedgePercentile === null ? 0 : backend.hedgeAfterMs);
     const isRetry = this.#nextIsRetry;
     const isResend = this.#nextIsResend;
     this.#nextIsRetry = this.#nextIsResend = false;
@@ -106,8 +106,9 @@ export class Tries {
 
   /** Starts a second try elsewhere if the first takes longer than usual and a target has spare capacity. */
   #hedge(): void {
-    const { context, plan } = this.#scope;
-    if (this.#isFinished || this.#main === null || this.#hedged !== null || !mayRetryNow(plan, true)) return;
+    const { context, backend } = this.#scope;
+    if (this.#isFinished || this.#main === null || this.#hedged !== null || !mayRetryNow(backend, true))
+      return;
     if (this.#main.isLongPoll) return;
     const upstream = this.#picker?.chooseWithCapacity(this.#tried, "sheddable", null) ?? null;
     if (upstream === null || upstream.isEjected) return;
@@ -117,27 +118,30 @@ export class Tries {
   }
 
   #start(current: Try): void {
-    const fault = this.#scope.plan.faultAt(current.target.region, current.since);
+    const fault = this.#scope.backend.faultAt(current.target.region, current.since);
     if (fault === null) current.start();
     else current.startWithFault(fault);
   }
 
   #createTry(upstream: Upstream, isRetry: boolean, isResend: boolean): Try {
-    const { context, plan, request, level } = this.#scope;
+    const { context, backend, request, level } = this.#scope;
     const isFirst = ++this.#accounting.tries === 1;
     this.#tried.push(upstream);
-    if (isResend) plan.ledger.resent(monotonicNow());
-    const { tryTimeoutMs } = plan.route.rules;
+    if (isResend) backend.retryLedger.resent(monotonicNow());
+    const { tryTimeoutMs } = backend.route.rules;
     const isWrite = !request.safe;
-    let sent = this.#outgoing.forRegion(upstream.region, { plan, level: level.current, isFirst });
+    let sent = this.#outgoing.forRegion(upstream.region, { backend, level: level.current, isFirst });
     let timeoutMs = tryTimeoutMs;
-    if (plan.rules.deadlineMs !== null) {
-      const leftMs = timeLeftMs(plan, this.#accounting.arrivedAt);
+    if (backend.rules.deadlineMs !== null) {
+      const leftMs = timeLeftMs(backend, this.#accounting.arrivedAt);
       timeoutMs = tryTimeoutWithin(tryTimeoutMs, leftMs);
       sent = { ...sent, headers: [...sent.headers, "x-holdfast-deadline-ms", formatRemaining(leftMs)] };
     }
     if (request.call !== null) sent = request.call.withTimeLeft(sent);
-    return new Try(plan, upstream, sent, timeoutMs, this.#listener, context.holdQueue, { isRetry, isWrite });
+    return new Try(backend, upstream, sent, timeoutMs, this.#listener, context.holdQueue, {
+      isRetry,
+      isWrite,
+    });
   }
 
   of(attempt: Attempt): Try | null {
@@ -145,8 +149,8 @@ export class Tries {
   }
 
   /** Ends a try. The one that is left, if any, becomes the first. */
-  settle(current: Try): void {
-    current.settle();
+  release(current: Try): void {
+    current.release();
     if (current === this.#hedged) this.#hedged = null;
     else if (current === this.#main) {
       this.#main = this.#hedged;
@@ -155,23 +159,23 @@ export class Tries {
   }
 
   /** Abandons the other try of a hedged pair after one has received a response. */
-  settleOther(current: Try): void {
+  abandonOther(current: Try): void {
     if (this.#hedgeTimer !== null) clearTimeout(this.#hedgeTimer);
     const other = current === this.#main ? this.#hedged : this.#main;
     if (other === null) return;
     other.abandon();
-    this.settle(other);
+    this.release(other);
   }
 
   /** Updates latency, capacity and health from a response. `status` is null if a gRPC status follows at its end. */
   recordResponse(current: Try, status: number | null): void {
-    const { plan, request } = this.#scope;
-    const { hedgeAfter } = plan.rules;
+    const { backend, request } = this.#scope;
+    const { hedgePercentile } = backend.rules;
     // For a hedged pair, measure the first try: its latency would have been at least this.
     const { elapsedMs } = this.#main ?? current;
-    if (hedgeAfter !== null && isPlainRead(request) && !current.isLongPoll)
-      plan.hedgeAfterMs = updatePercentile(plan.hedgeAfterMs, elapsedMs, hedgeAfter);
-    this.settleOther(current);
+    if (hedgePercentile !== null && isPlainRead(request) && !current.isLongPoll)
+      backend.hedgeAfterMs = updatePercentile(backend.hedgeAfterMs, elapsedMs, hedgePercentile);
+    this.abandonOther(current);
     this.#accounting.setUpstreamTime(current.elapsedMs);
     current.recordLatency(status === 503);
     if (status !== null) current.target.recordStatus(status);
@@ -180,17 +184,17 @@ export class Tries {
   /** Called when a try's timer fires. Returns its extra time, or its outcome (EXCHANGE-3, EXCHANGE-5, EXCHANGE-6). */
   timedOut(attempt: Attempt): SpanMs | TryEnd {
     const current = this.of(attempt);
-    const { context, plan } = this.#scope;
-    const leftMs = timeLeftMs(plan, this.#accounting.arrivedAt);
+    const { context, backend } = this.#scope;
+    const leftMs = timeLeftMs(backend, this.#accounting.arrivedAt);
     if (current === null || leftMs <= 0) return attempt.timeoutOutcome;
-    const { tryTimeoutMs } = plan.route.rules;
-    const { dataStores } = plan.route;
-    const hasTimedOut = isOverdue(plan.route.rules, current.elapsedMs);
+    const { tryTimeoutMs } = backend.route.rules;
+    const { dataStores } = backend.route;
+    const hasTimedOut = isOverdue(backend.route.rules, current.elapsedMs);
     if (!attempt.wasSent)
       return hasTimedOut ? attempt.timeoutOutcome : Math.min(tryTimeoutMs - current.elapsedMs, leftMs);
     if (current.isWrite && !hasTimedOut) context.primaries.suspect(dataStores);
     // A gRPC stream may wait for its first message without any limit.
-    if (current.request.isCall) current.watch(() => silenceLimitMs(this.#scope));
+    if (current.request.isCall) current.watchLiveness(() => livenessTimeoutMs(this.#scope));
     const decision = current.checkProgress({
       mayRetry: this.#mayRetry,
       failover: this.#failoverOf(current),
@@ -215,26 +219,28 @@ export class Tries {
 
   /** Whether a read hangs because the service's primary is gone. A long poll does not count as hanging. */
   #isBlockedByPrimary(current: Try): boolean {
-    const { context, plan } = this.#scope;
+    const { context, backend } = this.#scope;
     return (
       !current.isLongPoll &&
-      (current.hasAwaitedFailover || context.primaries.isFailing(plan.route.dataStores))
+      (current.hasAwaitedFailover || context.primaries.isFailing(backend.route.dataStores))
     );
   }
 
   /** The failover that a read waits for, within the hold time. */
   #failoverOf(current: Try): WaitFacts["failover"] {
     if (current.isWrite || (current.isLongPoll && !current.hasAwaitedFailover)) return undefined;
-    if (holdLeftMs(this.#scope.plan, this.#accounting.arrivedAt) <= 0) return undefined;
+    if (holdLeftMs(this.#scope.backend, this.#accounting.arrivedAt) <= 0) return undefined;
     if (!sessionsAwaitFailover(this.#scope)) return undefined;
-    current.hasAwaitedFailover ||= this.#scope.context.primaries.isFailing(this.#scope.plan.route.dataStores);
+    current.hasAwaitedFailover ||= this.#scope.context.primaries.isFailing(
+      this.#scope.backend.route.dataStores,
+    );
     return { isInPrimaryRegion: current.beganInPrimaryRegion };
   }
 
   /** EXCHANGE-8. Counts a try that lost its connection, and returns whether to stop retrying. */
   isPoisonRequest({ target }: Try): boolean {
-    const { context, plan } = this.#scope;
-    const { dataStores } = plan.route;
+    const { context, backend } = this.#scope;
+    const { dataStores } = backend.route;
     if (this.#dropped++ === 0) this.#firstDroppedAt = monotonicNow();
     target.liveness.probe(probeTimeoutMs);
     context.primaries.suspect(dataStores);
@@ -255,13 +261,13 @@ export class Tries {
    */
   isCausedByPrimary(current: Try): boolean {
     if (this.#abandonedForPrimary === current) return true;
-    const { context, plan } = this.#scope;
-    const { dataStores } = plan.route;
+    const { context, backend } = this.#scope;
+    const { dataStores } = backend.route;
     if (!current.isWrite || dataStores.length === 0) return false;
-    if (plan.writes.isBeforeChange(current)) return true;
+    if (backend.writes.isBeforeChange(current)) return true;
     context.primaries.suspect(dataStores);
     if (context.primaries.isFailing(dataStores)) return true;
-    if (plan.writes.areLimited) plan.writes.areTooMany(current);
+    if (backend.writes.areLimited) backend.writes.areTooMany(current);
     return false;
   }
 
@@ -272,7 +278,7 @@ export class Tries {
 
   get retrySafety(): RetrySafety {
     const { request } = this.#scope;
-    return { idempotent: request.idempotent, replayable: !isStream(request) };
+    return { idempotent: request.idempotent, replayable: !hasStreamedBody(request) };
   }
 
   finish(): void {
@@ -284,6 +290,6 @@ export class Tries {
 
   #end(current: Try | null): void {
     current?.abandon();
-    current?.settle();
+    current?.release();
   }
 }

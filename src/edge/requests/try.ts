@@ -11,7 +11,7 @@ import {
 } from "../../core/traffic/try-timeout.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { Attempt, type AttemptListener } from "../upstreams/attempt.ts";
-import type { ServicePlan } from "../upstreams/service-plan.ts";
+import type { ServiceBackend } from "../upstreams/service-backend.ts";
 import type { WatchedStream } from "../upstreams/stream-watch.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import type { UpstreamChannel, UpstreamRequest } from "../upstreams/upstream-connection.ts";
@@ -30,15 +30,15 @@ export class Try extends Attempt {
   /** The try was kept while its primary was gone. If it outlasts the failover, it hangs on the old primary. */
   hasAwaitedFailover = false;
   /** The routing table when the try began. */
-  readonly #table: ServicePlan["table"];
-  readonly #plan: ServicePlan;
+  readonly #table: ServiceBackend["table"];
+  readonly #backend: ServiceBackend;
   readonly #holdQueue: HoldQueue;
   readonly #isRetry: boolean;
   readonly since: InstantMs = monotonicNow();
   /** When the request was completely sent, and the number of tries waiting for the target at that time, including this one. */
-  #completeAt = this.since;
+  #requestSentAt = this.since;
   #concurrency: number;
-  #isCounted = true;
+  #holdsSlots = true;
   /** The try puts no load on the target: its body streams at the client's speed, or it is a long poll. */
   #isPassive = false;
   #hasResponse = false;
@@ -50,13 +50,13 @@ export class Try extends Attempt {
   /** When the request was sent, or when `checkProgress` last saw its body or response make progress. */
   #progressAt = this.since;
   #checkedAt = this.since;
-  #silentMs: SpanMs = 0;
+  #unreachableMs: SpanMs = 0;
   #watched: WatchedStream | null = null;
   /** For STREAM-1: a chunk has arrived, or the client has yet to take the last one. */
-  #flow: "quiet" | "moved" | "paused" = "quiet";
+  #flow: "idle" | "active" | "paused" = "idle";
 
   constructor(
-    plan: ServicePlan,
+    backend: ServiceBackend,
     upstream: Upstream,
     request: UpstreamRequest,
     timeoutMs: SpanMs,
@@ -64,9 +64,9 @@ export class Try extends Attempt {
     holdQueue: HoldQueue,
     { isRetry, isWrite }: TryKind,
   ) {
-    super(upstream, request, Math.min(timeoutMs, progressCheckEveryMs(plan.route.rules)), listener);
-    this.#plan = plan;
-    this.#table = plan.table;
+    super(upstream, request, Math.min(timeoutMs, progressCheckEveryMs(backend.route.rules)), listener);
+    this.#backend = backend;
+    this.#table = backend.table;
     this.#holdQueue = holdQueue;
     this.target = upstream;
     this.#isRetry = isRetry;
@@ -76,24 +76,24 @@ export class Try extends Attempt {
     this.#kindTracker = upstream.trackerOf(requestKindOf(request.method, request.path));
     this.#trackers = [this.#kindTracker, upstream.tracker];
     for (const tracker of this.#trackers) tracker.inFlight++;
-    if (isRetry) plan.retrying++;
-    if (isWrite) plan.writes.began();
+    if (isRetry) backend.activeRetries++;
+    if (isWrite) backend.writes.began();
   }
 
   override sent(connection: UpstreamChannel): void {
     super.sent(connection);
     const { body, call } = this.request;
     if (this.#kindTracker.isLongPoll) this.#markPassive();
-    const isArriving = call ? call.completeAt === null : body !== null && !Buffer.isBuffer(body);
-    if (!isArriving) return;
+    const isBodyPending = call ? call.completeAt === null : body !== null && !Buffer.isBuffer(body);
+    if (!isBodyPending) return;
     this.#markPassive();
-    if (call) call.onComplete = () => this.#completed();
-    else (body as Readable).once("end", () => this.#completed());
+    if (call) call.onComplete = () => this.#onRequestSent();
+    else (body as Readable).once("end", () => this.#onRequestSent());
   }
 
-  #completed(): void {
+  #onRequestSent(): void {
     if (!this.#isPassive || this.#hasResponse) return;
-    this.#completeAt = monotonicNow();
+    this.#requestSentAt = monotonicNow();
     if (this.#kindTracker.isLongPoll) return;
     this.#markActive();
     this.#concurrency = this.target.activeTries;
@@ -106,31 +106,31 @@ export class Try extends Attempt {
   }
 
   /** Ends the try if its instance falls silent (STREAM-1). */
-  watch(limitMs: () => SpanMs): void {
-    if (this.#watched !== null || !this.#isCounted) return;
+  watchLiveness(timeoutMs: () => SpanMs): void {
+    if (this.#watched !== null || !this.#holdsSlots) return;
     const isActive = () => {
       const flow = this.#flow;
-      if (flow === "moved") this.#flow = "quiet";
-      return flow !== "quiet";
+      if (flow === "active") this.#flow = "idle";
+      return flow !== "idle";
     };
-    this.#watched = { isActive, limitMs, close: () => this.cut() };
+    this.#watched = { isActive, timeoutMs, close: () => this.destroy() };
     this.target.streams.add(this.#watched);
   }
 
   override chunk(bytes: Buffer): boolean {
     const canWriteMore = super.chunk(bytes);
-    this.#flow = canWriteMore ? "moved" : "paused";
+    this.#flow = canWriteMore ? "active" : "paused";
     return canWriteMore;
   }
 
   override resume(): void {
-    this.#flow = "moved";
+    this.#flow = "active";
     super.resume();
   }
 
   /** Stops counting the try against the upstream's concurrency limit. */
   #markPassive(): void {
-    if (!this.#isCounted || this.#isPassive) return;
+    if (!this.#holdsSlots || this.#isPassive) return;
     const hasWaiters = this.#hasWaiters;
     this.#isPassive = true;
     this.target.pool.markPassive();
@@ -145,13 +145,13 @@ export class Try extends Attempt {
   /** Updates the upstream's latency and capacity estimates. `dropped`: the target refused the try or did not respond. */
   recordLatency(dropped: boolean): void {
     const now = monotonicNow();
-    const tookMs = now - this.#completeAt;
+    const tookMs = now - this.#requestSentAt;
     const isPassive = this.#isPassive;
-    const isSlow = progressCheckEveryMs(this.#plan.route.rules) <= tookMs;
+    const isSlow = progressCheckEveryMs(this.#backend.route.rules) <= tookMs;
     if (!dropped) {
       for (const tracker of this.#trackers)
-        tracker.record({ since: this.#completeAt, now, isSlow, isPassive });
-      this.#leaveTrackers();
+        tracker.record({ since: this.#requestSentAt, now, isSlow, isPassive });
+      this.#untrack();
     }
     // A slow try that was alone at its target cannot have been queued.
     const isSlowWithoutLoad = isSlow && this.#concurrency === 1;
@@ -160,7 +160,7 @@ export class Try extends Attempt {
       this.target.recordLatency(tookMs, this.#concurrency, dropped);
   }
 
-  #leaveTrackers(): void {
+  #untrack(): void {
     for (const tracker of this.#trackers) tracker.inFlight--;
     this.#trackers = [];
   }
@@ -174,52 +174,52 @@ export class Try extends Attempt {
   checkProgress(facts: Omit<WaitFacts, "quietMs" | "silentMs" | "target" | "isEjected">): WaitDecision {
     const { target, isWaitingForClient } = this;
     // A server stream may begin at any time, so only the deadline of a call limits it, unless the service sets a limit.
-    const serviceRules = this.#plan.rulesSince(this.since);
+    const serviceRules = this.#backend.rulesSince(this.since);
     const rules = this.request.isCall
       ? { answerTimeoutMs: Number.POSITIVE_INFINITY, ...serviceRules }
       : serviceRules;
     const now = monotonicNow();
     // A body that stalls midway is left to the client's own deadline.
     if (this.hasProgressed() || isWaitingForClient) this.#progressAt = now;
-    const quietMs = now - this.#progressAt;
+    const noProgressMs = now - this.#progressAt;
     const { isLongPoll } = this.#kindTracker;
-    const isAlive = target.liveness.isResponsiveSince(this.#completeAt);
-    if (!this.#isPassive && this.#kindTracker.detectLongPoll(this.#completeAt, target.tracker, isAlive))
+    const isAlive = target.liveness.isResponsiveSince(this.#requestSentAt);
+    if (!this.#isPassive && this.#kindTracker.detectLongPoll(this.#requestSentAt, target.tracker, isAlive))
       this.#markPassive();
     if (isLongPoll !== this.#kindTracker.isLongPoll) this.#holdQueue.wakeAll();
-    const hangs = !this.#isPassive && target.tracker.isStuck(this.#completeAt, target.activeTries);
+    const hangs = !this.#isPassive && target.tracker.isStuck(this.#requestSentAt, target.activeTries);
     const observed = target.liveness.since(this.#checkedAt);
     // A target that responds to probes while its requests hang counts as one that only accepts connections.
     const liveness = observed === "answers" && hangs ? "accepts" : observed;
     // A very late call means that this process stalled, and could not have received anything from the target.
     const watchedMs = Math.min(now - this.#checkedAt, rules.tryTimeoutMs);
-    const silentMs = liveness === "silent" ? Math.min(quietMs, this.#silentMs + watchedMs) : 0;
-    this.#silentMs = silentMs;
+    const unreachableMs = liveness === "silent" ? Math.min(noProgressMs, this.#unreachableMs + watchedMs) : 0;
+    this.#unreachableMs = unreachableMs;
     this.#checkedAt = now;
     const decision = decideWait(rules, {
       ...facts,
-      quietMs,
-      silentMs,
+      quietMs: noProgressMs,
+      silentMs: unreachableMs,
       target: liveness,
       isEjected: target.isEjected,
     });
     if (isWaitingForClient || decision.kind === "leave" || decision.kind === "too-slow") return decision;
     target.liveness.probe(decision.forMs);
-    if (isOverdue(rules, quietMs) && !this.#isOverdue) this.#becomeOverdue(decision.kind === "doubt");
+    if (isOverdue(rules, noProgressMs) && !this.#isOverdue) this.#becomeOverdue(decision.kind === "doubt");
     return decision;
   }
 
   /** Releases the try's retry and write slots (SAFE-16), and counts it as a sign of overload (LIMIT-4) or of a failing target. */
   #becomeOverdue(isFailing: boolean): void {
     this.#isOverdue = true;
-    if (this.#isRetry) this.#plan.retrying--;
-    if (this.isWrite) this.#plan.writes.ended(this);
+    if (this.#isRetry) this.#backend.activeRetries--;
+    if (this.isWrite) this.#backend.writes.ended(this);
     if (isFailing || !this.#isPassive) this.recordLatency(true);
     if (isFailing) this.target.failed();
   }
 
   get beganInPrimaryRegion(): boolean {
-    return this.#plan.route.dataStores.some(
+    return this.#backend.route.dataStores.some(
       (name) => this.#table.stores[name]?.writer?.region === this.target.region,
     );
   }
@@ -229,21 +229,21 @@ export class Try extends Attempt {
   }
 
   get timeoutMs(): SpanMs {
-    return this.#plan.route.rules.tryTimeoutMs;
+    return this.#backend.route.rules.tryTimeoutMs;
   }
 
   /** Releases the try's slots and budgets. Further calls do nothing. */
-  settle(): void {
-    if (!this.#isCounted) return;
+  release(): void {
+    if (!this.#holdsSlots) return;
     const hasWaiters = this.#hasWaiters;
-    this.#isCounted = false;
-    this.#leaveTrackers();
+    this.#holdsSlots = false;
+    this.#untrack();
     this.target.inFlight--;
     if (this.#watched !== null) this.target.streams.delete(this.#watched);
     if (this.#isPassive) this.#markActive();
     if (!this.#isOverdue) {
-      if (this.#isRetry) this.#plan.retrying--;
-      if (this.isWrite) this.#plan.writes.ended(this);
+      if (this.#isRetry) this.#backend.activeRetries--;
+      if (this.isWrite) this.#backend.writes.ended(this);
     }
     if (hasWaiters) this.#holdQueue.wakeSome(1);
   }
@@ -251,6 +251,6 @@ export class Try extends Attempt {
   /** Whether a held request may be waiting for this try's slot. */
   get #hasWaiters(): boolean {
     if (this.#holdQueue.held === 0) return false;
-    return !this.target.hasCapacity("standard") || (this.isWrite && this.#plan.writes.areLimited);
+    return !this.target.hasCapacity("standard") || (this.isWrite && this.#backend.writes.areLimited);
   }
 }

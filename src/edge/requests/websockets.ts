@@ -7,16 +7,16 @@
  *   survives a change of primary, unless its instance is lost at that time.
  * - WEBSOCKET-3. A WebSocket closes after `drainMs` when its region, or that of the edge, is drained, or its target or service is
  *   gone.
- * - A WebSocket closes after `quietForMs` without traffic.
+ * - A WebSocket closes after `idleTimeoutMs` without traffic.
  */
 import type { Socket } from "node:net";
 import type { RegionState, RoutingTable } from "../../core/model/routing.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Responder } from "../clients/responder.ts";
 import { writeNow } from "../clients/slab.ts";
-import type { WebSocketEnd } from "../clients/websocket.ts";
+import type { WebSocketPeer } from "../clients/websocket.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
-import type { ServicePlan } from "../upstreams/service-plan.ts";
+import type { ServiceBackend } from "../upstreams/service-backend.ts";
 
 const sweepEveryMs = 500;
 /** A target that leaves the table this soon after a change of primary, and is not drained, was lost with its region. */
@@ -24,14 +24,14 @@ const lostWithinMs = 60_000;
 
 /** The route that a WebSocket was opened on. */
 export interface WebSocketRoute {
-  readonly plan: ServicePlan;
+  readonly backend: ServiceBackend;
   readonly region: string;
   readonly url: string;
 }
 
 export interface WebSocketLimits {
   readonly webSocketsMax: number;
-  readonly quietForMs: number;
+  readonly idleTimeoutMs: number;
   readonly drainMs: number;
 }
 
@@ -39,7 +39,7 @@ export interface WebSocketLimits {
 export interface WebSocketUpgrade {
   readonly client: Responder;
   readonly headers: readonly string[];
-  readonly upstream: WebSocketEnd;
+  readonly upstream: WebSocketPeer;
   readonly upstreamBytes: Buffer | null;
 }
 
@@ -81,13 +81,13 @@ export class WebSockets {
   }
 
   /** `changed`: the data stores whose primary has changed. */
-  follow(table: RoutingTable, changed: readonly string[]): void {
+  applyTable(table: RoutingTable, changed: readonly string[]): void {
     const now = monotonicNow();
     const closeAt = now + this.#limits.drainMs;
     for (const session of this.#open) {
-      if (session.route.plan.route.dataStores.some((store) => changed.includes(store)))
-        session.changedAt = now;
-      const because = closeReason(session.route, table, now < session.changedAt + lostWithinMs);
+      if (session.route.backend.route.dataStores.some((store) => changed.includes(store)))
+        session.primaryChangedAt = now;
+      const because = closeReason(session.route, table, now < session.primaryChangedAt + lostWithinMs);
       if (because !== null) session.end(because);
       else session.scheduleClose(drainReason(session.route, table, this.#ownRegion), closeAt);
     }
@@ -105,35 +105,35 @@ export class WebSockets {
 
   #sweep(): void {
     const now = monotonicNow();
-    for (const session of this.#open) session.sweep(now, this.#limits.quietForMs);
+    for (const session of this.#open) session.sweep(now, this.#limits.idleTimeoutMs);
   }
 }
 
 /** Why the WebSocket must close at once, or null (WEBSOCKET-2). */
 function closeReason(
-  { plan, region }: WebSocketRoute,
+  { backend, region }: WebSocketRoute,
   table: RoutingTable,
   isAfterChange: boolean,
 ): string | null {
-  const { mode, targets } = plan.route;
+  const { mode, targets } = backend.route;
   if (mode === "static" || mode === "off") return "mode";
   const state = table.regions[region];
   if (state === "forbidden" || state === "fenced") return `region ${state}`;
-  const hasDrain = [region, `${region}/${plan.name}`].some((name) => table.drains?.[name] !== undefined);
+  const hasDrain = [region, `${region}/${backend.name}`].some((name) => table.drains?.[name] !== undefined);
   const isLost = !hasDrain && !targets.some((target) => target.region === region);
   return isAfterChange && isLost ? "writer changed" : null;
 }
 
 /** WEBSOCKET-3. */
 function drainReason(
-  { plan, region, url }: WebSocketRoute,
+  { backend, region, url }: WebSocketRoute,
   table: RoutingTable,
   ownRegion: string,
 ): string | null {
-  if (table.services[plan.name] === undefined) return "service gone";
+  if (table.services[backend.name] === undefined) return "service gone";
   if (isDrained(table.regions[region])) return "region drained";
   if (isDrained(table.regions[ownRegion])) return "edge drained";
-  const isTarget = plan.route.targets.some((target) => target.region === region && target.url === url);
+  const isTarget = backend.route.targets.some((target) => target.region === region && target.url === url);
   return isTarget ? null : "target gone";
 }
 
@@ -144,9 +144,9 @@ function isDrained(state: RegionState | undefined): boolean {
 class WebSocketSession {
   readonly route: WebSocketRoute;
   /** When a data store of its service last got another primary. */
-  changedAt = Number.NEGATIVE_INFINITY;
-  readonly #client: WebSocketEnd;
-  readonly #upstream: WebSocketEnd;
+  primaryChangedAt = Number.NEGATIVE_INFINITY;
+  readonly #client: WebSocketPeer;
+  readonly #upstream: WebSocketPeer;
   readonly #onEnd: (because: string) => void;
   #transferredBytes = 0;
   #activeAt = monotonicNow();
@@ -156,8 +156,8 @@ class WebSocketSession {
   #isFinished = false;
 
   constructor(
-    client: WebSocketEnd,
-    upstream: WebSocketEnd,
+    client: WebSocketPeer,
+    upstream: WebSocketPeer,
     route: WebSocketRoute,
     onEnd: (because: string) => void,
   ) {
@@ -177,7 +177,7 @@ class WebSocketSession {
   }
 
   /** Copies bytes in one direction (WEBSOCKET-1). */
-  #pipe(from: WebSocketEnd, to: Socket, name: string): void {
+  #pipe(from: WebSocketPeer, to: Socket, name: string): void {
     const { socket } = from;
     from.onBytes = (bytes) => {
       if (!writeNow(to, bytes)) socket.pause();
@@ -203,12 +203,12 @@ class WebSocketSession {
     else this.#scheduledClose ??= { because, at };
   }
 
-  sweep(now: number, quietForMs: number): void {
+  sweep(now: number, idleTimeoutMs: number): void {
     // Reads the byte counters of the sockets, so that no work is done per byte.
     const bytes = this.#client.socket.bytesRead + this.#upstream.socket.bytesRead;
     if (this.#transferredBytes !== bytes) this.#activeAt = now;
     this.#transferredBytes = bytes;
-    if (this.#activeAt + quietForMs < now) this.end("quiet");
+    if (this.#activeAt + idleTimeoutMs < now) this.end("quiet");
     else if (this.#scheduledClose !== null && this.#scheduledClose.at < now)
       this.end(this.#scheduledClose.because);
   }

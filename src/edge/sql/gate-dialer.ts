@@ -20,7 +20,7 @@ import { KnownServers } from "../../host/trust/known-servers.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import type { ExpectedPeer } from "../../host/trust/peer.ts";
 import { reset } from "../clients/reset.ts";
-import { connectWithSlab, type OnBytes } from "../clients/slab.ts";
+import { connectWithSharedBuffer, type OnBytes } from "../clients/slab.ts";
 import type { Path, Paths } from "../links/paths.ts";
 import { logEvent } from "../telemetry/process-log.ts";
 import { LocalSocket } from "./local-socket.ts";
@@ -150,7 +150,7 @@ export class GateDialer {
     if (credentials === null || !isEncrypted) {
       const plain = tunnel
         ? overTunnel(LocalSocket.pair(), tunnel).on("data", onBytes)
-        : connectWithSlab(options, onBytes);
+        : connectWithSharedBuffer(options, onBytes);
       return plain.on("connect", onReady);
     }
     const authority = `${host}:${port}`;

@@ -21,12 +21,12 @@ const servicesPerMessage = 64;
 
 const { keys, base } = workerData as ThreadOptions;
 const reader = new TableReader();
-let last: ParsedTable | null = null;
-let adopted: Services = {};
+let lastParsed: ParsedTable | null = null;
+let baseline: Services = {};
 
 async function read(bytes: Uint8Array): Promise<FromThread> {
   const outcome = await reader.read(textOf(bytes));
-  last = outcome.kind === "parsed" ? outcome : null;
+  lastParsed = outcome.kind === "parsed" ? outcome : null;
   if (outcome.kind === "malformed") return outcome;
   const { table, keyId, signature } = outcome.signed;
   const { services, ...head } = table;
@@ -35,7 +35,7 @@ async function read(bytes: Uint8Array): Promise<FromThread> {
     head,
     keyId,
     signature,
-    names: sameNames(adopted, services) ? null : Object.keys(services),
+    names: sameNames(baseline, services) ? null : Object.keys(services),
     changed: outcome.changed.length,
     invalid: keys === null ? "" : verifyTable(outcome.signed, keys, outcome.canonical),
     digest: sha256(outcome.digestInput),
@@ -43,16 +43,16 @@ async function read(bytes: Uint8Array): Promise<FromThread> {
 }
 
 function changedFrom(from: number): FromThread {
-  const services = last?.signed.table.services ?? {};
-  const names = last?.changed.slice(from, from + servicesPerMessage) ?? [];
+  const services = lastParsed?.signed.table.services ?? {};
+  const names = lastParsed?.changed.slice(from, from + servicesPerMessage) ?? [];
   return {
     kind: "changed",
-    services: names.map((name) => changeOf(name, adoptedOf(name), services[name] as ServiceRoute)),
+    services: names.map((name) => changeOf(name, baselineRouteOf(name), services[name] as ServiceRoute)),
   };
 }
 
-function adoptedOf(name: string): ServiceRoute | null {
-  return Object.hasOwn(adopted, name) ? (adopted[name] as ServiceRoute) : null;
+function baselineRouteOf(name: string): ServiceRoute | null {
+  return Object.hasOwn(baseline, name) ? (baseline[name] as ServiceRoute) : null;
 }
 
 /** Compares by identity, because the reader reuses the objects of unchanged fields. */
@@ -62,8 +62,8 @@ function changeOf(name: string, previous: ServiceRoute | null, route: ServiceRou
   const fields = Object.entries(route).filter(
     ([key, field]) => !Object.hasOwn(previousFields, key) || previousFields[key] !== field,
   );
-  const gone = Object.keys(previous).filter((key) => !Object.hasOwn(route, key));
-  return { name, fields: Object.fromEntries(fields), gone };
+  const removedFields = Object.keys(previous).filter((key) => !Object.hasOwn(route, key));
+  return { name, fields: Object.fromEntries(fields), gone: removedFields };
 }
 
 function sameNames(one: Services, other: Services): boolean {
@@ -72,21 +72,21 @@ function sameNames(one: Services, other: Services): boolean {
   return names.length === others.length && names.every((name, at) => name === others[at]);
 }
 
-function adopt(): void {
-  if (!last) return;
-  reader.adopt(last);
-  adopted = last.signed.table.services;
+function setBaseline(): void {
+  if (!lastParsed) return;
+  reader.setBaseline(lastParsed);
+  baseline = lastParsed.signed.table.services;
 }
 
 async function handleMessage(message: ToThread): Promise<void> {
   if (message.kind === "read") parentPort?.postMessage(await read(message.bytes));
   else if (message.kind === "tell") parentPort?.postMessage(changedFrom(message.from));
-  else adopt();
+  else setBaseline();
 }
 
 async function begin(): Promise<void> {
   await read(base);
-  adopt();
+  setBaseline();
   parentPort?.postMessage({ kind: "ready" } satisfies FromThread);
 }
 

@@ -70,9 +70,9 @@ export class TableHolder {
     for (const bytes of await holder.#store.newestFirst()) {
       // Read on this thread: there are no clients yet, and a new thread would take longer.
       const loaded = await holder.#loader.readInline(bytes);
-      if (loaded.kind === "malformed" || loaded.invalid !== "") continue;
+      if (loaded.kind === "malformed" || loaded.signatureError !== "") continue;
       if (acceptDigested(null, loaded.signed.table, loaded.digest).kind !== "take") continue;
-      holder.#adopt(loaded, bytes);
+      holder.#setCurrent(loaded, bytes);
       break;
     }
     holder.setKeys(keys);
@@ -114,7 +114,7 @@ export class TableHolder {
   async storeEvacuation(region: string, bytes: Uint8Array): Promise<ApplyOutcome> {
     const loaded = await this.#enqueue(() => this.#loader.read(bytes));
     if (loaded.kind === "malformed") return this.#refuse("shape", loaded.because);
-    if (loaded.invalid !== "") return this.#refuse("signature", loaded.invalid);
+    if (loaded.signatureError !== "") return this.#refuse("signature", loaded.signatureError);
     if (loaded.signed.table.regions[region] !== "drained")
       return this.#refuse("evacuation", `the table does not drain ${region}`);
     const name = `${encodeURIComponent(region)}.json`;
@@ -137,10 +137,10 @@ export class TableHolder {
     await this.#loader.close();
   }
 
-  #adopt(loaded: LoadedTable, bytes: Uint8Array): void {
+  #setCurrent(loaded: LoadedTable, bytes: Uint8Array): void {
     this.#signed = loaded.signed;
     this.#bytes = bytes;
-    loaded.adopt();
+    loaded.setAsBaseline();
   }
 
   #enqueue<T>(task: () => Promise<T>): Promise<T> {
@@ -154,17 +154,17 @@ export class TableHolder {
     if (this.#signed !== null && Buffer.compare(bytes, this.#bytes) === 0)
       return { kind: "unchanged", generation: this.table?.generation ?? 0 };
     const staged = this.#saver.stage(bytes);
-    const verdict = await this.#validate(bytes).catch(async (error: unknown) => {
+    const decision = await this.#validate(bytes).catch(async (error: unknown) => {
       await this.#saver.discard(staged);
       throw error;
     });
-    if (verdict.kind !== "take") {
+    if (decision.kind !== "accepted") {
       await this.#saver.discard(staged);
-      return verdict;
+      return decision;
     }
-    const [before, next] = [this.table, verdict.read.signed.table];
+    const [before, next] = [this.table, decision.loaded.signed.table];
     await this.#saver.save(staged, bytes, next);
-    this.#adopt(verdict.read, bytes);
+    this.#setCurrent(decision.loaded, bytes);
     this.#metrics.count("holdfast_edge_tables_total", { outcome: "applied" });
     for (const listener of this.#listeners) listener(next, before);
     return { kind: "applied", generation: next.generation };
@@ -172,16 +172,16 @@ export class TableHolder {
 
   async #validate(
     bytes: Uint8Array,
-  ): Promise<ApplyOutcome | { readonly kind: "take"; readonly read: LoadedTable }> {
+  ): Promise<ApplyOutcome | { readonly kind: "accepted"; readonly loaded: LoadedTable }> {
     const loaded = await this.#loader.read(bytes);
     if (loaded.kind === "malformed") return this.#refuse("shape", loaded.because);
-    if (loaded.invalid !== "") return this.#refuse("signature", loaded.invalid);
+    if (loaded.signatureError !== "") return this.#refuse("signature", loaded.signatureError);
     const next = loaded.signed.table;
-    const verdict = acceptDigested(this.table, next, loaded.digest);
-    if (verdict.kind === "unchanged") return { kind: "unchanged", generation: next.generation };
-    return verdict.kind === "refuse"
-      ? this.#refuse(verdict.reason, verdict.because)
-      : { kind: "take", read: loaded };
+    const decision = acceptDigested(this.table, next, loaded.digest);
+    if (decision.kind === "unchanged") return { kind: "unchanged", generation: next.generation };
+    return decision.kind === "refuse"
+      ? this.#refuse(decision.reason, decision.because)
+      : { kind: "accepted", loaded };
   }
 
   #refuse(reason: string, because: string): ApplyOutcome {

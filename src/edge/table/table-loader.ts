@@ -19,11 +19,11 @@ export interface LoadedTable {
   readonly kind: "parsed";
   readonly signed: SignedTable;
   /** Why the signature is invalid. The string is empty if the signature is valid, or was not checked. */
-  readonly invalid: string;
+  readonly signatureError: string;
   /** The digest computed from the content, not the one that the table states. */
   readonly digest: string;
   /** Makes this the table that the next one is compared with. */
-  adopt(): void;
+  setAsBaseline(): void;
 }
 
 type Services = RoutingTable["services"];
@@ -76,7 +76,7 @@ interface ReadingThread {
   /** The services of the table that the thread has adopted. */
   services: Services;
   /** The callback for the pending response. There is at most one, because tables are applied sequentially. */
-  waiting: ((response: ThreadResponse | null) => void) | null;
+  onResponse: ((response: ThreadResponse | null) => void) | null;
 }
 
 /** The size of about a hundred services. A smaller table is read in a few milliseconds, and a thread costs 10 MB. */
@@ -118,10 +118,10 @@ export class TableLoader {
     return {
       kind: "parsed",
       signed,
-      invalid: this.#keys === null ? "" : verifyTable(signed, this.#keys, canonical),
+      signatureError: this.#keys === null ? "" : verifyTable(signed, this.#keys, canonical),
       digest: sha256(digestInput),
-      adopt: () => {
-        this.#reader.adopt(read);
+      setAsBaseline: () => {
+        this.#reader.setBaseline(read);
         if (bytes.length >= threadMinBytes) this.#thread ??= this.#start(bytes, signed.table.services);
       },
     };
@@ -142,9 +142,9 @@ export class TableLoader {
       if (response?.kind !== "parsed") return null;
       const changed = new Map<string, ServiceRoute>();
       while (changed.size < response.changed) {
-        const more = await request(thread, { kind: "tell", from: changed.size });
-        if (more?.kind !== "changed" || more.services.length === 0) return null;
-        for (const service of more.services)
+        const batch = await request(thread, { kind: "tell", from: changed.size });
+        if (batch?.kind !== "changed" || batch.services.length === 0) return null;
+        for (const service of batch.services)
           changed.set(service.name, routeOf(thread.services[service.name], service));
       }
       return assembleTable(thread, response, changed);
@@ -161,11 +161,11 @@ export class TableLoader {
       execArgv: [],
     });
     worker.unref();
-    const thread: ReadingThread = { worker, isReady: false, services, waiting: null };
+    const thread: ReadingThread = { worker, isReady: false, services, onResponse: null };
     const deliver = (response: ThreadResponse | null): void => {
-      const { waiting } = thread;
-      thread.waiting = null;
-      waiting?.(response);
+      const { onResponse } = thread;
+      thread.onResponse = null;
+      onResponse?.(response);
     };
     worker.on("message", (message: FromThread) => {
       if (message.kind === "ready") thread.isReady = true;
@@ -187,7 +187,7 @@ export class TableLoader {
 /** Resolves with null if the thread has exited. */
 function request(thread: ReadingThread, message: ToThread): Promise<ThreadResponse | null> {
   return new Promise((resolve) => {
-    thread.waiting = resolve;
+    thread.onResponse = resolve;
     thread.worker.postMessage(message);
   });
 }
@@ -196,10 +196,13 @@ export function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("utf8");
 }
 
-function routeOf(before: ServiceRoute | undefined, { fields, gone }: ChangedService): ServiceRoute {
-  if (gone === null) return fields as ServiceRoute;
+function routeOf(
+  before: ServiceRoute | undefined,
+  { fields, gone: removedFields }: ChangedService,
+): ServiceRoute {
+  if (removedFields === null) return fields as ServiceRoute;
   const route = { ...(before as ServiceRoute), ...fields };
-  for (const field of gone) delete (route as Partial<Record<string, unknown>>)[field];
+  for (const field of removedFields) delete (route as Partial<Record<string, unknown>>)[field];
   return route;
 }
 
@@ -208,7 +211,7 @@ function assembleTable(
   response: ValidTable,
   changed: ReadonlyMap<string, ServiceRoute>,
 ): LoadedTable {
-  const { head, names, keyId, signature, invalid, digest } = response;
+  const { head, names, keyId, signature, invalid: signatureError, digest } = response;
   const services = Object.fromEntries(
     (names ?? Object.keys(thread.services)).map((name) => [
       name,
@@ -218,9 +221,9 @@ function assembleTable(
   return {
     kind: "parsed",
     signed: { table: { ...head, services } as RoutingTable, keyId, signature },
-    invalid,
+    signatureError,
     digest,
-    adopt: () => {
+    setAsBaseline: () => {
       thread.services = services;
       thread.worker.postMessage({ kind: "adopt" } satisfies ToThread);
     },

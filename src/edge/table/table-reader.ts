@@ -37,9 +37,9 @@ export interface InvalidTable {
  * Changed services per turn of the event loop. Each takes 40 microseconds with a warm compiler and 300 with a cold one: 0.6 to 5
  * ms a turn.
  */
-const changedPerTurn = 16;
+const changedPerBatch = 16;
 /** Unchanged services per turn. Comparing the text of one takes 4 microseconds. */
-const comparedPerTurn = 512;
+const comparedPerBatch = 512;
 
 export class TableReader {
   #cache: ReadonlyMap<string, CachedService> = new Map();
@@ -58,7 +58,7 @@ export class TableReader {
       if (previous?.text === routeText) {
         services.set(name, previous);
         compared++;
-        if (compared % comparedPerTurn === 0) await nextTurn();
+        if (compared % comparedPerBatch === 0) await nextTurn();
         continue;
       }
       const read = readRoute(name, route);
@@ -66,7 +66,7 @@ export class TableReader {
       const merged = previous ? reuseEqualFields(previous.route, read.route) : read.route;
       services.set(name, { text: routeText, route: merged, canonical: canonicalJson(route) });
       changed.push(name);
-      if (changed.length % changedPerTurn === 0) await nextTurn();
+      if (changed.length % changedPerBatch === 0) await nextTurn();
     }
     await nextTurn();
     const table: RoutingTable = {
@@ -74,21 +74,21 @@ export class TableReader {
       // `fromEntries` and not assignment, because a service may be called `__proto__`.
       services: Object.fromEntries([...services].map(([name, { route }]) => [name, route])),
     };
-    const pieces = piecesOf(table, services);
-    const canonical = join(pieces);
+    const members = jsonMembersOf(table, services);
+    const canonical = objectText(members);
     await nextTurn();
     return {
       kind: "parsed",
       signed: { ...parsed.signed, table },
       canonical,
-      digestInput: join(pieces.filter(([key]) => key !== "digest")),
+      digestInput: objectText(members.filter(([key]) => key !== "digest")),
       changed,
       services,
     };
   }
 
   /** Makes `read` the table that the next one is compared with. Called for each applied table. */
-  adopt(read: ParsedTable): void {
+  setBaseline(read: ParsedTable): void {
     this.#cache = read.services;
   }
 }
@@ -104,25 +104,30 @@ function reuseEqualFields(previous: ServiceRoute, route: ServiceRoute): ServiceR
   return Object.fromEntries(fields) as unknown as ServiceRoute;
 }
 
-type Piece = readonly [key: string, text: string];
+type JsonMember = readonly [key: string, text: string];
 
 /** The members of the canonical JSON, with the known texts of unchanged services. */
-function piecesOf(table: RoutingTable, services: ReadonlyMap<string, CachedService>): readonly Piece[] {
+function jsonMembersOf(
+  table: RoutingTable,
+  services: ReadonlyMap<string, CachedService>,
+): readonly JsonMember[] {
   return Object.entries(table)
-    .map(([key, value]): Piece => [key, key === "services" ? servicesText(services) : canonicalJson(value)])
+    .map(
+      ([key, value]): JsonMember => [key, key === "services" ? servicesText(services) : canonicalJson(value)],
+    )
     .sort(byKey);
 }
 
 function servicesText(services: ReadonlyMap<string, CachedService>): string {
-  return join([...services].map(([name, { canonical }]): Piece => [name, canonical]).sort(byKey));
+  return objectText([...services].map(([name, { canonical }]): JsonMember => [name, canonical]).sort(byKey));
 }
 
-function join(pieces: readonly Piece[]): string {
-  return `{${pieces.map(([key, text]) => `${JSON.stringify(key)}:${text}`).join(",")}}`;
+function objectText(members: readonly JsonMember[]): string {
+  return `{${members.map(([key, text]) => `${JSON.stringify(key)}:${text}`).join(",")}}`;
 }
 
 /** Orders by UTF-16 code units, as RFC 8785 requires. */
-function byKey([a]: Piece, [b]: Piece): number {
+function byKey([a]: JsonMember, [b]: JsonMember): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
 }

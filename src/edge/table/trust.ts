@@ -113,8 +113,8 @@ export class Trust {
 
   /** Applies a signed update. Resolves with why it was refused or not saved, or with "" once it is in effect and durable. */
   async applyUpdate({ trust: text, keyId, signature }: SignedTrust): Promise<string> {
-    const invalid = verifyText(text, keyId, signature, this.keys);
-    if (invalid !== "") return invalid;
+    const signatureError = verifyText(text, keyId, signature, this.keys);
+    if (signatureError !== "") return signatureError;
     const update = readAs<TrustNotice>(updateSchema, text);
     if (update === null) return "the body is not a valid trust update";
     if (update.number < this.number)

@@ -24,7 +24,7 @@ export class RouteConnection {
   }
 
   /** While `target` is null, nothing from the client is forwarded. Responses still pass. */
-  follow(target: Address | null): void {
+  setTarget(target: Address | null): void {
     this.#target = target;
     if (this.#client.destroyed) return;
     const server = this.#server;
@@ -64,14 +64,14 @@ export class RouteConnection {
     socket.once("connect", () => {
       server.isConnected = true;
       socket.pipe(this.#client);
-      this.follow(this.#target);
+      this.setTarget(this.#target);
     });
     socket.once("close", (hadError) => {
       if (this.#server !== server) return;
       if (server.isConnected) return hadError ? this.close() : this.#client.destroySoon();
       // The client has sent nothing yet, so it can wait for this server or for the next primary's.
       this.#server = null;
-      this.#redialTimer = setTimeout(() => this.follow(this.#target), redialMs);
+      this.#redialTimer = setTimeout(() => this.setTarget(this.#target), redialMs);
     });
   }
 }

@@ -21,7 +21,7 @@ interface Route {
 /** Limit per route, because its connections share the process's file descriptors with the gates. */
 const connectionsMax = 4096;
 /** Polling interval. A gate closes by its own clock, at least 100 ms before the lease expires. */
-const gatesEveryMs = 25;
+const fenceCheckEveryMs = 25;
 
 export class TcpRoutes {
   readonly #routes = new Map<string, Route>();
@@ -45,24 +45,24 @@ export class TcpRoutes {
       if (config) route.config = config;
       else this.#close(key, route);
     }
-    this.follow(this.#table);
+    this.applyTable(this.#table);
     const problems: string[] = [];
     for (const [key, config] of wanted)
       if (!this.#routes.has(key))
         await this.#open(key, config).catch((error: Error) => problems.push(error.message));
     clearInterval(this.#timer);
     if (this.#routes.size > 0)
-      this.#timer = setInterval(() => this.follow(this.#table), gatesEveryMs).unref();
+      this.#timer = setInterval(() => this.applyTable(this.#table), fenceCheckEveryMs).unref();
     return problems;
   }
 
-  follow(table: RoutingTable | null): void {
+  applyTable(table: RoutingTable | null): void {
     this.#table = table;
     for (const route of this.#routes.values()) {
       const target = this.#targetOf(route);
       if (target === route.target) continue;
       route.target = target;
-      for (const connection of route.connections) connection.follow(target);
+      for (const connection of route.connections) connection.setTarget(target);
     }
   }
 
@@ -83,7 +83,7 @@ export class TcpRoutes {
       const connection = new RouteConnection(client, this.#holdMaxMs + holdMs);
       connections.add(connection);
       client.once("close", () => connections.delete(connection));
-      connection.follow(route.target);
+      connection.setTarget(route.target);
     });
     const route: Route = { config, target: null, server, connections };
     server.maxConnections = connectionsMax;
@@ -96,7 +96,7 @@ export class TcpRoutes {
 
   #close(key: string, { config, server, connections }: Route): void {
     this.#routes.delete(key);
-    this.#metrics.forget(metric, labelsOf(config));
+    this.#metrics.remove(metric, labelsOf(config));
     server.close();
     for (const connection of connections) connection.close();
   }

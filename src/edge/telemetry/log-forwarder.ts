@@ -6,7 +6,7 @@ import type { LineSink } from "./log-sink.ts";
 import type { Counter } from "./metrics.ts";
 
 const sendEveryMs = 250;
-const sendFromChars = 64 * 1024;
+const flushThresholdChars = 64 * 1024;
 
 /** Calls `sent` when the text is on its way. */
 export type SendLines = (text: string, lines: number, sent: () => void) => void;
@@ -36,7 +36,7 @@ export class LogForwarder implements LineSink {
     }
     this.#buffer += text;
     this.#bufferedLines += lines;
-    if (sendFromChars <= this.#buffer.length) this.#flush();
+    if (flushThresholdChars <= this.#buffer.length) this.#flush();
   }
 
   /** Sends the buffered lines, within `timeoutMs`. */

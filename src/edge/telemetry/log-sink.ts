@@ -10,8 +10,8 @@ import { logError } from "./process-log.ts";
 
 const flushEveryMs = 250;
 /** Some 150 lines, which make a write worth its cost. */
-const flushFromBytes = 64 * 1024;
-const initialBufferBytes = 2 * flushFromBytes;
+const flushThresholdBytes = 64 * 1024;
+const initialBufferBytes = 2 * flushThresholdBytes;
 const mode = 0o640;
 /** Non-blocking, because a thread that waits for a pipe without a reader would keep the process from exiting. */
 const { O_APPEND, O_CREAT, O_NONBLOCK, O_WRONLY } = constants;
@@ -70,7 +70,7 @@ export class LogSink implements LineSink {
     }
     this.#bufferedBytes += this.#buffer.write(text, this.#bufferedBytes, "latin1");
     this.#bufferedLines += lines;
-    if (flushFromBytes <= this.#bufferedBytes) this.#flush();
+    if (flushThresholdBytes <= this.#bufferedBytes) this.#flush();
   }
 
   /** Opens the file again after a log rotation. */

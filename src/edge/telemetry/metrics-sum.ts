@@ -28,13 +28,13 @@ export class MetricsSum {
   /** Counters and histograms of exited processes. */
   readonly #exited = new Map<string, Family>();
 
-  retire(snapshot: MetricsSnapshot): void {
+  addExited(snapshot: MetricsSnapshot): void {
     for (const family of snapshot) if (family.kind !== "gauge") merge(this.#exited, family);
   }
 
   /** `mainProcess`: the metrics of the aggregating process. */
-  of(mainProcess: MetricsSnapshot, running: readonly MetricsSnapshot[]): MetricsSnapshot {
-    this.#fold(running);
+  total(mainProcess: MetricsSnapshot, running: readonly MetricsSnapshot[]): MetricsSnapshot {
+    this.#mergeOldGenerations(running);
     const sum = new Map<string, Family>();
     for (const snapshot of [mainProcess, ...running]) for (const family of snapshot) merge(sum, family);
     for (const [name, { kind, series }] of this.#exited) merge(sum, { name, kind, series });
@@ -42,7 +42,7 @@ export class MetricsSum {
   }
 
   /** Moves counts of exited processes to the generation `older` once the running processes have done the same. */
-  #fold(running: readonly MetricsSnapshot[]): void {
+  #mergeOldGenerations(running: readonly MetricsSnapshot[]): void {
     let oldest = Number.POSITIVE_INFINITY;
     for (const snapshot of running)
       for (const { series } of snapshot)

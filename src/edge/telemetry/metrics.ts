@@ -68,7 +68,7 @@ export class Metrics {
     this.counter(name, labels).add();
   }
 
-  forget(name: string, labels: MetricLabels): void {
+  remove(name: string, labels: MetricLabels): void {
     this.#families.get(name)?.series.delete(labelText(labels));
   }
 

@@ -15,19 +15,21 @@ interface SpanResult {
 
 export class RequestSpans {
   readonly #exporter: SpanExporter;
-  readonly #share: number;
+  readonly #samplingRatio: number;
 
-  /** `share` is the sampling ratio, from 0 to 1. */
-  constructor(exporter: SpanExporter, share: number) {
+  /** `samplingRatio` is the sampling ratio, from 0 to 1. */
+  constructor(exporter: SpanExporter, samplingRatio: number) {
     this.#exporter = exporter;
-    this.#share = share;
+    this.#samplingRatio = samplingRatio;
   }
 
   /** Returns null if this request is not recorded. `trace` is the `traceparent` header as the client sent it. */
   begin(trace: string | null, method: string, requestId: string): RequestSpan | null {
     const parent = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})/.exec(trace ?? "");
     const isSampled =
-      parent === null ? Math.random() < this.#share : (Number.parseInt(parent[3] ?? "", 16) & 1) === 1;
+      parent === null
+        ? Math.random() < this.#samplingRatio
+        : (Number.parseInt(parent[3] ?? "", 16) & 1) === 1;
     if (!isSampled) return null;
     const [, traceId = "", spanId = ""] = newTraceparent().split("-");
     return new RequestSpan(this.#exporter, {

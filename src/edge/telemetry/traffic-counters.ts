@@ -13,7 +13,7 @@ import type { Counter, Histogram, Metrics } from "./metrics.ts";
 /** Two routing table generations are enough to see the effect of a new table. */
 const generationsKept = 2;
 /** Combinations of service, region and class. At some 30 lines each they make 150,000 lines, which Prometheus still reads. */
-const rowsMax = 5000;
+const groupsMax = 5000;
 
 export interface RequestLabels {
   readonly service: string;
@@ -32,7 +32,7 @@ export interface ResponseSummary {
   readonly isLate: boolean;
 }
 
-interface Row {
+interface SeriesGroup {
   readonly labels: Readonly<Record<"service" | "region" | "class", string>>;
   readonly seconds: Histogram;
   /** Newest first. */
@@ -52,76 +52,76 @@ const statuses = [1, 2, 3, 4, 5].map((first) => `${first}xx`);
 
 export class TrafficCounters {
   readonly #metrics: Metrics;
-  readonly #rows = new Map<string, Row>();
+  readonly #groups = new Map<string, SeriesGroup>();
   /** The row that each service used last, which saves building and hashing a key for most requests. */
-  readonly #lastRows = new Map<string, Row>();
+  readonly #lastGroups = new Map<string, SeriesGroup>();
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
   }
 
   responded(request: RequestLabels, { status, code, seconds, isLate }: ResponseSummary): void {
-    let row = this.#lastRows.get(request.service);
-    if (row?.labels.region !== request.region || row.labels.class !== request.class) {
-      row = this.#row(request);
-      this.#lastRows.set(request.service, row);
+    let group = this.#lastGroups.get(request.service);
+    if (group?.labels.region !== request.region || group.labels.class !== request.class) {
+      group = this.#groupOf(request);
+      this.#lastGroups.set(request.service, group);
     }
-    const counters = this.#countersOf(row, request.generation);
+    const counters = this.#countersOf(group, request.generation);
     counters.statuses[Math.floor(status / 100) - 1]?.add();
-    row.seconds.observe(seconds);
-    if (500 <= status) this.#error(row, counters, code === "" ? nameOf(status) : code).add();
-    if (isLate) this.#metrics.count("holdfast_edge_late_total", row.labels);
+    group.seconds.observe(seconds);
+    if (500 <= status) this.#error(group, counters, code === "" ? nameOf(status) : code).add();
+    if (isLate) this.#metrics.count("holdfast_edge_late_total", group.labels);
   }
 
-  #row({ service, region, class: className }: RequestLabels): Row {
+  #groupOf({ service, region, class: className }: RequestLabels): SeriesGroup {
     const key = `${service} ${region} ${className}`;
-    const found = this.#rows.get(key);
+    const found = this.#groups.get(key);
     if (found) return found;
-    if (rowsMax <= this.#rows.size && className !== "beyond")
-      return this.#row({ service, region, class: "beyond", generation: 0 });
+    if (groupsMax <= this.#groups.size && className !== "beyond")
+      return this.#groupOf({ service, region, class: "beyond", generation: 0 });
     const labels = { service, region, class: className };
     const created = {
       labels,
       seconds: this.#metrics.histogram("holdfast_edge_request_seconds", labels),
       generations: [],
     };
-    this.#rows.set(key, created);
+    this.#groups.set(key, created);
     return created;
   }
 
-  #countersOf(row: Row, generation: number): GenerationCounters {
-    const [newest] = row.generations;
+  #countersOf(group: SeriesGroup, generation: number): GenerationCounters {
+    const [newest] = group.generations;
     if (newest?.generation === generation) return newest;
-    const found = row.generations.find((counters) => counters.generation === generation);
+    const found = group.generations.find((counters) => counters.generation === generation);
     if (found) return found;
-    const labels = { ...row.labels, generation };
+    const labels = { ...group.labels, generation };
     const created: GenerationCounters = {
       generation,
       statuses: statuses.map((status) => this.#metrics.counter(requests, { ...labels, status })),
       errors: new Map(),
     };
-    row.generations.unshift(created);
-    row.generations.sort((a, b) => b.generation - a.generation);
-    for (const old of row.generations.splice(generationsKept)) this.#fold(row, old);
+    group.generations.unshift(created);
+    group.generations.sort((a, b) => b.generation - a.generation);
+    for (const old of group.generations.splice(generationsKept)) this.#mergeIntoOlder(group, old);
     return created;
   }
 
   /** Moves a generation's counts to the series `older` (COUNTER-1). */
-  #fold({ labels }: Row, old: GenerationCounters): void {
+  #mergeIntoOlder({ labels }: SeriesGroup, old: GenerationCounters): void {
     const from = { ...labels, generation: old.generation };
     const to = { ...labels, generation: "older" };
     for (const [index, counter] of old.statuses.entries()) {
       const status = statuses[index] as string;
       this.#metrics.counter(requests, { ...to, status }).add(counter.value);
-      this.#metrics.forget(requests, { ...from, status });
+      this.#metrics.remove(requests, { ...from, status });
     }
     for (const [code, counter] of old.errors) {
       this.#metrics.counter(errors, { ...to, code }).add(counter.value);
-      this.#metrics.forget(errors, { ...from, code });
+      this.#metrics.remove(errors, { ...from, code });
     }
   }
 
-  #error({ labels }: Row, counters: GenerationCounters, code: string): Counter {
+  #error({ labels }: SeriesGroup, counters: GenerationCounters, code: string): Counter {
     const found = counters.errors.get(code);
     if (found) return found;
     const created = this.#metrics.counter(errors, { ...labels, generation: counters.generation, code });
@@ -135,13 +135,13 @@ export class TrafficCounters {
   }
 
   /** Counts a try whose result did not go to the client. */
-  tried(region: string, end: TryEnd): void {
+  attemptFailed(region: string, end: TryEnd): void {
     const outcome = end.kind === "answered" ? `status-${end.status}` : end.kind;
     this.#metrics.count("holdfast_edge_tries_total", { region, end: outcome });
   }
 
   /** Counts a try at one of two versions that share the requests of a region. `status` is null if the try had no response. */
-  triedVersion(
+  canaryAttempt(
     labels: Readonly<Record<"service" | "region" | "version", string>>,
     status: number | null,
     seconds: number,
@@ -169,7 +169,7 @@ export class TrafficCounters {
     this.#metrics.count("holdfast_edge_stale_total", { because });
   }
 
-  reused(): void {
+  servedFresh(): void {
     this.#metrics.count("holdfast_edge_reused_total");
   }
 

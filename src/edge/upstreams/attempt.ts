@@ -11,7 +11,7 @@ import type { RetryHint, TryEnd } from "../../core/traffic/retry.ts";
 import type { WaitFacts } from "../../core/traffic/try-timeout.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { ParsedHead } from "../clients/response-head.ts";
-import type { WebSocketEnd } from "../clients/websocket.ts";
+import type { WebSocketPeer } from "../clients/websocket.ts";
 import type { ResponseReceiver, UpstreamChannel, UpstreamRequest } from "./upstream-connection.ts";
 import type { UpstreamPool } from "./upstream-pool.ts";
 
@@ -39,7 +39,7 @@ export interface AttemptTarget {
   readonly liveness?: { since(then: InstantMs): WaitFacts["target"]; probe(timeoutMs: SpanMs): void };
 }
 
-/** The events of an attempt. `ended` is the last one; `head` is followed by chunks, and then by `finished` or `broken`. */
+/** The events of an attempt. `ended` is the last one; `head` is followed by chunks, and then by `finished` or `truncated`. */
 export interface AttemptListener {
   /** Returns true to discard the response, because the request will be retried. */
   shouldDiscard(status: number, hint: RetryHint, attempt: Attempt): boolean;
@@ -56,9 +56,9 @@ export interface AttemptListener {
   chunk(attempt: Attempt, chunk: Buffer): boolean;
   finished(attempt: Attempt, trailers?: readonly string[]): void;
   /** The upstream has accepted a WebSocket; its socket belongs to the listener now. */
-  switched?(attempt: Attempt, head: ParsedHead, end: WebSocketEnd, earlyBytes: Buffer | null): void;
+  upgraded?(attempt: Attempt, head: ParsedHead, end: WebSocketPeer, earlyBytes: Buffer | null): void;
   /** The upstream closed the connection in mid-body, or sent a malformed body. */
-  broken(attempt: Attempt, unreadable?: string): void;
+  truncated(attempt: Attempt, parseError?: string): void;
 }
 
 type Phase = "connecting" | "sent" | "buffering" | "streaming" | "discarding" | "done";
@@ -116,13 +116,13 @@ export class Attempt implements ResponseReceiver {
   /** Ends the attempt without further events. */
   abandon(): void {
     if (this.#phase === "done") return;
-    if (this.#phase === "connecting") this.upstream.pool.withdraw(this);
+    if (this.#phase === "connecting") this.upstream.pool.cancelQueued(this);
     this.#finish();
     this.#connection?.abandon();
   }
 
   /** Ends the attempt as if its connection had broken. */
-  cut(): void {
+  destroy(): void {
     if (this.#phase === "done") return;
     this.failed();
     this.#connection?.abandon();
@@ -268,20 +268,20 @@ export class Attempt implements ResponseReceiver {
     this.#listener.ended(this, { kind: "not-sent" });
   }
 
-  switched(head: ParsedHead, end: WebSocketEnd, earlyBytes: Buffer | null): void {
+  upgraded(head: ParsedHead, end: WebSocketPeer, earlyBytes: Buffer | null): void {
     this.#finish();
-    if (this.#listener.switched) this.#listener.switched(this, head, end, earlyBytes);
+    if (this.#listener.upgraded) this.#listener.upgraded(this, head, end, earlyBytes);
     else end.socket.destroy();
   }
 
-  failed(unreadable?: string): void {
+  failed(parseError?: string): void {
     const phase = this.#phase;
     this.#finish();
-    if (unreadable !== undefined && phase === "sent")
-      this.#listener.ended(this, { kind: "unreadable", because: unreadable });
+    if (parseError !== undefined && phase === "sent")
+      this.#listener.ended(this, { kind: "unreadable", because: parseError });
     else if (phase === "connecting") this.#listener.ended(this, { kind: "not-sent" });
     else if (phase === "sent" || phase === "buffering") this.#listener.ended(this, { kind: "no-answer" });
-    else if (phase === "streaming") this.#listener.broken(this, unreadable);
+    else if (phase === "streaming") this.#listener.truncated(this, parseError);
   }
 
   #isWithoutBody(status: number): boolean {

@@ -25,6 +25,6 @@ export class EjectionGauges {
     if (!all?.delete(upstream) || 0 < all.size) return;
     this.#byAddress.delete(`${region} ${url}`);
     // Addresses of discovered instances seldom come back, so their series would pile up.
-    if (isInstance) this.#metrics.forget("holdfast_edge_breaker_open", { region, url });
+    if (isInstance) this.#metrics.remove("holdfast_edge_breaker_open", { region, url });
   }
 }

@@ -8,7 +8,7 @@ import { ForwardingTrial, type ServingMode } from "../../core/traffic/distance/f
 import type { Upstream } from "./upstream.ts";
 
 export class Forwarding {
-  readonly #trial = new ForwardingTrial();
+  readonly #comparison = new ForwardingTrial();
   readonly #regions: Readonly<Record<ServingMode, string>>;
   readonly #onChange: () => void;
 
@@ -31,12 +31,12 @@ export class Forwarding {
   }
 
   get isLocal(): boolean {
-    return this.#trial.mode === "local";
+    return this.#comparison.mode === "local";
   }
 
   /** When to hedge a sample, or null if it is never hedged. */
   get hedgeAfterMs(): SpanMs | null {
-    return this.isLocal ? null : this.#trial.sampleLimitMs;
+    return this.isLocal ? null : this.#comparison.sampleLimitMs;
   }
 
   /** The upstream to use instead of `chosen`, if a sample is due. Its result must be passed to `count`. */
@@ -46,19 +46,19 @@ export class Forwarding {
     now: InstantMs,
     chooseIn: (region: string) => Upstream | null,
   ): Upstream | null {
-    if (!this.#trial.wantsSample(now, isRead) || chosen.region !== this.#regions[this.#trial.mode])
+    if (!this.#comparison.wantsSample(now, isRead) || chosen.region !== this.#regions[this.#comparison.mode])
       return null;
     const alternative = chooseIn(this.#regions[this.isLocal ? "forwarded" : "local"]);
-    if (alternative !== null) this.#trial.beginSample();
+    if (alternative !== null) this.#comparison.beginSample();
     return alternative;
   }
 
   /** `tookMs` is null if the first try got no usable response. */
   count(region: string, tookMs: SpanMs | null, isSample: boolean, now: InstantMs): void {
-    const previous = this.#trial.mode;
+    const previous = this.#comparison.mode;
     const mode = region === this.#regions.local ? "local" : "forwarded";
-    if (isSample) this.#trial.endSample(mode, tookMs, now);
-    else if (tookMs !== null && region === this.#regions[mode]) this.#trial.count(mode, tookMs, now);
-    if (this.#trial.mode !== previous) this.#onChange();
+    if (isSample) this.#comparison.endSample(mode, tookMs, now);
+    else if (tookMs !== null && region === this.#regions[mode]) this.#comparison.count(mode, tookMs, now);
+    if (this.#comparison.mode !== previous) this.#onChange();
   }
 }

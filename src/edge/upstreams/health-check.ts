@@ -8,8 +8,8 @@ import { Attempt, type AttemptListener } from "./attempt.ts";
 import { healthRequestOf } from "./health-request.ts";
 import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 
-/** `failed`: the upstream responded with an error. `silent`: it accepted the request, and did not respond in time. */
-export type CheckResult = "passed" | "failed" | "silent" | "unreachable";
+/** `failed`: the upstream responded with an error. `timeout`: it accepted the request, and did not respond in time. */
+export type CheckResult = "passed" | "failed" | "timeout" | "unreachable";
 
 /** Maximum concurrent checks of one region in this process, so that a silent region delays no other. Further checks queue. */
 const concurrentMax = 64;
@@ -102,7 +102,7 @@ function grpcListenerOf(
   };
   return {
     shouldDiscard: () => false,
-    ended: (attempt) => onResult(attempt.wasSent ? "silent" : "unreachable"),
+    ended: (attempt) => onResult(attempt.wasSent ? "timeout" : "unreachable"),
     complete: (_attempt, { headers }) => finish(headers),
     // An attempt has no time limit once its response streams.
     head: (attempt) => {
@@ -116,7 +116,7 @@ function grpcListenerOf(
       return true;
     },
     finished: (_attempt, trailers) => finish(trailers),
-    broken: () => finish(),
+    truncated: () => finish(),
   };
 }
 
@@ -124,7 +124,7 @@ function listenerOf(onResult: (result: CheckResult) => void): AttemptListener {
   const finish = (status: number): void => onResult(isHealthyStatus(status) ? "passed" : "failed");
   return {
     shouldDiscard: () => false,
-    ended: (attempt) => onResult(attempt.wasSent ? "silent" : "unreachable"),
+    ended: (attempt) => onResult(attempt.wasSent ? "timeout" : "unreachable"),
     complete: (_attempt, { status }) => finish(status),
     head: (attempt, { status }) => {
       attempt.abandon();
@@ -132,6 +132,6 @@ function listenerOf(onResult: (result: CheckResult) => void): AttemptListener {
     },
     chunk: () => true,
     finished: () => undefined,
-    broken: () => onResult("failed"),
+    truncated: () => onResult("failed"),
   };
 }

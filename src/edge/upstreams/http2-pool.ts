@@ -51,7 +51,7 @@ export class Http2Pool {
     else receiver.failed();
   }
 
-  withdraw(receiver: ResponseReceiver): void {
+  cancelQueued(receiver: ResponseReceiver): void {
     this.#queue.delete(receiver);
     for (const { waiting } of this.#connections) waiting.delete(receiver);
   }
@@ -130,7 +130,7 @@ class Http2Connection implements RequestConnection {
   #goAway: { readonly code: number; readonly lastStreamId: number } | null = null;
   #idleSince: InstantMs = monotonicNow();
   /** HTTP2-7. When the first request after the last response was sent, and the PING for it. */
-  #silentSince: InstantMs | null = null;
+  #awaitingResponseSince: InstantMs | null = null;
   #ping: InstantMs | "acknowledged" | null = null;
 
   constructor(address: InstanceAddress, events: ConnectionEvents) {
@@ -156,7 +156,7 @@ class Http2Connection implements RequestConnection {
       return;
     }
     this.#streams++;
-    this.#silentSince ??= monotonicNow();
+    this.#awaitingResponseSince ??= monotonicNow();
     if (requestsMax <= ++this.#requests) this.#isRetired = true;
     new Http2Request(this, receiver).start();
   }
@@ -167,7 +167,7 @@ class Http2Connection implements RequestConnection {
     if (this.#streams === 0 && this.#idleSince + idleForMs < now) this.retire();
     else if (typeof ping === "number" && ping + closeAfterMs < now) this.destroy();
     else if (typeof ping === "number" && ping + retireAfterMs <= now) this.retire();
-    else if (ping === null && (this.#silentSince ?? now) + pingAfterMs <= now) this.#sendPing(now);
+    else if (ping === null && (this.#awaitingResponseSince ?? now) + pingAfterMs <= now) this.#sendPing(now);
   }
 
   retire(): void {
@@ -199,7 +199,7 @@ class Http2Connection implements RequestConnection {
   }
 
   onResponse(isHead: boolean): void {
-    this.#silentSince = this.#ping = null;
+    this.#awaitingResponseSince = this.#ping = null;
     if (isHead) this.#events.onResponse();
   }
 

@@ -110,9 +110,9 @@ export class Http2Request implements UpstreamChannel {
 
   #open(): ClientHttp2Stream | null {
     const { method, path, headers, body, bodyLength, call } = this.#request;
-    const isArriving = call ? call.completeAt === null : body !== null && !Buffer.isBuffer(body);
+    const isBodyPending = call ? call.completeAt === null : body !== null && !Buffer.isBuffer(body);
     const length = Buffer.isBuffer(body) && !this.#request.isCall ? body.length : bodyLength;
-    if (isArriving) this.#reset = new AbortController();
+    if (isBodyPending) this.#reset = new AbortController();
     const fields = {
       ":method": method,
       ":path": path,
@@ -174,7 +174,7 @@ export class Http2Request implements UpstreamChannel {
     receiver?.end(this.#trailers);
   }
 
-  #fail(unreadable?: string): void {
+  #fail(parseError?: string): void {
     const receiver = this.#receiver;
     if (receiver === null) return;
     const { body, call } = this.#request;
@@ -183,7 +183,7 @@ export class Http2Request implements UpstreamChannel {
       this.#head === null && this.#stream !== null && this.#connection.hasRefused(this.#stream);
     this.abandon();
     if (isRefused && isReplayable && receiver.refused) receiver.refused();
-    else receiver.failed(unreadable);
+    else receiver.failed(parseError);
   }
 }
 

@@ -25,7 +25,7 @@ export class InstanceRoutes {
   readonly #discovery: Discovery;
   readonly #onChange: (services: readonly string[]) => void;
   /** Service -> its targets with instances, by `groupKey`. */
-  readonly #groups = new Map<string, ReadonlyMap<string, Target>>();
+  readonly #endpoints = new Map<string, ReadonlyMap<string, Target>>();
   #mayHaveUnused = false;
 
   constructor(
@@ -40,16 +40,16 @@ export class InstanceRoutes {
       ownRegion,
       relay: this.#relay,
       ...(file !== undefined && { file }),
-      onChange: (group, found) => this.#changed(group, found),
+      onChange: (endpoint, found) => this.#changed(endpoint, found),
     });
   }
 
   /** Returns `route` itself if no target has instances. */
   expand(service: string, route: ServiceRoute): ServiceRoute {
-    this.forget(service);
-    const groups = route.targets.filter(({ instances }) => instances !== undefined);
-    if (groups.length === 0) return route;
-    this.#groups.set(service, new Map(groups.map((group) => [groupKey(group), group])));
+    this.remove(service);
+    const endpoints = route.targets.filter(({ instances }) => instances !== undefined);
+    if (endpoints.length === 0) return route;
+    this.#endpoints.set(service, new Map(endpoints.map((endpoint) => [groupKey(endpoint), endpoint])));
     const targets = route.targets.flatMap((target) =>
       target.instances ? this.#instancesOf(target) : [target],
     );
@@ -62,27 +62,27 @@ export class InstanceRoutes {
     return targetsOfInstances(target, instances).map((instance) => ({ ...instance, pathUrl }));
   }
 
-  forget(service: string): void {
-    if (this.#groups.delete(service)) this.#mayHaveUnused = true;
+  remove(service: string): void {
+    if (this.#endpoints.delete(service)) this.#mayHaveUnused = true;
   }
 
   /** Stops the lookups that no route needs any more. */
   dropUnused(): void {
     if (!this.#mayHaveUnused) return;
     this.#mayHaveUnused = false;
-    this.#discovery.keepOnly([...this.#groups.values()].flatMap((groups) => [...groups.values()]));
+    this.#discovery.keepOnly([...this.#endpoints.values()].flatMap((endpoints) => [...endpoints.values()]));
   }
 
   /** Do not copy the result: its `tunnel` changes with the path to the region. */
   addressOf(target: InstanceTarget): InstanceTarget & InstanceAddress {
     const [relay, paths] = [this.#relay, this.#paths];
-    const detour = () => paths?.detourTo(target.pathUrl ?? target.url);
+    const relayDialer = () => paths?.relayDialerFor(target.pathUrl ?? target.url);
     if (relay && this.#discovery.isRelayed(target))
-      return { ...target, tunnel: () => relay.tunnel(target, target.url, detour()) };
+      return { ...target, tunnel: () => relay.tunnel(target, target.url, relayDialer()) };
     return {
       ...target,
       get tunnel() {
-        const connect = detour();
+        const connect = relayDialer();
         return connect && (() => connect(authorityOf(target.url)));
       },
     };
@@ -92,11 +92,13 @@ export class InstanceRoutes {
     return this.#discovery.close();
   }
 
-  #changed(group: RegionalGroup, { instances, problem }: DiscoveryResult): void {
-    const key = groupKey(group);
-    const services = [...this.#groups].flatMap(([service, groups]) => (groups.has(key) ? [service] : []));
+  #changed(endpoint: RegionalGroup, { instances, problem }: DiscoveryResult): void {
+    const key = groupKey(endpoint);
+    const services = [...this.#endpoints].flatMap(([service, endpoints]) =>
+      endpoints.has(key) ? [service] : [],
+    );
     const count = instances?.length ?? 0;
-    logEvent({ event: "instances-changed", services, region: group.region, instances: count, problem });
+    logEvent({ event: "instances-changed", services, region: endpoint.region, instances: count, problem });
     this.#onChange(services);
   }
 }

@@ -35,7 +35,7 @@ export class Liveness {
   #previousSampleAt: InstantMs = Number.NEGATIVE_INFINITY;
   #probedAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** When the first probe since the last response was requested. The value is null if no probe was requested. */
-  unansweredSince: InstantMs | null = null;
+  probingSince: InstantMs | null = null;
   #runningProbe: Pick<UpstreamConnection, "abandon"> | null = null;
   /** The delay before the next probe, or the timeout of the running one. */
   #timer: NodeJS.Timeout | null = null;
@@ -47,7 +47,7 @@ export class Liveness {
 
   recordResponse(): void {
     this.#respondedAt = monotonicNow();
-    this.unansweredSince = null;
+    this.probingSince = null;
     if (this.#respondedAt < this.#sampleAt + graceMs) return;
     this.#previousSampleAt = this.#sampleAt;
     this.#sampleAt = this.#respondedAt;
@@ -74,7 +74,7 @@ export class Liveness {
 
   /** Sends a liveness probe with the timeout `timeoutMs`. Any response counts, including an error. */
   probe(timeoutMs: SpanMs): void {
-    this.unansweredSince ??= monotonicNow();
+    this.probingSince ??= monotonicNow();
     if (this.#timer !== null) return;
     const waitMs = this.#probedAt + Math.min(probeEveryMs, timeoutMs / 4) - monotonicNow();
     if (waitMs <= 0) this.#sendProbe(timeoutMs);
@@ -103,9 +103,9 @@ export class Liveness {
       },
       chunk: () => true,
       end: () => undefined,
-      switched: (_head, { socket }) => socket.destroy(),
-      failed: (unreadable) => {
-        if (unreadable !== undefined) this.recordResponse();
+      upgraded: (_head, { socket }) => socket.destroy(),
+      failed: (parseError) => {
+        if (parseError !== undefined) this.recordResponse();
         this.close();
       },
     };

@@ -12,7 +12,7 @@ export interface WatchedStream {
   /** Whether bytes have arrived since the last call, or the stream waits for its client. */
   isActive(): boolean;
   /** The silence that its service tolerates now. */
-  limitMs(): SpanMs;
+  timeoutMs(): SpanMs;
   close(): void;
 }
 
@@ -24,7 +24,7 @@ export class StreamWatch {
   #timer: NodeJS.Timeout | null = null;
   #sweptAt = 0;
   /** Counted in sweeps, so that a stall of this process is not taken for silence. */
-  #silentMs: SpanMs = 0;
+  #unresponsiveMs: SpanMs = 0;
 
   constructor(liveness: Liveness) {
     this.#liveness = liveness;
@@ -34,7 +34,7 @@ export class StreamWatch {
     this.#streams.add(stream);
     if (this.#timer !== null) return;
     this.#sweptAt = monotonicNow();
-    this.#silentMs = 0;
+    this.#unresponsiveMs = 0;
     this.#timer = setInterval(() => this.#sweep(), everyMs).unref();
   }
 
@@ -44,7 +44,7 @@ export class StreamWatch {
 
   /** Called when the instance has responded to a periodic health check. */
   recordResponse(): void {
-    this.#silentMs = 0;
+    this.#unresponsiveMs = 0;
   }
 
   #sweep(): void {
@@ -56,13 +56,13 @@ export class StreamWatch {
     let isAlive = this.#liveness.hasRunSince(this.#sweptAt);
     this.#sweptAt = monotonicNow();
     for (const stream of this.#streams) if (stream.isActive()) isAlive = true;
-    this.#silentMs = isAlive ? 0 : this.#silentMs + everyMs;
+    this.#unresponsiveMs = isAlive ? 0 : this.#unresponsiveMs + everyMs;
     if (isAlive) return;
-    const limits = [...this.#streams].map((stream) => ({ stream, limitMs: stream.limitMs() }));
-    const longestMs = limits.reduce((most, { limitMs }) => Math.max(most, limitMs), 0);
+    const limits = [...this.#streams].map((stream) => ({ stream, timeoutMs: stream.timeoutMs() }));
+    const longestMs = limits.reduce((most, { timeoutMs }) => Math.max(most, timeoutMs), 0);
     // The count begins again after a failover, which the instance needs time to recover from.
-    if (longestMs === Number.POSITIVE_INFINITY) this.#silentMs = 0;
-    else if (everyMs < this.#silentMs) this.#liveness.probe(longestMs / 2);
-    for (const { stream, limitMs } of limits) if (limitMs <= this.#silentMs) stream.close();
+    if (longestMs === Number.POSITIVE_INFINITY) this.#unresponsiveMs = 0;
+    else if (everyMs < this.#unresponsiveMs) this.#liveness.probe(longestMs / 2);
+    for (const { stream, timeoutMs } of limits) if (timeoutMs <= this.#unresponsiveMs) stream.close();
   }
 }

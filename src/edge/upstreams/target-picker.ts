@@ -20,7 +20,7 @@ import {
 } from "../../core/traffic/levels.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import type { PlanRules } from "./plan-rules.ts";
+import type { BackendRules } from "./backend-rules.ts";
 import type { Upstream } from "./upstream.ts";
 
 /** The state that all target pickers of an edge share. */
@@ -47,25 +47,25 @@ export class TargetPicker {
   readonly #isForWrites: boolean;
   #forWrites: TargetPicker | null = null;
   #route: ServiceRoute;
-  #rules: PlanRules;
+  #rules: BackendRules;
   /** The revision for which the order was computed, or -1 if it must be computed again. */
   #regionsRevision = -1;
   /** When to compute the order again because of a slow start. */
-  #until: InstantMs = Number.POSITIVE_INFINITY;
-  #arrangement: Arrangement<Upstream> = { ordered: [], spill: [], levels: [], keyed: [], sticky: [] };
+  #rankingExpiresAt: InstantMs = Number.POSITIVE_INFINITY;
+  #ranking: Arrangement<Upstream> = { ordered: [], spill: [], levels: [], keyed: [], sticky: [] };
   /** Healthy instance -> all healthy instances of its endpoint. */
   #siblings: ReadonlyMap<Upstream, readonly Upstream[]> = new Map();
   #candidates: readonly Candidate<Upstream>[] = [];
   /** Region -> the arrangement without it, for comparisons. */
-  readonly #outside = new Map<string, Arrangement<Upstream>>();
+  readonly #rankingsWithoutRegion = new Map<string, Arrangement<Upstream>>();
   readonly #costNow = (upstream: Upstream): number => upstream.costAt(monotonicNow());
   /** For tests: how often the order was computed. */
-  arranged = 0;
+  rankingCount = 0;
 
   constructor(
     context: PickerContext,
     route: ServiceRoute,
-    rules: PlanRules,
+    rules: BackendRules,
     allowedRegions: AllowedRegions | null,
     isForWrites = false,
   ) {
@@ -76,16 +76,16 @@ export class TargetPicker {
     this.#allowedRegions = allowedRegions;
   }
 
-  follow(route: ServiceRoute, rules: PlanRules): void {
+  setRoute(route: ServiceRoute, rules: BackendRules): void {
     this.#route = route;
     this.#rules = rules;
-    this.rearrange();
+    this.invalidate();
   }
 
   /** Called when an upstream was ejected or is back. */
-  rearrange(): void {
+  invalidate(): void {
     this.#regionsRevision = -1;
-    this.#forWrites?.follow(this.#route, this.#rules);
+    this.#forWrites?.setRoute(this.#route, this.#rules);
   }
 
   /** The picker for unsafe requests. It is a separate picker if only writes prefer the primary's region. */
@@ -97,77 +97,81 @@ export class TargetPicker {
 
   /** The upstreams in the order in which to try them. */
   get ordered(): readonly Upstream[] {
-    return this.#currentArrangement().ordered;
+    return this.#currentRanking().ordered;
   }
 
   /** The healthy targets where a session may stay, each with its upstream. */
   get healthy(): Arrangement<Upstream>["keyed"] {
-    return this.#currentArrangement().sticky;
+    return this.#currentRanking().sticky;
   }
 
   /** Whether requests are spread over several regions, at random or by the hash of an affinity key. */
-  spreadsOverRegions(isKeyed: boolean): boolean {
-    const { levels, keyed } = this.#currentArrangement();
-    const drawn = isKeyed
+  spreadsOverRegions(hasAffinity: boolean): boolean {
+    const { levels, keyed } = this.#currentRanking();
+    const selectable = hasAffinity
       ? keyed.map(({ upstream }) => upstream)
       : levels.flatMap(({ upstreams }) => upstreams);
-    return drawn.some(({ region }) => region !== drawn[0]?.region);
+    return selectable.some(({ region }) => region !== selectable[0]?.region);
   }
 
   /** Where the balancer would send a request if `region` were drained. Returns null if no other target is available. */
   chooseOutside(region: string): Upstream | null {
-    this.#currentArrangement();
-    const known = this.#outside.get(region);
-    const arrangement =
+    this.#currentRanking();
+    const known = this.#rankingsWithoutRegion.get(region);
+    const ranking =
       known ??
       arrange(
         this.#candidates.filter(({ target }) => target.region !== region),
-        this.#rules.arrange,
+        this.#rules.balancing,
       );
-    if (!known) this.#outside.set(region, arrangement);
-    return this.#draw(arrangement);
+    if (!known) this.#rankingsWithoutRegion.set(region, ranking);
+    return this.#pickRandom(ranking);
   }
 
-  #draw(arrangement: Arrangement<Upstream>): Upstream | null {
-    return this.#rules.byLatency
-      ? drawCheaper(arrangement, random, this.#costNow)
-      : draw(arrangement, random);
+  #pickRandom(ranking: Arrangement<Upstream>): Upstream | null {
+    return this.#rules.byLatency ? drawCheaper(ranking, random, this.#costNow) : draw(ranking, random);
   }
 
   /** A healthy upstream with free capacity in `region` that is not in `tried`, or null. */
   chooseIn(region: string, tried: readonly Upstream[], priority: Priority): Upstream | null {
     const isEligible = (each: Upstream) =>
       each.region === region && !tried.includes(each) && !each.isEjected && each.hasCapacity(priority);
-    return this.#firstOf(this.#currentArrangement().ordered, isEligible);
+    return this.#firstOf(this.#currentRanking().ordered, isEligible);
   }
 
-  /** The next upstream that is not in `tried`, or null. `key`: hash of the affinity key. */
-  choose(tried: readonly Upstream[], key: number | null): Upstream | null {
-    const arrangement = this.#currentArrangement();
+  /** The next upstream that is not in `tried`, or null. `affinityHash`: hash of the affinity key. */
+  choose(tried: readonly Upstream[], affinityHash: number | null): Upstream | null {
+    const ranking = this.#currentRanking();
     const isEligible = tried.length === 0 ? acceptAll : this.#retryFilter(tried);
-    if (key !== null) {
-      const owner = ownerOf(arrangement, key, isEligible);
+    if (affinityHash !== null) {
+      const owner = ownerOf(ranking, affinityHash, isEligible);
       if (owner !== null) return owner;
     }
-    if (tried.length > 0) return this.#firstOf(arrangement.ordered, isEligible);
-    return this.#draw(arrangement);
+    if (tried.length > 0) return this.#firstOf(ranking.ordered, isEligible);
+    return this.#pickRandom(ranking);
   }
 
   /** Like `choose`, but skips upstreams that are at capacity. */
-  chooseWithCapacity(tried: readonly Upstream[], priority: Priority, key: number | null): Upstream | null {
-    const arrangement = this.#currentArrangement();
+  chooseWithCapacity(
+    tried: readonly Upstream[],
+    priority: Priority,
+    affinityHash: number | null,
+  ): Upstream | null {
+    const ranking = this.#currentRanking();
     const isEligible = (upstream: Upstream) => !tried.includes(upstream) && upstream.hasCapacity(priority);
-    const owner = key === null ? null : ownerOf(arrangement, key, isEligible);
-    return owner ?? this.#firstOf(arrangement.spill, isEligible);
+    const owner = affinityHash === null ? null : ownerOf(ranking, affinityHash, isEligible);
+    return owner ?? this.#firstOf(ranking.spill, isEligible);
   }
 
   #retryFilter(tried: readonly Upstream[]): (upstream: Upstream) => boolean {
     const isUntried = (each: Upstream) => !tried.includes(each);
-    const isFresh = (each: Upstream) =>
+    const isPreferredForRetry = (each: Upstream) =>
       isUntried(each) &&
       !each.isEjected &&
       tried.filter(({ region }) => region === each.region).length < triesPerRegion;
-    return this.#siblings.size > 0 && this.#arrangement.ordered.some(isFresh) ? isFresh : isUntried;
+    return this.#siblings.size > 0 && this.#ranking.ordered.some(isPreferredForRetry)
+      ? isPreferredForRetry
+      : isUntried;
   }
 
   /** Any instance of the first endpoint that fits, so that retries and overflow do not all go to the same one. */
@@ -177,13 +181,14 @@ export class TargetPicker {
     return siblings?.[Math.floor(random() * siblings.length)] ?? first;
   }
 
-  #currentArrangement(): Arrangement<Upstream> {
-    if (this.#regionsRevision !== this.#context.regionsRevision) this.#arrange();
-    else if (this.#until < Number.POSITIVE_INFINITY && this.#until <= monotonicNow()) this.#arrange();
-    return this.#arrangement;
+  #currentRanking(): Arrangement<Upstream> {
+    if (this.#regionsRevision !== this.#context.regionsRevision) this.#rank();
+    else if (this.#rankingExpiresAt < Number.POSITIVE_INFINITY && this.#rankingExpiresAt <= monotonicNow())
+      this.#rank();
+    return this.#ranking;
   }
 
-  #arrange(): void {
+  #rank(): void {
     const { table, ownRegion, upstreams, regionsRevision } = this.#context;
     const now = monotonicNow();
     const { targets, allow } = this.#route;
@@ -198,7 +203,7 @@ export class TargetPicker {
       candidates.map(({ upstream }) => upstream.ejectedSince),
       this.#rules.ejectedShareMax,
     );
-    const judged = candidates.map(({ target, upstream, ramp }, at) => ({
+    const withHealth = candidates.map(({ target, upstream, ramp }, at) => ({
       upstream,
       target,
       ramp,
@@ -207,8 +212,8 @@ export class TargetPicker {
       isPreferred: preferred.includes(target.region),
       isEjected: upstream.isUnhealthy || (ejected[at] as boolean),
     }));
-    const arranged = withoutBackups(judged);
-    const instances = arranged.filter(({ upstream, isEjected }) => upstream.isInstance && !isEjected);
+    const active = withoutBackups(withHealth);
+    const instances = active.filter(({ upstream, isEjected }) => upstream.isInstance && !isEjected);
     const endpoints = groupBy(instances, ({ target }) => `${target.region} ${target.isTrial}`);
     this.#siblings = new Map(
       [...endpoints.values()].flatMap((group) => {
@@ -218,13 +223,13 @@ export class TargetPicker {
     );
     const allowedRegions = this.#allowedRegions;
     this.#candidates =
-      allowedRegions === null ? arranged : arranged.filter(({ target }) => allowedRegions.has(target.region));
-    this.#arrangement = arrange(this.#candidates, this.#rules.arrange);
-    this.#outside.clear();
+      allowedRegions === null ? active : active.filter(({ target }) => allowedRegions.has(target.region));
+    this.#ranking = arrange(this.#candidates, this.#rules.balancing);
+    this.#rankingsWithoutRegion.clear();
     const isRamping = candidates.some(({ ramp }) => ramp < 1);
-    this.#until = isRamping ? now + rampStepMs : Number.POSITIVE_INFINITY;
+    this.#rankingExpiresAt = isRamping ? now + rampStepMs : Number.POSITIVE_INFINITY;
     this.#regionsRevision = regionsRevision;
-    this.arranged++;
+    this.rankingCount++;
   }
 }
 

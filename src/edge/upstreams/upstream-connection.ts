@@ -20,8 +20,8 @@ import { ChunkedReader } from "../clients/chunked.ts";
 import { withFields } from "../clients/fields.ts";
 import { hasBareLineFeed } from "../clients/request-head.ts";
 import { type ParsedHead, parseResponseHead } from "../clients/response-head.ts";
-import { connectWithSlab, copyIfShared, readReceived, writeDirect } from "../clients/slab.ts";
-import { isAcceptOf, type WebSocketEnd } from "../clients/websocket.ts";
+import { connectWithSharedBuffer, copyIfShared, readReceived, writeDirect } from "../clients/slab.ts";
+import { isAcceptOf, type WebSocketPeer } from "../clients/websocket.ts";
 import { flushSoon } from "../clients/write-batch.ts";
 
 /** Node's own servers allow 16 KiB. */
@@ -79,9 +79,9 @@ export interface ResponseReceiver {
   /** `trailers`: the trailers of an HTTP/2 response, as alternating names and values. */
   end(trailers?: readonly string[]): void;
   /** The upstream has accepted a WebSocket; `earlyBytes` came with its response. The socket belongs to the receiver now. */
-  switched(head: ParsedHead, end: WebSocketEnd, earlyBytes: Buffer | null): void;
-  /** The connection failed or broke. `unreadable`: why the response is malformed, if it is. This is the last call. */
-  failed(unreadable?: string): void;
+  upgraded(head: ParsedHead, end: WebSocketPeer, earlyBytes: Buffer | null): void;
+  /** The connection failed or broke. `parseError`: why the response is malformed, if it is. This is the last call. */
+  failed(parseError?: string): void;
 }
 
 export interface ConnectionOwner {
@@ -113,7 +113,7 @@ export class UpstreamConnection implements UpstreamChannel {
   #chunked: ChunkedReader | null = null;
   #isPaused = false;
   /** This is set only while the connection carries a WebSocket. */
-  #webSocket: WebSocketEnd | null = null;
+  #webSocket: WebSocketPeer | null = null;
   /** How long the connection may stay idle, counted from `idleSince`. */
   keepAliveMs: number;
   /** The idle time within which the upstream is certain not to close the connection. */
@@ -165,7 +165,7 @@ export class UpstreamConnection implements UpstreamChannel {
           ALPNProtocols: ["http/1.1"],
           secureContext: trustOfThisHost(),
         }).on("data", onBytes)
-      : connectWithSlab(options, onBytes);
+      : connectWithSharedBuffer(options, onBytes);
     return this.#attachListeners(socket.on(isTls ? "secureConnect" : "connect", () => this.#connected()));
   }
 
@@ -188,7 +188,7 @@ export class UpstreamConnection implements UpstreamChannel {
   }
 
   /** Closes the connection and reports the failure to the receiver, if there is one. */
-  destroy(unreadable?: string): void {
+  destroy(parseError?: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     clearTimeout(this.#connectTimer);
@@ -196,7 +196,7 @@ export class UpstreamConnection implements UpstreamChannel {
     this.#owner.closed(this);
     const receiver = this.#receiver;
     this.#receiver = null;
-    receiver?.failed(unreadable);
+    receiver?.failed(parseError);
   }
 
   /** Closes the connection without a further call to the receiver. */
@@ -313,7 +313,7 @@ export class UpstreamConnection implements UpstreamChannel {
     this.#owner.onResponse();
     const rest = end + 4 < buffered.length ? buffered.subarray(end + 4) : null;
     if (head.status < 200) {
-      if (head.status === 101) this.#switch(head, rest);
+      if (head.status === 101) this.#upgrade(head, rest);
       else {
         // RFC 9110 section 15.2. A 100 is dropped, because the client got one from the edge already.
         if (head.status !== 100) this.#receiver?.interim?.(head);
@@ -331,7 +331,7 @@ export class UpstreamConnection implements UpstreamChannel {
   }
 
   /** Accepts a 101 only after an upgrade request, and only with the matching `Sec-WebSocket-Accept`. */
-  #switch(head: ParsedHead, earlyBytes: Buffer | null): void {
+  #upgrade(head: ParsedHead, earlyBytes: Buffer | null): void {
     const receiver = this.#receiver as ResponseReceiver;
     const key = receiver.request.webSocketKey;
     if (!key || !isAcceptOf(key, head.headers)) {
@@ -342,7 +342,7 @@ export class UpstreamConnection implements UpstreamChannel {
     this.#receiver = null;
     this.#webSocket = { socket: this.#socket, onBytes: null };
     this.#owner.closed(this);
-    receiver.switched(head, this.#webSocket, earlyBytes);
+    receiver.upgraded(head, this.#webSocket, earlyBytes);
   }
 
   /** RFC 9112 section 6.3. */
@@ -360,7 +360,7 @@ export class UpstreamConnection implements UpstreamChannel {
       const outcome = this.#chunked.read(bytes, (body) => this.#emitChunk(body));
       if (this.#isClosed || outcome === "more") return;
       if (outcome === "error") this.destroy("a body with invalid chunked encoding");
-      else this.#finish(this.#chunked.leftover);
+      else this.#finish(this.#chunked.surplusBytes);
       return;
     }
     const body = bytes.length <= this.#remainingBytes ? bytes : bytes.subarray(0, this.#remainingBytes);

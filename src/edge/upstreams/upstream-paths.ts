@@ -14,7 +14,7 @@ export class UpstreamPaths {
   }
 
   /** Returns a function that opens a tunnel through a third region's relay, or undefined if the instance is reached directly. */
-  detourTo(pathUrl: string): Detour | undefined {
+  relayDialerFor(pathUrl: string): Detour | undefined {
     const relay = this.#relays.get(pathUrl);
     return relay ? (authority) => this.#paths.tunnel(relay, authority) : undefined;
   }

@@ -76,9 +76,9 @@ export class UpstreamPool implements ConnectionOwner {
   }
 
   /** Removes a request that was not sent. The next one gets the connection that is being made for it. */
-  withdraw(receiver: ResponseReceiver): void {
+  cancelQueued(receiver: ResponseReceiver): void {
     this.#queue.delete(receiver);
-    this.#http2?.withdraw(receiver);
+    this.#http2?.cancelQueued(receiver);
   }
 
   /** The number of connections that put no load on the upstream, such as streams and long polls. See `Try`. */

@@ -63,8 +63,8 @@ export class Upstream implements AttemptTarget {
   peers: () => readonly Upstream[] = () => [];
   /** Whether the edge checks this upstream even without `checks`, because agents do not check it individually. */
   readonly #needsChecks: boolean;
-  #result: CheckResult = "passed";
-  #resultAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #lastCheckResult: CheckResult = "passed";
+  #lastCheckAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** Whether its last response to a client was a success, and came while its check was failing. */
   #servesDespiteCheck = false;
   /** The services that have ejected it as an outlier. */
@@ -87,7 +87,7 @@ export class Upstream implements AttemptTarget {
   #latency: Latency = unknownLatency;
   /** When the upstream last returned to service; null if it was never out of service. */
   #returnedAt: InstantMs | null = null;
-  #probing: NodeJS.Timeout | null = null;
+  #probeTimer: NodeJS.Timeout | null = null;
   #forceCloseTimer: NodeJS.Timeout | null = null;
   #retired = false;
   #runningCheck: Promise<CheckResult> | null = null;
@@ -116,7 +116,7 @@ export class Upstream implements AttemptTarget {
   }
 
   /** Applies the merged rules of the services that use the upstream. */
-  follow(requested: UpstreamRules): void {
+  setRules(requested: UpstreamRules): void {
     const before = this.#rules;
     const rules =
       this.#needsChecks && requested.checks === null ? { ...requested, checks: instanceChecks } : requested;
@@ -165,8 +165,8 @@ export class Upstream implements AttemptTarget {
   }
 
   /** Takes over the streams of a retired upstream with the same address, so that its drain deadline does not close them. */
-  adopt(retired: Upstream): void {
-    retired.returned();
+  takeOverStreams(retired: Upstream): void {
+    retired.returnToService();
     this.#predecessors = [...this.#predecessors, retired, ...retired.#predecessors].filter(
       ({ inFlight }) => 0 < inFlight,
     );
@@ -211,7 +211,7 @@ export class Upstream implements AttemptTarget {
   }
 
   /** Begins the slow start after the region has returned to service, and cancels the drain deadline. */
-  returned(): void {
+  returnToService(): void {
     if (this.#forceCloseTimer) clearTimeout(this.#forceCloseTimer);
     this.#forceCloseTimer = null;
     this.#returnedAt = monotonicNow();
@@ -244,10 +244,10 @@ export class Upstream implements AttemptTarget {
   }
 
   #recordResult(result: CheckResult): void {
-    if (this.#result === "passed") this.#servesDespiteCheck = false;
+    if (this.#lastCheckResult === "passed") this.#servesDespiteCheck = false;
     if (result === "passed" || result === "failed") this.streams.recordResponse();
-    this.#result = result;
-    this.#resultAt = monotonicNow();
+    this.#lastCheckResult = result;
+    this.#lastCheckAt = monotonicNow();
   }
 
   /** HEALTH-1. The only upstream of a service gets its requests anyway. */
@@ -258,8 +258,9 @@ export class Upstream implements AttemptTarget {
   #doPeersFail(): boolean {
     const peers = this.peers();
     for (const peer of peers)
-      if (peer.#rules.checks === null && peer.#resultAt + resultTtlMs < monotonicNow()) void peer.#runCheck();
-    return peers.every((peer) => peer.#result !== "passed");
+      if (peer.#rules.checks === null && peer.#lastCheckAt + resultTtlMs < monotonicNow())
+        void peer.#runCheck();
+    return peers.every((peer) => peer.#lastCheckResult !== "passed");
   }
 
   costAt(now: InstantMs): number {
@@ -312,14 +313,14 @@ export class Upstream implements AttemptTarget {
   #stopChecks(): void {
     this.#retired = true;
     this.liveness.close();
-    if (this.#probing) clearTimeout(this.#probing);
+    if (this.#probeTimer) clearTimeout(this.#probeTimer);
     this.#check.close();
   }
 
   #setBreaker(next: Breaker): void {
     const wasEjected = this.isEjected;
     this.#breaker = next;
-    if (isOpen(next) && !this.#probing && !this.#retired) this.#probeLater();
+    if (isOpen(next) && !this.#probeTimer && !this.#retired) this.#probeLater();
     this.#notifyIfChanged(wasEjected);
   }
 
@@ -331,18 +332,18 @@ export class Upstream implements AttemptTarget {
 
   #notifyIfChanged(wasEjected: boolean): void {
     if (wasEjected === this.isEjected) return;
-    // This does not call `returned`, because the region may still be draining.
+    // This does not call `returnToService`, because the region may still be draining.
     if (wasEjected) this.#returnedAt = monotonicNow();
     this.#onEjectionChange();
   }
 
   #probeLater(): void {
     const waitMs = Math.max(10, (this.#breaker.openUntil ?? 0) - monotonicNow());
-    this.#probing = setTimeout(() => {
-      this.#probing = null;
+    this.#probeTimer = setTimeout(() => {
+      this.#probeTimer = null;
       void this.#probe();
     }, waitMs);
-    this.#probing.unref();
+    this.#probeTimer.unref();
   }
 
   /** Half-open: a probe finds out whether the upstream is back, so that no client's request has to. */

@@ -32,9 +32,9 @@ test("attempts, failures and latencies are counted separately for each version",
   const metrics = new Metrics();
   const counters = new TrafficCounters(metrics);
   const old = { service: "orders", region: "eu-west", version: "" };
-  counters.triedVersion(old, 200, 0.004);
-  counters.triedVersion(old, 200, 0.04);
-  counters.triedVersion({ ...old, version: "2.1" }, 500, 7);
+  counters.canaryAttempt(old, 200, 0.004);
+  counters.canaryAttempt(old, 200, 0.04);
+  counters.canaryAttempt({ ...old, version: "2.1" }, 500, 7);
   const { versions = [] } = countsIn(metrics.text());
   assert.deepEqual(
     versions.map(({ version, answered, failed }) => [version, answered, failed]),

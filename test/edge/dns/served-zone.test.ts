@@ -33,7 +33,7 @@ function edge(more: Partial<ZoneConfig> = {}, startedAt = now): ServedZone {
 
 /** What copies get. */
 function publish(zone: ServedZone, generation: number, at: number): Zone {
-  zone.follow(tableOf(generation, "west"), new Set(), at);
+  zone.rebuild(tableOf(generation, "west"), new Set(), at);
   assert.ok(zone.history.newest);
   return zone.history.newest;
 }
@@ -45,12 +45,12 @@ test("a changed zone file gets a higher serial within five minutes, the same at 
   const [one, other] = [edge(), edge()];
   const before = publish(one, 1, now);
   writeFileSync(file, "mail A 192.0.2.2\n");
-  one.read(now + 1);
+  one.readFiles(now + 1);
   // A copy that has this number would not look again.
   assert.deepEqual([serialOf(publish(one, 1, now + 1)), hasMail(before)], [serialOf(before), false]);
   assert.equal(hasMail(publish(one, 1, now + 1)), false);
   assert.ok(one.needsNewSerial(now + 300) && !one.needsNewSerial(now + 299));
-  other.read(now + 200);
+  other.readFiles(now + 200);
   const [first, second] = [publish(one, 1, now + 300), publish(other, 1, now + 300)];
   assert.ok(hasMail(first) && hasMail(second));
   assert.deepEqual([serialOf(first), serialOf(second)], [serialOf(before) + 1, serialOf(before) + 1]);
@@ -81,8 +81,8 @@ test("a zone file that becomes empty is ignored and reported, and an initially e
   const zone = edge();
   for (const text of ["", "; an export that failed\n"]) {
     writeFileSync(file, text);
-    zone.read(now);
-    zone.follow(tableOf(1, "west"), new Set(), now);
+    zone.readFiles(now);
+    zone.rebuild(tableOf(1, "west"), new Set(), now);
     assert.ok(zone.views && hasMail(zone.views.plain));
     assert.match(zone.state.because, /shop\.zone has no records any more/);
   }
@@ -99,7 +99,7 @@ test("a zone file error found during a reload is logged", { timeout: 20_000 }, a
   const names = new DnsServer({ edge: "edge-west", config: dnsOf({ file }), token: "t" }, new Metrics());
   t.after(() => names.close());
   await names.listen();
-  names.follow(tableOf(1, "west"));
+  names.applyTable(tableOf(1, "west"));
   writeFileSync(file, "mail A 192.0.2.300\n");
   names.reload();
   assert.match(await said.promise, /^shop\.example\.com is served as it was: .*shop\.zone, line 1: /);

@@ -40,7 +40,7 @@ async function withThread(): Promise<TableLoader> {
   const reading = new TableLoader(keys);
   (
     await read(reading, JSON.stringify(signed(table(1, { services: thousand({ "10": { mode: "off" } }) }))))
-  ).adopt();
+  ).setAsBaseline();
   while (!reading.hasThread) await new Promise((resolve) => setTimeout(resolve, 5));
   return reading;
 }
@@ -70,7 +70,7 @@ test("the reading thread and the main thread give the same result, whichever tab
         const [one, other] = [await read(there, text), await here.readInline(Buffer.from(text))];
         assert.ok(other.kind === "parsed");
         assert.deepEqual(one.signed, other.signed);
-        assert.deepEqual([one.invalid, one.digest], [other.invalid, other.digest]);
+        assert.deepEqual([one.signatureError, one.digest], [other.signatureError, other.digest]);
         assert.equal(one.digest, digestOf(one.signed.table, sha256));
         const now = one.signed.table.services;
         for (const name of names)
@@ -78,7 +78,7 @@ test("the reading thread and the main thread give the same result, whichever tab
             assert.equal(now[name], before[name]);
           else assertKeepsFields(now[name] as ServiceRoute, before[name]);
         if (!isTaken) return;
-        one.adopt();
+        one.setAsBaseline();
         before = now;
       },
     ),
@@ -92,22 +92,22 @@ test("a small, a forged and an invalid table do not affect how the next one is r
 }, async () => {
   const reading = await withThread();
   const first = await read(reading, JSON.stringify(signed(table(1, { services: thousand() }))));
-  first.adopt();
+  first.setAsBaseline();
   assert.ok(reading.hasThread);
   const small = await read(
     reading,
     JSON.stringify(signed(table(2, { services: { a: service([target("west", 1)]) } }))),
   );
-  small.adopt();
+  small.setAsBaseline();
   const big = signed(table(3, { services: thousand({ "service-7": { mode: "ro" } }) }));
   const forged = await read(reading, JSON.stringify({ ...big, table: { ...big.table, generation: 9 } }));
-  assert.match(forged.invalid, /does not match the table/);
+  assert.match(forged.signatureError, /does not match the table/);
   const broken = thousand({ "service-8": { mode: 7 as unknown as "rw" } });
   const malformed = await reading.read(Buffer.from(JSON.stringify(signed(table(4, { services: broken })))));
   assert.equal(malformed.kind, "malformed");
   assert.match(malformed.kind === "malformed" ? malformed.because : "", /service-8\.mode/);
   const next = await read(reading, JSON.stringify(big));
-  assert.equal(next.invalid, "");
+  assert.equal(next.signatureError, "");
   assert.deepEqual(next.signed.table, JSON.parse(JSON.stringify(big.table)));
   assert.equal(next.signed.table.services["service-9"], first.signed.table.services["service-9"]);
   await reading.close();
@@ -118,9 +118,9 @@ test("a pending read completes when the thread exits", { timeout: 60_000 }, asyn
   const text = JSON.stringify(signed(table(5, { services: thousand() })));
   const pending = read(reading, text);
   await reading.close();
-  assert.equal((await pending).invalid, "");
+  assert.equal((await pending).signatureError, "");
   assert.equal(reading.hasThread, false);
-  (await read(reading, text)).adopt();
+  (await read(reading, text)).setAsBaseline();
   while (!reading.hasThread) await new Promise((resolve) => setTimeout(resolve, 5));
   await reading.close();
 });

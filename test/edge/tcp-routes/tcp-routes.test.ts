@@ -33,7 +33,7 @@ async function newRoute(t: TestContext, holdMaxMs = 20_000, isFenced = () => fal
   assert.deepEqual(await routes.change([config]), []);
   const follow = (region: string | null, changing = false) => {
     const writer = region === null ? null : { member: "pg", region, gate: config.listen };
-    routes.follow({ stores: { db: { epoch: 1, writer, changing } } } as unknown as RoutingTable);
+    routes.applyTable({ stores: { db: { epoch: 1, writer, changing } } } as unknown as RoutingTable);
   };
   const open = async () => {
     const socket = connect(port, host).on("error", () => undefined);

@@ -14,7 +14,7 @@ function counted(generation: number | string, count: number): Metrics {
 
 const lines = (sum: MetricsSum, ...living: readonly Metrics[]) =>
   metricsText(
-    sum.of(
+    sum.total(
       new Metrics().read(),
       living.map((metrics) => metrics.read()),
     ),
@@ -50,18 +50,18 @@ test("the counters of an exited process are retained, and its gauges are dropped
   const sum = new MetricsSum();
   const gone = counted(3, 5);
   gone.gauge("holdfast_edge_connections", {}, () => 9);
-  sum.retire(gone.read());
+  sum.addExited(gone.read());
   assert.deepEqual(lines(sum, counted(3, 2)), [
     `${requests}{service="orders",generation="3",status="2xx"} 7`,
   ]);
-  sum.retire(counted(3, 2).read());
+  sum.addExited(counted(3, 2).read());
   assert.deepEqual(lines(sum), [`${requests}{service="orders",generation="3",status="2xx"} 7`]);
 });
 
 test("generations that running processes have merged into older are merged for exited processes too", () => {
   const sum = new MetricsSum();
-  sum.retire(counted(3, 5).read());
-  sum.retire(counted(8, 4).read());
+  sum.addExited(counted(3, 5).read());
+  sum.addExited(counted(8, 4).read());
   assert.deepEqual(lines(sum, counted(7, 2)).sort(), [
     `${requests}{service="orders",generation="7",status="2xx"} 2`,
     `${requests}{service="orders",generation="8",status="2xx"} 4`,
@@ -73,7 +73,7 @@ test("a label value that looks like a generation label is not treated as one", (
   const sum = new MetricsSum();
   const odd = new Metrics();
   odd.counter(requests, { service: 'x,generation="3"', status: "2xx" }).add(1);
-  sum.retire(odd.read());
+  sum.addExited(odd.read());
   assert.deepEqual(
     lines(sum, counted(7, 2))[1],
     `${requests}{service="x,generation=\\"3\\"",status="2xx"} 1`,

@@ -233,7 +233,7 @@ test("a failed fork is retried, however the system reports the error", async (t)
     return next;
   });
   const config = edgeConfig("nowhere");
-  const workers = new Workers({ config, processes: 1, metrics: new Metrics(), lines: null });
+  const workers = new Workers({ config, processes: 1, metrics: new Metrics(), logSink: null });
   const listening = workers.listen();
   await until(() => fork.mock.callCount() === 1, "it is forked");
   first.emit("message", { kind: "listening", addresses: { http: anyPort, tcp: {} } });
@@ -268,7 +268,7 @@ test("after an upgrade of the package no process of the new version joins those 
   const ending = t.mock.method(process, "kill", () => true);
   const workers = new Workers({
     ...{ config: edgeConfig("nowhere"), processes: 2 },
-    ...{ metrics: new Metrics(), lines: null },
+    ...{ metrics: new Metrics(), logSink: null },
   });
   const listening = workers.listen();
   await until(() => waiting.length === 2, "both are forked");

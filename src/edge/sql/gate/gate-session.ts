@@ -23,7 +23,7 @@ import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { reset } from "../../clients/reset.ts";
-import { connectWithSlab, copyIfShared } from "../../clients/slab.ts";
+import { connectWithSharedBuffer, copyIfShared } from "../../clients/slab.ts";
 import { withLocalDelivery } from "../local-socket.ts";
 import { ClientMessageQueue } from "../protocol/client-messages.ts";
 import {
@@ -386,7 +386,7 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   #connect(): Socket {
     const onBytes = withLocalDelivery((bytes) => this.#fromServer(copyIfShared(bytes)));
-    return connectWithSlab({ ...this.#target, noDelay: true, allowHalfOpen: true }, onBytes)
+    return connectWithSharedBuffer({ ...this.#target, noDelay: true, allowHalfOpen: true }, onBytes)
       .on("connect", () => this.#flushToServer())
       .on("drain", () => this.#flushToServer())
       .on("end", () => {

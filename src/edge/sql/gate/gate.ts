@@ -109,7 +109,7 @@ export class MemberGate implements GateControl {
     const labels = { member: config.member };
     for (const [name, read] of Object.entries(gauges)) metrics.gauge(name, labels, read);
     this.#removeGauges = () => {
-      for (const name of Object.keys(gauges)) metrics.forget(name, labels);
+      for (const name of Object.keys(gauges)) metrics.remove(name, labels);
     };
   }
 

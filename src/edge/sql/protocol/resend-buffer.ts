@@ -1,16 +1,16 @@
 /** Buffers what a client has sent since its session was last idle, in case it must be sent again to a new session. */
-import type { Piece } from "../../clients/slab.ts";
+import type { Chunk } from "../../clients/slab.ts";
 
 /** A session with more than this in flight cannot move. */
 export const bufferedMaxBytes = 1024 * 1024;
 
 export class ResendBuffer {
-  #pieces: Piece[] = [];
+  #pieces: Chunk[] = [];
   #bufferedBytes = 0;
   /** The number of bytes sent to the current session after the startup packet. */
   #sentBytes = 0;
 
-  add(piece: Piece): void {
+  add(piece: Chunk): void {
     this.#sentBytes += piece.length;
     this.#bufferedBytes += piece.length;
     if (this.#bufferedBytes <= bufferedMaxBytes) this.#pieces.push(piece);
@@ -50,7 +50,7 @@ export class ResendBuffer {
     return this.#bufferedBytes;
   }
 
-  get pieces(): readonly Piece[] {
+  get pieces(): readonly Chunk[] {
     return this.#pieces;
   }
 }

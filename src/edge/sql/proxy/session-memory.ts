@@ -4,7 +4,7 @@
  */
 import { randomBytes } from "node:crypto";
 import type { RestorableState } from "../../../core/sql/move.ts";
-import type { Piece } from "../../clients/slab.ts";
+import type { Chunk } from "../../clients/slab.ts";
 import {
   acceptanceOf,
   clientKeyOf,
@@ -76,7 +76,7 @@ export class SessionMemory {
   }
 
   /** `isForwarded`: the bytes are forwarded now, so a Terminate takes effect. */
-  fromClient(bytes: Buffer, piece: Piece, isForwarded: boolean): void {
+  fromClient(bytes: Buffer, piece: Chunk, isForwarded: boolean): void {
     this.#recorder?.fromClient(bytes);
     this.#protocol.fromClient(bytes);
     this.resendBuffer.add(piece);

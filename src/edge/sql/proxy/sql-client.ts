@@ -3,7 +3,7 @@
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { reset } from "../../clients/reset.ts";
-import { acceptWithSlab, copyIfShared, type Piece } from "../../clients/slab.ts";
+import { acceptWithSharedBuffer, type Chunk, copyIfShared } from "../../clients/slab.ts";
 import { withLocalDelivery } from "../local-socket.ts";
 import { ClientOpening } from "../protocol/client-opening.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
@@ -43,7 +43,7 @@ export class SqlClient {
     this.#owner = owner;
     this.#tls = tls;
     this.#opening = new ClientOpening(tls !== null);
-    this.#tcp = acceptWithSlab(accepted, true, this.#onBytes);
+    this.#tcp = acceptWithSharedBuffer(accepted, true, this.#onBytes);
     this.#socket = this.#tcp;
     this.#tcp.setKeepAlive(true, 10_000);
     silentPeers.watch(this.#tcp);
@@ -52,7 +52,7 @@ export class SqlClient {
   }
 
   /** Returns false if the caller must wait for `drained`. */
-  write(piece: Piece): boolean {
+  write(piece: Chunk): boolean {
     return send(this.#socket, piece);
   }
 

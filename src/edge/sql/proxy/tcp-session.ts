@@ -7,7 +7,7 @@
 import type { Socket } from "node:net";
 import type { StoreRoute } from "../../../core/model/routing.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
-import { copyIfShared, type Piece, pieceOf } from "../../clients/slab.ts";
+import { type Chunk, copyIfShared, toChunk } from "../../clients/slab.ts";
 import type { SessionMove } from "../handover/session-move.ts";
 import { offerIn } from "../move-offer.ts";
 import { addressOf, type ClientOrigin, startOf, withOrigin } from "../protocol/startup-packet.ts";
@@ -142,11 +142,11 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   fromClient(bytes: Buffer): void {
     if (this.#link.isClosed || this.#isCancel) return;
-    if (this.continuity === null) this.#toServer(bytes, pieceOf(bytes));
+    if (this.continuity === null) this.#toServer(bytes, toChunk(bytes));
     else this.continuity.fromClient(bytes);
   }
 
-  #toServer(bytes: Buffer, piece: Piece): void {
+  #toServer(bytes: Buffer, piece: Chunk): void {
     const { isClosed, established, output } = this.#link;
     if (isClosed) return;
     this.#memory.fromClient(bytes, piece, established !== null);

@@ -11,7 +11,7 @@ import {
   makeAuthority,
   revocationList,
 } from "../../../src/adapters/system/certificate-authority.ts";
-import { OwnCertificate } from "../../../src/edge/own-certificate.ts";
+import { EdgeCertificate } from "../../../src/edge/edge-certificate.ts";
 import type { Identity } from "../../../src/host/trust/identity.ts";
 import { revocationsText } from "../../../src/host/trust/revocations.ts";
 import { edgeConfig, folder, startHere, type TestEdge } from "../../edge/parts/edges.ts";
@@ -91,7 +91,7 @@ test("a revocation applies on a failing disk, and survives a restart once it is 
   using state = folder();
   const config = { topology: "t", agents: ["west"] };
   const first = { leaf: await leaf(), authorities: authority.certificate, revoked: "" };
-  const own = await OwnCertificate.open(state.path, { ...config, first });
+  const own = await EdgeCertificate.open(state.path, { ...config, first });
   const revoked = await revocationList(authority, ["07"]);
   const notice = {
     number: 1,
@@ -107,7 +107,7 @@ test("a revocation applies on a failing disk, and survives a restart once it is 
   assert.equal(own.live.credentials?.texts.revoked, revoked);
   rmSync(file, { recursive: true });
   await own.reload();
-  const again = await OwnCertificate.open(state.path, { ...config, first });
+  const again = await EdgeCertificate.open(state.path, { ...config, first });
   assert.equal(again.live.credentials?.texts.revoked, revoked);
   assert.equal(again.live.isRequired, true);
 });
@@ -122,7 +122,7 @@ test("replaced certificate files are reloaded, but a half-replaced pair is not",
   const first = { leaf: await leaf(), authorities: authority.certificate, revoked: "" };
   writeFileSync(files.leaf, first.leaf);
   writeFileSync(files.authorities, first.authorities);
-  const own = await OwnCertificate.open(state.path, { topology: "t", agents: ["west"], first, files });
+  const own = await EdgeCertificate.open(state.path, { topology: "t", agents: ["west"], first, files });
   const shown = () => own.live.credentials?.texts.leaf;
   assert.equal(shown(), first.leaf);
   const next = await leaf();

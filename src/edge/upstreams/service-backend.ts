@@ -19,42 +19,42 @@ import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/wo
 import { monotonicNow } from "../../host/monotonic.ts";
 import { Writes } from "../sql/writes.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
+import { type BackendRules, backendRules } from "./backend-rules.ts";
 import { EjectionGauges } from "./ejection-gauges.ts";
 import { Forwarding } from "./forwarding.ts";
 import { type InstanceOptions, InstanceRoutes } from "./instance-routes.ts";
-import { type PlanRules, planRules } from "./plan-rules.ts";
 import { keyOf, type PickerContext, TargetPicker } from "./target-picker.ts";
 import { Upstream } from "./upstream.ts";
 
 /** The fault of a drill, with its expiry by the host's monotonic clock. */
 export type TimedFault = Omit<EdgeFault, "forMs"> & { readonly until: InstantMs };
 
-export class ServicePlan {
+export class ServiceBackend {
   readonly name: string;
   /** The route, expanded to one target for each instance. */
   route: ServiceRoute;
   /** The route as declared in the routing table. */
-  declared: ServiceRoute;
-  rules: PlanRules;
+  declaredRoute: ServiceRoute;
+  rules: BackendRules;
   /** The target picker for requests without region restrictions. */
   readonly picker: TargetPicker;
   readonly #context: PickerContext;
   /** Target pickers by set of allowed regions; null until needed. The map is weak, so a picker is collected with its set. */
-  #limited: WeakMap<AllowedRegions, TargetPicker> | null = null;
+  #restrictedPickers: WeakMap<AllowedRegions, TargetPicker> | null = null;
   /** For the retry budget: requests in flight, including held ones, and retries in flight. */
   active = 0;
-  retrying = 0;
+  activeRetries = 0;
   /** Totals, for `ServiceCheck`. */
   requests = 0;
   successes = 0;
-  readonly ledger = new RetryLedger();
+  readonly retryLedger = new RetryLedger();
   /** The estimated latency percentile after which a request is hedged; 0 while unknown. */
   hedgeAfterMs = 0;
   readonly writes = new Writes();
   /** Address -> version, while a region runs two versions; otherwise null. */
   versions: ReadonlyMap<string, string> | null;
   /** Whether a region keeps only a part of its requests, as during a gradual return. */
-  isDrainedInPart: boolean;
+  isPartlyDrained: boolean;
   fault: TimedFault | null = null;
   /** The rules before the hold time was last shortened, and when that was. */
   #extendedRules: { readonly rules: ServiceRoute["rules"]; readonly until: InstantMs } | null = null;
@@ -68,12 +68,12 @@ export class ServicePlan {
 
   constructor(name: string, route: ServiceRoute, context: PickerContext, sampling: SamplingContext) {
     this.#sampling = sampling;
-    this.isDrainedInPart = isDrainedInPart(route);
+    this.isPartlyDrained = isPartlyDrained(route);
     this.name = name;
     this.route = route;
-    this.declared = route;
+    this.declaredRoute = route;
     this.versions = versionsOf(route);
-    this.rules = planRules(route.traffic);
+    this.rules = backendRules(route.traffic);
     this.#context = context;
     this.picker = new TargetPicker(context, route, this.rules, null);
   }
@@ -116,16 +116,16 @@ export class ServicePlan {
       : this.route.rules;
   }
 
-  follow(route: ServiceRoute): void {
+  setRoute(route: ServiceRoute): void {
     const { rules } = this.route;
     if (route.rules.holdMaxMs < rules.holdMaxMs) this.#extendedRules = { rules, until: monotonicNow() };
     if (route.prefer?.regions.join() !== this.route.prefer?.regions.join())
       this.#sampler?.primaryChanged(monotonicNow());
     if (this.#sampler) this.#sampler.rules = rulesOf(route);
-    this.isDrainedInPart = isDrainedInPart(route);
+    this.isPartlyDrained = isPartlyDrained(route);
     this.route = route;
     this.versions = versionsOf(route);
-    this.rules = planRules(route.traffic);
+    this.rules = backendRules(route.traffic);
     this.forwarding = Forwarding.for(route, this.#context.ownRegion, this.forwarding, () => {
       this.#sampler?.primaryChanged(monotonicNow());
       this.#updatePickers();
@@ -134,8 +134,8 @@ export class ServicePlan {
   }
 
   #updatePickers(): void {
-    this.picker.follow(this.#pickerRoute, this.rules);
-    this.#limited = null;
+    this.picker.setRoute(this.#pickerRoute, this.rules);
+    this.#restrictedPickers = null;
   }
 
   get #pickerRoute(): ServiceRoute {
@@ -151,7 +151,7 @@ export class ServicePlan {
   }
 
   /** To be called once the upstreams of a new route exist. The setting `outliers` replaces the comparison of instances. */
-  followUpstreams(): void {
+  refreshUpstreams(): void {
     this.#upstreams = null;
     const instances = this.route.traffic?.outliers
       ? []
@@ -161,36 +161,38 @@ export class ServicePlan {
       upstream.markOutlier(isEjected);
       if (isEjected) this.#sampler?.instanceEjected();
     });
-    const endpoints = [...groupBy(instances, ({ region, isTrial }) => `${region} ${isTrial}`).values()];
+    const endpoints = [
+      ...groupBy(instances, ({ region, isTrial: isCanary }) => `${region} ${isCanary}`).values(),
+    ];
     this.outliers.follow(
-      endpoints.map((some) =>
-        some.flatMap((one) => this.#context.upstreams.get(keyOf(one, this.route)) ?? []),
+      endpoints.map((targets) =>
+        targets.flatMap((one) => this.#context.upstreams.get(keyOf(one, this.route)) ?? []),
       ),
     );
   }
 
   /** Called when an upstream was ejected or is back. */
-  rearrange(): void {
-    this.picker.rearrange();
-    this.#limited = null;
+  invalidatePickers(): void {
+    this.picker.invalidate();
+    this.#restrictedPickers = null;
   }
 
-  pickerWithin(limit: AllowedRegions): TargetPicker {
-    this.#limited ??= new WeakMap();
-    const known = this.#limited.get(limit);
+  pickerWithin(allowedRegions: AllowedRegions): TargetPicker {
+    this.#restrictedPickers ??= new WeakMap();
+    const known = this.#restrictedPickers.get(allowedRegions);
     if (known) return known;
-    const picker = new TargetPicker(this.#context, this.#pickerRoute, this.rules, limit);
-    this.#limited.set(limit, picker);
+    const picker = new TargetPicker(this.#context, this.#pickerRoute, this.rules, allowedRegions);
+    this.#restrictedPickers.set(allowedRegions, picker);
     return picker;
   }
 }
 
-function isDrainedInPart({ targets }: ServiceRoute): boolean {
-  return targets.some(({ keeps }) => keeps !== undefined);
+function isPartlyDrained({ targets }: ServiceRoute): boolean {
+  return targets.some(({ keeps: retainedShare }) => retainedShare !== undefined);
 }
 
-function versionsOf({ targets }: ServiceRoute): ServicePlan["versions"] {
-  if (!targets.some(({ isTrial }) => isTrial)) return null;
+function versionsOf({ targets }: ServiceRoute): ServiceBackend["versions"] {
+  if (!targets.some(({ isTrial: isCanary }) => isCanary)) return null;
   return new Map(
     targets.flatMap(({ url, version }) => (version === undefined ? [] : [[url, version] as const])),
   );
@@ -199,27 +201,27 @@ function versionsOf({ targets }: ServiceRoute): ServicePlan["versions"] {
 /** An upstream and the services that use it. */
 interface UpstreamEntry {
   readonly upstream: Upstream;
-  /** The plans that use the upstream, each with the health path that it declares. */
-  readonly plans: Map<ServicePlan, string>;
+  /** The backends that use the upstream, each with the health path that it declares. */
+  readonly backends: Map<ServiceBackend, string>;
   /** The last service that stopped using it. */
-  detached?: ServicePlan;
+  lastDetached?: ServiceBackend;
 }
 
-export class ServicePlans {
+export class ServiceBackends {
   readonly #gauges: EjectionGauges;
   readonly #upstreams = new Map<string, Upstream>();
   readonly #entries = new Map<string, UpstreamEntry>();
-  readonly #plans = new Map<string, ServicePlan>();
+  readonly #backends = new Map<string, ServiceBackend>();
   readonly #ownRegion: string;
   readonly #drainMs: number;
   readonly #limits: ConcurrencyRules;
-  readonly #part: WorkerShare;
+  readonly #workerShare: WorkerShare;
   readonly #sampling: SamplingContext;
   readonly #instances: InstanceRoutes;
   /** Called when the upstreams have changed without a new table. */
-  onInstances: (() => void) | null = null;
+  onInstancesChanged: (() => void) | null = null;
   #context: PickerContext | null = null;
-  #onlyPlan: ServicePlan | null = null;
+  #onlyBackend: ServiceBackend | null = null;
   /** null until the next request compiles it. */
   #finder: ServiceFinder | null = null;
   /** Upstreams that have left the table with requests in flight. */
@@ -231,24 +233,24 @@ export class ServicePlans {
     metrics: Metrics,
     drainMs: number,
     limits: ConcurrencyRules = concurrencyRules,
-    part: WorkerShare = fullShare,
+    workerShare: WorkerShare = fullShare,
     instances: InstanceOptions = {},
   ) {
-    this.#instances = new InstanceRoutes(ownRegion, instances, (names) => this.#followInstances(names));
+    this.#instances = new InstanceRoutes(ownRegion, instances, (names) => this.#refreshInstances(names));
     this.#ownRegion = ownRegion;
     this.#gauges = new EjectionGauges(metrics);
     this.#drainMs = drainMs;
     this.#limits = {
       ...limits,
-      least: shareOfLimit(limits.least, part),
-      most: shareOfLimit(limits.most, part),
+      least: shareOfLimit(limits.least, workerShare),
+      most: shareOfLimit(limits.most, workerShare),
     };
-    this.#part = part;
-    this.#sampling = { ownRegion, part, chance: Math.random, sampling: new Map() };
+    this.#workerShare = workerShare;
+    this.#sampling = { ownRegion, part: workerShare, chance: Math.random, sampling: new Map() };
   }
 
-  get all(): Iterable<ServicePlan> {
-    return this.#plans.values();
+  get all(): Iterable<ServiceBackend> {
+    return this.#backends.values();
   }
 
   get upstreams(): Iterable<Upstream> {
@@ -259,27 +261,27 @@ export class ServicePlans {
     return this.#context !== null;
   }
 
-  inject(fault: TimedFault): void {
-    const plan = this.#plans.get(fault.service);
-    if (plan) plan.fault = fault;
+  injectFault(fault: TimedFault): void {
+    const backend = this.#backends.get(fault.service);
+    if (backend) backend.fault = fault;
   }
 
   /** Returns null if no service has this host and path. */
-  find(host: string, path: string): ServicePlan | null {
-    if (this.#onlyPlan) return this.#onlyPlan;
+  find(host: string, path: string): ServiceBackend | null {
+    if (this.#onlyBackend) return this.#onlyBackend;
     if (!this.#context) return null;
     this.#finder ??= compileServiceFinder(
       [...this.all].map(({ name, route }) => ({ name, routes: route.routes })),
     );
     const name = this.#finder(host, path);
-    return name === null ? null : (this.#plans.get(name) ?? null);
+    return name === null ? null : (this.#backends.get(name) ?? null);
   }
 
   /**
-   * Applies a new table. Plans survive it, so that requests in flight stay counted. A service whose route is the same object as
+   * Applies a new table. Backends survive it, so that requests in flight stay counted. A service whose route is the same object as
    * before is skipped, so the cost depends only on what changed.
    */
-  follow(table: RoutingTable): void {
+  applyTable(table: RoutingTable): void {
     const regionsBefore = this.#context?.table.regions;
     this.#context ??= { ownRegion: this.#ownRegion, upstreams: this.#upstreams, table, regionsRevision: 0 };
     this.#context.table = table;
@@ -287,97 +289,110 @@ export class ServicePlans {
       this.#context.regionsRevision++;
       this.#applyRegionStates(regionsBefore, table.regions);
     }
-    const touched = new Set<string>();
+    const changedKeys = new Set<string>();
     for (const [name, route] of Object.entries(table.services)) {
-      const plan = this.#plans.get(name);
-      if (plan?.declared === route) continue;
-      if (!plan || plan.declared.routes !== route.routes) this.#finder = null;
-      const followed = plan ?? this.#add(name, route, this.#context);
-      followed.declared = route;
-      this.#reroute(followed, plan?.route ?? null, this.#instances.expand(name, route), touched);
+      const backend = this.#backends.get(name);
+      if (backend?.declaredRoute === route) continue;
+      if (!backend || backend.declaredRoute.routes !== route.routes) this.#finder = null;
+      const updated = backend ?? this.#add(name, route, this.#context);
+      updated.declaredRoute = route;
+      this.#reroute(updated, backend?.route ?? null, this.#instances.expand(name, route), changedKeys);
     }
-    for (const [name, plan] of this.#plans) {
+    for (const [name, backend] of this.#backends) {
       if (Object.hasOwn(table.services, name)) continue;
-      this.#plans.delete(name);
+      this.#backends.delete(name);
       this.#finder = null;
-      plan.outliers?.follow([]);
-      this.#instances.forget(name);
-      for (const target of plan.route.targets) this.#detach(keyOf(target, plan.route), plan, touched);
+      backend.outliers?.follow([]);
+      this.#instances.remove(name);
+      for (const target of backend.route.targets)
+        this.#detach(keyOf(target, backend.route), backend, changedKeys);
     }
     const [first] = this.all;
-    this.#onlyPlan = this.#plans.size === 1 && first && !first.route.routes ? first : null;
-    for (const key of touched) this.#reconcileUpstream(key, table);
+    this.#onlyBackend = this.#backends.size === 1 && first && !first.route.routes ? first : null;
+    for (const key of changedKeys) this.#reconcileUpstream(key, table);
     this.#instances.dropUnused();
   }
 
-  #followInstances(names: Iterable<string>): void {
-    const touched = new Set<string>();
+  #refreshInstances(names: Iterable<string>): void {
+    const changedKeys = new Set<string>();
     for (const name of names) {
-      const plan = this.#plans.get(name);
-      if (plan) this.#reroute(plan, plan.route, this.#instances.expand(name, plan.declared), touched);
+      const backend = this.#backends.get(name);
+      if (backend)
+        this.#reroute(
+          backend,
+          backend.route,
+          this.#instances.expand(name, backend.declaredRoute),
+          changedKeys,
+        );
     }
-    for (const key of touched) this.#reconcileUpstream(key, (this.#context as PickerContext).table);
-    this.onInstances?.();
+    for (const key of changedKeys) this.#reconcileUpstream(key, (this.#context as PickerContext).table);
+    this.onInstancesChanged?.();
   }
 
   /** Begins a slow start in regions that serve again, and drains those that no longer do. */
   #applyRegionStates(before: RoutingTable["regions"], after: RoutingTable["regions"]): void {
     for (const upstream of this.#upstreams.values()) {
-      const [was, is] = [mayServe(before[upstream.region]), mayServe(after[upstream.region])];
-      if (!was && is) upstream.returned();
-      else if (was && !is) upstream.drain(this.#drainMs);
+      const [couldServe, canServe] = [mayServe(before[upstream.region]), mayServe(after[upstream.region])];
+      if (!couldServe && canServe) upstream.returnToService();
+      else if (couldServe && !canServe) upstream.drain(this.#drainMs);
     }
   }
 
-  #add(name: string, route: ServiceRoute, context: PickerContext): ServicePlan {
-    const plan = new ServicePlan(name, route, context, this.#sampling);
-    this.#plans.set(name, plan);
-    return plan;
+  #add(name: string, route: ServiceRoute, context: PickerContext): ServiceBackend {
+    const backend = new ServiceBackend(name, route, context, this.#sampling);
+    this.#backends.set(name, backend);
+    return backend;
   }
 
-  #reroute(plan: ServicePlan, before: ServiceRoute | null, route: ServiceRoute, touched: Set<string>): void {
-    plan.follow(route);
+  #reroute(
+    backend: ServiceBackend,
+    before: ServiceRoute | null,
+    route: ServiceRoute,
+    changedKeys: Set<string>,
+  ): void {
+    backend.setRoute(route);
     if (before?.targets !== route.targets || before.traffic !== route.traffic) {
-      if (before) for (const target of before.targets) this.#detach(keyOf(target, before), plan, touched);
+      if (before)
+        for (const target of before.targets) this.#detach(keyOf(target, before), backend, changedKeys);
       for (const target of route.targets) {
         const key = keyOf(target, route);
         const known = this.#entries.get(key);
         const entry = known ?? this.#open(key, target);
-        if (!known && before) this.#introduce(entry.upstream, target, before);
-        entry.plans.set(plan, target.healthPath);
-        touched.add(key);
+        if (!known && before) this.#warmUp(entry.upstream, target, before);
+        entry.backends.set(backend, target.healthPath);
+        changedKeys.add(key);
       }
     }
-    plan.followUpstreams();
+    backend.refreshUpstreams();
   }
 
   /** A new upstream of a running service begins with a slow start and a check, unless it replaces a healthy one at its address. */
-  #introduce(upstream: Upstream, target: Target, before: ServiceRoute): void {
+  #warmUp(upstream: Upstream, target: Target, before: ServiceRoute): void {
     const endpoint = before.targets.filter(
-      ({ region, isTrial }) => region === target.region && isTrial === target.isTrial,
+      ({ region, isTrial: isCanary }) => region === target.region && isCanary === target.isTrial,
     );
     const same = endpoint.find(({ url, version }) => url === target.url && version === target.version);
     if (same && this.#upstreams.get(keyOf(same, before))?.isEjected === false) return;
-    upstream.returned();
+    upstream.returnToService();
     // No agent has checked a new version.
     if (target.version !== undefined || (upstream.isInstance && 0 < endpoint.length)) upstream.awaitCheck();
   }
 
-  #detach(key: string, plan: ServicePlan, touched: Set<string>): void {
+  #detach(key: string, backend: ServiceBackend, changedKeys: Set<string>): void {
     const entry = this.#entries.get(key);
-    if (entry?.plans.delete(plan)) entry.detached = plan;
-    touched.add(key);
+    if (entry?.backends.delete(backend)) entry.lastDetached = backend;
+    changedKeys.add(key);
   }
 
   /** Runs once for each upstream, however many services use it. */
   #reconcileUpstream(key: string, table: RoutingTable): void {
     const entry = this.#entries.get(key);
     if (!entry) return;
-    if (entry.plans.size > 0) {
-      const rules = mergeRules([...entry.plans.keys()].map((each) => each.route.traffic));
-      const paths = [...entry.plans.values()];
+    if (entry.backends.size > 0) {
+      const rules = mergeRules([...entry.backends.keys()].map((each) => each.route.traffic));
+      const paths = [...entry.backends.values()];
       if (!paths.includes(entry.upstream.healthPath)) entry.upstream.healthPath = paths[0] as string;
-      entry.upstream.follow(partOfRules(rules, this.#part));
+      entry.upstream.setRules(rulesForWorker(rules, this.#workerShare));
       return;
     }
     this.#entries.delete(key);
@@ -393,10 +408,10 @@ export class ServicePlans {
     for (const [other, { isInUse }] of this.#retired) if (!isInUse) this.#retired.delete(other);
     if (!entry.upstream.isInUse) return;
     // The service may still use the address under another key, as when it grows from one instance to two.
-    const successor = entry.detached?.upstreams.find(
+    const successor = entry.lastDetached?.upstreams.find(
       (one) => one !== entry.upstream && one.region === region && one.url === url,
     );
-    if (successor && mayServe(state)) successor.adopt(entry.upstream);
+    if (successor && mayServe(state)) successor.takeOverStreams(entry.upstream);
     else this.#retired.set(key, entry.upstream);
   }
 
@@ -406,15 +421,15 @@ export class ServicePlans {
   }
 
   #open(key: string, target: Target): UpstreamEntry {
-    const plans = new Map<ServicePlan, string>();
+    const backends = new Map<ServiceBackend, string>();
     const upstream = new Upstream(this.#instances.addressOf(target), this.#limits, () => {
-      for (const plan of plans.keys()) plan.rearrange();
+      for (const backend of backends.keys()) backend.invalidatePickers();
     });
-    upstream.peers = () => plans.keys().next().value?.upstreams ?? [];
+    upstream.peers = () => backends.keys().next().value?.upstreams ?? [];
     const retired = this.#retired.get(key);
-    if (retired && mayServe(this.#context?.table.regions[target.region])) upstream.adopt(retired);
+    if (retired && mayServe(this.#context?.table.regions[target.region])) upstream.takeOverStreams(retired);
     this.#retired.delete(key);
-    const entry = { upstream, plans };
+    const entry = { upstream, backends };
     this.#upstreams.set(key, upstream);
     this.#entries.set(key, entry);
     this.#gauges.add(upstream);
@@ -422,14 +437,14 @@ export class ServicePlans {
   }
 }
 
-function partOfRules(rules: UpstreamRules, part: WorkerShare): UpstreamRules {
-  if (part.of === 1) return rules;
+function rulesForWorker(rules: UpstreamRules, workerShare: WorkerShare): UpstreamRules {
+  if (workerShare.of === 1) return rules;
   const { connections, pending, requests } = rules.bulkhead;
   const bulkhead = {
     ...rules.bulkhead,
-    connections: shareOfLimit(connections, part),
-    pending: shareOfLimit(pending, part),
-    requests: shareOfLimit(requests, part),
+    connections: shareOfLimit(connections, workerShare),
+    pending: shareOfLimit(pending, workerShare),
+    requests: shareOfLimit(requests, workerShare),
   };
   return { ...rules, bulkhead };
 }

@@ -3,7 +3,7 @@
  * signs the public key.
  * - A certificate update needs the signature of a trusted key, and must not predate the last known change of the shared
  *   secrets. Updates are ordered by that change's number, because hosts may have wrong clocks.
- * - OWN-CERTIFICATE-2. An update takes effect at once and is saved as soon as possible, so that a full disk cannot delay a
+ * - EDGE-CERTIFICATE-2. An update takes effect at once and is saved as soon as possible, so that a full disk cannot delay a
  *   revocation.
  * - A key whose certificate was revoked is never certified again: the edge generates a new key.
  */
@@ -21,7 +21,7 @@ import { isLatePlainText, tlsPeerOf } from "../host/trust/dual-protocol.ts";
 import { LiveTrust } from "../host/trust/live-trust.ts";
 import { identityMismatch } from "../host/trust/peer.ts";
 import { isRevoked, revocationsIn } from "../host/trust/revocations.ts";
-import { ownPairFile } from "./clients/certificates.ts";
+import { edgeCertificateFile } from "./clients/certificates.ts";
 import { type PublicKeys, sha256, verifyText } from "./table/signature.ts";
 import { textOf } from "./table/table-loader.ts";
 import { readIfExists, writeAtomically } from "./table/table-store.ts";
@@ -53,12 +53,12 @@ export const certificateConfig = z.strictObject({
 });
 type CertificateConfig = z.infer<typeof certificateConfig>;
 
-export class OwnCertificate {
+export class EdgeCertificate {
   readonly live = new LiveTrust(null);
   readonly #directory: string;
   readonly #config: CertificateConfig | null;
   #key = "";
-  #number = 0;
+  #secretsRevision = 0;
   #exportedPair = "";
   /** The update that is not on disk yet, or null. */
   #unsaved: z.infer<typeof storedSchema> | null = null;
@@ -74,24 +74,24 @@ export class OwnCertificate {
     this.#config = config;
   }
 
-  static async open(directory: string, config: CertificateConfig | null): Promise<OwnCertificate> {
-    const certificate = new OwnCertificate(directory, config);
+  static async open(directory: string, config: CertificateConfig | null): Promise<EdgeCertificate> {
+    const certificate = new EdgeCertificate(directory, config);
     if (config === null) return certificate;
     const bytes = await readIfExists(join(directory, file));
     const stored = bytes && storedSchema.safeParse(jsonIfAny(textOf(bytes))).data;
     // The configured certificate is newer than the stored one if the edge was down for a long time.
     const prefersStored = stored && (!config.first || expiryOf(config.first) <= expiryOf(stored));
     const texts = prefersStored ? stored : config.first;
-    if (texts) certificate.#use(texts, stored?.isRequired ?? false);
-    if (prefersStored) certificate.#number = stored.number;
+    if (texts) certificate.#activate(texts, stored?.isRequired ?? false);
+    if (prefersStored) certificate.#secretsRevision = stored.number;
     await certificate.reload();
     return certificate;
   }
 
   /** The data that an agent needs to issue the next certificate. */
-  get view(): object {
+  get issuanceInfo(): object {
     const { credentials, isRequired } = this.live;
-    if (this.#key === "") this.#key = makeKey();
+    if (this.#key === "") this.#key = generateKey();
     return {
       publicKey: createPublicKey(this.#key).export({ type: "spki", format: "pem" }),
       serial: credentials?.certificate.serialNumber ?? null,
@@ -121,7 +121,7 @@ export class OwnCertificate {
       const read = JSON.stringify(texts);
       if (read === this.#lastRead) return;
       // Skip the first read: the configuration has the same contents, which may be older than what an agent has delivered.
-      if (this.#lastRead !== "") this.#use(texts, this.live.isRequired);
+      if (this.#lastRead !== "") this.#activate(texts, this.live.isRequired);
       this.#lastRead = read;
       this.#loadError = "";
     } catch (error) {
@@ -140,12 +140,12 @@ export class OwnCertificate {
     const update = updateSchema.safeParse(jsonIfAny(text)).data;
     if (update === undefined) return "the certificate was not issued for an edge";
     const { number, authorities, revoked, isRequired } = update;
-    if (number < this.#number)
-      return `the update belongs to secrets change ${number}, but this edge is at change ${this.#number}`;
+    if (number < this.#secretsRevision)
+      return `the update belongs to secrets change ${number}, but this edge is at change ${this.#secretsRevision}`;
     const { credentials } = this.live;
     const isCurrentRevoked = credentials !== null && isRevoked(revoked, credentials.certificate);
     if (isCurrentRevoked && update.certificate !== "" && credentials.texts.leaf.includes(this.#key)) {
-      this.#key = makeKey();
+      this.#key = generateKey();
       return "the certificate's key was revoked, and the edge now has another key";
     }
     // If the update has no certificate, the edge keeps the one that the operator provided.
@@ -156,8 +156,8 @@ export class OwnCertificate {
     } catch (error) {
       return (error as Error).message;
     }
-    this.#number = number;
-    this.#use(texts, isRequired);
+    this.#secretsRevision = number;
+    this.#activate(texts, isRequired);
     this.#unsaved = { ...texts, number, isRequired };
     await this.#save();
     return "";
@@ -170,14 +170,14 @@ export class OwnCertificate {
     if (pair === undefined || pair === this.#exportedPair) return;
     try {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-      await replaceFileAsync(ownPairFile(this.#directory), pair);
+      await replaceFileAsync(edgeCertificateFile(this.#directory), pair);
       this.#exportedPair = pair;
     } catch {
       // The next poll retries. `#write` already reports a failing disk.
     }
   }
 
-  /** Queues a write of the update that is not on disk yet (OWN-CERTIFICATE-2). */
+  /** Queues a write of the update that is not on disk yet (EDGE-CERTIFICATE-2). */
   #save(): Promise<void> {
     this.#saving = this.#saving.then(() => this.#write());
     return this.#saving;
@@ -213,7 +213,7 @@ export class OwnCertificate {
     return identityMismatch(peer.identity, { topology, roles: ["agent"], regions: agents });
   }
 
-  #use(texts: z.infer<typeof pemSchema>, isRequired: boolean): void {
+  #activate(texts: z.infer<typeof pemSchema>, isRequired: boolean): void {
     const credentials = new Credentials(texts);
     this.#key =
       /-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]+?-----END [A-Z ]*PRIVATE KEY-----\n?/.exec(texts.leaf)?.[0] ??
@@ -223,7 +223,7 @@ export class OwnCertificate {
   }
 }
 
-function makeKey(): string {
+function generateKey(): string {
   const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
   return privateKey.export({ type: "pkcs8", format: "pem" }) as string;
 }

@@ -11,32 +11,29 @@ const avoidAfterMs: SpanMs = 1000;
 const aliveForMs: SpanMs = 500;
 
 /** Returns the time since which the upstream may be dead, and probes it. Returns null if the upstream is alive. */
-export function silenceOf(
-  { context: { paths }, plan }: ExchangeScope,
+export function probeIfUnresponsive(
+  { context: { paths }, backend }: ExchangeScope,
   { region, liveness }: Upstream,
 ): InstantMs | null {
-  const since = paths.silentSince(region);
+  const since = paths.unresponsiveSince(region);
   if (since === undefined) return null;
   const hasResponded = liveness.since(since) === "answers";
   // A detour through a third region exists only while its relay gets responses from the region.
-  if (
-    hasResponded &&
-    (paths.hasDetourTo(region) || liveness.since(monotonicNow() - aliveForMs) === "answers")
-  )
+  if (hasResponded && (paths.hasRelayTo(region) || liveness.since(monotonicNow() - aliveForMs) === "answers"))
     return null;
-  liveness.probe(plan.route.rules.tryTimeoutMs);
-  return hasResponded ? liveness.unansweredSince : since;
+  liveness.probe(backend.route.rules.tryTimeoutMs);
+  return hasResponded ? liveness.probingSince : since;
 }
 
-export function checkSilence(
+export function checkResponsiveness(
   scope: ExchangeScope,
   upstream: Upstream,
   arrivedAt: InstantMs,
 ): "send" | "hold" | "avoid" {
-  const { context, plan, request } = scope;
-  const since = silenceOf(scope, upstream);
+  const { context, backend, request } = scope;
+  const since = probeIfUnresponsive(scope, upstream);
   if (since === null) return "send";
-  context.primaries.suspect(plan.route.dataStores);
+  context.primaries.suspect(backend.route.dataStores);
   if (since + avoidAfterMs <= monotonicNow()) return "avoid";
-  return request.safe || holdLeftMs(plan, arrivedAt) <= avoidAfterMs ? "send" : "hold";
+  return request.safe || holdLeftMs(backend, arrivedAt) <= avoidAfterMs ? "send" : "hold";
 }

@@ -4,41 +4,41 @@ import type { AffinityRules, TrafficRules } from "../../core/model/traffic/traff
 import { type ArrangeRules, defaultArrangeRules } from "../../core/traffic/levels.ts";
 import { compileSovereignty, type LimitOf } from "../../core/traffic/sovereignty.ts";
 
-export interface PlanRules {
+export interface BackendRules {
   /** How requests are balanced between regions. */
-  readonly arrange: ArrangeRules;
+  readonly balancing: ArrangeRules;
   readonly byLatency: boolean;
   /** Largest share of the service's upstreams that may be ejected, see `boundEjections`. */
   readonly ejectedShareMax: number;
   /** Maps a request to the regions that may serve it; null without sovereignty rules. */
-  readonly limitOf: LimitOf | null;
+  readonly allowedRegionsOf: LimitOf | null;
   readonly affinity: AffinityRules | null;
   readonly deadlineMs: SpanMs | null;
   /** The hedging threshold (see `HedgeRules`), or null if hedging is off. */
-  readonly hedgeAfter: number | null;
+  readonly hedgePercentile: number | null;
 }
 
 /** The rules of a service without traffic rules: one shared object, so that they cost nothing. */
-export const defaultPlanRules: PlanRules = {
-  arrange: defaultArrangeRules,
+export const defaultBackendRules: BackendRules = {
+  balancing: defaultArrangeRules,
   byLatency: false,
   ejectedShareMax: 1,
-  limitOf: null,
+  allowedRegionsOf: null,
   affinity: null,
   deadlineMs: null,
-  hedgeAfter: null,
+  hedgePercentile: null,
 };
 
-export function planRules(traffic: TrafficRules | undefined): PlanRules {
-  if (!traffic || Object.keys(traffic).every((name) => name === "failover")) return defaultPlanRules;
+export function backendRules(traffic: TrafficRules | undefined): BackendRules {
+  if (!traffic || Object.keys(traffic).every((name) => name === "failover")) return defaultBackendRules;
   const { sovereignty, balance, affinity, outliers, deadlineMs, hedge } = traffic;
   return {
-    arrange: balance ?? defaultArrangeRules,
+    balancing: balance ?? defaultArrangeRules,
     byLatency: balance?.pick === "latency",
     ejectedShareMax: outliers?.shareMax ?? 1,
-    limitOf: sovereignty ? compileSovereignty(sovereignty) : null,
+    allowedRegionsOf: sovereignty ? compileSovereignty(sovereignty) : null,
     affinity: affinity ?? null,
     deadlineMs: deadlineMs ?? null,
-    hedgeAfter: hedge?.after ?? null,
+    hedgePercentile: hedge?.after ?? null,
   };
 }
