@@ -1,4 +1,4 @@
-/** The degradation level of each service on this edge: the one that the table orders, or the higher one that the edge sets itself. */
+/** The degradation level of each service on this edge: the one that the routing table sets, or the higher one that the edge sets itself. */
 import {
   type AutomaticLevel,
   initialAutomaticLevel,
@@ -12,7 +12,7 @@ import type { ServiceBackend } from "./upstreams/service-backend.ts";
 
 /** The interval between load samples. A shorter one mistakes bursts for load; a longer one delays the reaction to a lost region. */
 const sampleEveryMs = 1000;
-/** Weight of the newest sample in the moving average of the offered load, for a half-life of two samples. */
+/** Weight of the newest sample in the moving average of the request rate, for a half-life of two samples. */
 const newestSampleWeight = 0.3;
 
 /** The level of one service and the load that it is derived from. Lives as long as the service is in the table. */
@@ -24,7 +24,7 @@ export class ServiceLevel {
   /** The requests and rejections since the last sample. */
   #requests = 0;
   #rejected = 0;
-  /** Offered requests per second, averaged over about three seconds. */
+  /** Requests per second, including rejected ones, averaged over about three seconds. */
   incomingRps = 0;
 
   constructor(backend: ServiceBackend) {
@@ -53,7 +53,7 @@ export class ServiceLevel {
     if (this.backend.route.levels !== undefined) this.#rejected++;
   }
 
-  /** Samples the load, and returns whether the level changed. `otherWorkersRps`: requests per second offered to the other workers. */
+  /** Samples the load, and returns whether the level changed. `otherWorkersRps`: requests per second at the other workers. */
   sample(now: number, tookMs: number, otherWorkersRps = 0): boolean {
     const { route, picker } = this.backend;
     const rps = (this.#requests * 1000) / tookMs;
@@ -86,7 +86,7 @@ export class EdgeLevels {
   readonly #backends: () => Iterable<ServiceBackend>;
   readonly #timer: NodeJS.Timeout;
   #sampledAt = monotonicNow();
-  /** Service -> requests per second that the other processes of the edge are offered. */
+  /** Service -> requests per second at the other workers of the edge. */
   otherWorkersRps: Readonly<Record<string, number>> = {};
 
   /** `onChanged` is called when the edge itself has changed the level of a service. */
@@ -106,7 +106,7 @@ export class EdgeLevels {
     return created;
   }
 
-  /** Requests per second offered to each service with levels. */
+  /** Requests per second for each service with levels. */
   get incomingRpsByService(): Readonly<Record<string, number>> {
     return Object.fromEntries(
       [...this.#exported].map(([service, { incomingRps }]) => [service, incomingRps]),

@@ -22,7 +22,7 @@ import type { LiveTrust } from "../host/trust/live-trust.ts";
 import { identityMismatch } from "../host/trust/peer.ts";
 import type { Metrics } from "./telemetry/metrics.ts";
 
-/** Connect timeout. It is shorter than the relay client's, which can thus distinguish a silent instance from a silent edge. */
+/** Connect timeout. It is shorter than the relay client's, which can thus distinguish an unreachable instance from an unreachable edge. */
 const connectTimeoutMs: SpanMs = 1000;
 
 export class Relay {
@@ -105,7 +105,7 @@ export class Relay {
         isOpen = true;
         client.write("HTTP/1.1 200 OK\r\n\r\n");
         if (earlyBytes.length > 0) client.unshift(earlyBytes);
-        // An HTTP/2 server speaks at once. Its bytes wait for the client's, so that they do not arrive as a part of this response.
+        // An HTTP/2 server sends first. Its bytes wait for the client's, so that they do not arrive as a part of this response.
         client.once("data", () => instance.pipe(client)).pipe(instance);
       });
   }

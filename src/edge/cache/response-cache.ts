@@ -24,7 +24,7 @@ import {
   validatorsOf,
 } from "./conditional-requests.ts";
 
-/** 64 MiB: a thousand responses of the largest size that arrives in one piece. */
+/** 64 MiB: a thousand responses of the largest size that the edge buffers. */
 export const cacheBytesMax = 64 * 1024 * 1024;
 /** Memory overhead of one entry beyond its strings, such as its map slot and objects. */
 const entryBytes = 512;
@@ -252,7 +252,7 @@ export class ResponseCache {
       if (url?.host === host) keys.push(keyOf({ ...request, path: url.pathname + url.search }));
     }
     this.evict(keys);
-    // Otherwise no process caches responses of this service.
+    // With a `staleMaxMs` of 0, no process caches responses of this service.
     if (staleMaxMs > 0) this.onInvalidated(keys);
   }
 

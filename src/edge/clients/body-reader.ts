@@ -9,7 +9,7 @@ export class BodyReader {
   /** Bytes of the body read so far. */
   bytes = 0;
   isAtEnd = true;
-  /** Bytes of the last piece that came after the end of the body. */
+  /** Bytes of the last input that came after the end of the body. */
   surplusBytes = 0;
 
   /** Resets the reader for the next request, which must have a body. */

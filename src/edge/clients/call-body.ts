@@ -8,7 +8,7 @@ import type { InstantMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { bufferedBodyMaxBytes } from "./client-limits.ts";
 
-/** Each piece may keep a whole read buffer in memory. */
+/** The number of chunks is limited, because each may keep a whole read buffer in memory. */
 const chunksMax = 1024;
 
 /** The memory for buffered bodies that the streams of one client share. */

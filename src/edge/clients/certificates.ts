@@ -109,7 +109,7 @@ export class Certificates {
     if (!loaded) this.#logUnknownName(name);
     const context = (loaded ?? this.#available[0])?.context;
     if (context === undefined) return undefined;
-    // Limited, because the names come from clients.
+    // The cache is limited, because the names come from clients.
     if (this.#byName.size < cachedNamesMax) this.#byName.set(name, context);
     return context;
   }

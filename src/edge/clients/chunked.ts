@@ -1,4 +1,4 @@
-/** Decodes the chunked transfer coding strictly (RFC 9112 section 7.1), across the pieces in which a body arrives. */
+/** Decodes the chunked transfer coding strictly (RFC 9112 section 7.1), across the reads in which a body arrives. */
 
 /** A size line has a hexadecimal number and perhaps extensions. A longer line is an attack. */
 const lineMaxBytes = 4096;
@@ -11,7 +11,7 @@ export class ChunkedReader {
   #phase: "size" | "data" | "data-end" | "trailer" | "done" = "size";
   #remainingBytes = 0;
   #line = "";
-  /** Number of bytes in the last piece after the end of the body. */
+  /** Number of bytes in the last input after the end of the body. */
   surplusBytes = 0;
 
   /** Passes each run of body bytes to `onData`. Must not be called again after `end` or `error`. */

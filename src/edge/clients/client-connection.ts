@@ -173,6 +173,14 @@ export class ClientConnection implements Responder {
     }
   }
 
+  get #sendTimeoutMs(): number {
+    return this.#owner.limits.takenWithinMs;
+  }
+
+  get #streamIdleTimeoutMs(): number {
+    return this.#owner.limits.quietForMs;
+  }
+
   #extendBodyDeadline(): void {
     this.deadline = Math.max(this.deadline, this.#owner.coarseNow + this.#owner.limits.bodyWithinMs);
   }
@@ -200,7 +208,7 @@ export class ClientConnection implements Responder {
       this.#extendBodyDeadline();
       this.#readBody();
     }
-    // CLIENT-1. Not paused for a few bytes, because the end of a paused connection is not noticed.
+    // CLIENT-1. A few pipelined bytes do not pause the socket, because a paused socket does not report a disconnect.
     else if (this.#phase === "response" || this.#socket.writableNeedDrain) {
       if (headMaxBytes < this.#unread.length) this.#socket.pause();
     } else this.#readHead();
@@ -320,7 +328,7 @@ export class ClientConnection implements Responder {
     this.#phase = "response";
     // The body timeout no longer applies, but the timeout for a client that does not read still does.
     if (!this.#socket.writableNeedDrain)
-      this.deadline = Math.max(this.deadline, this.#owner.coarseNow + this.#owner.limits.quietForMs);
+      this.deadline = Math.max(this.deadline, this.#owner.coarseNow + this.#streamIdleTimeoutMs);
     this.#socket.resume();
   }
 
@@ -357,7 +365,7 @@ export class ClientConnection implements Responder {
     const text = this.#headText(status, headers);
     const hasBody = body !== null && this.#head?.method !== "HEAD";
     if (!hasBody) this.#writeResponse(text);
-    // In one write and as text, because a second buffer would need `writev`, which costs more than the copy.
+    // Head and body are written as one string, because a second buffer would need `writev`, which costs more than the copy.
     else if (body.length <= singleWriteMaxBytes) this.#writeResponse(text + body.toString("latin1"));
     else {
       this.#socket.cork();
@@ -380,7 +388,7 @@ export class ClientConnection implements Responder {
     writeDirect(this.#socket, this.#unsent);
     this.#unsent = "";
     if (this.#socket.writableLength > 0)
-      this.deadline = Math.max(this.deadline, this.#owner.coarseNow + this.#owner.limits.takenWithinMs);
+      this.deadline = Math.max(this.deadline, this.#owner.coarseNow + this.#sendTimeoutMs);
   }
 
   /** Begins a streamed response. Without a length it is chunked, or ends with the connection (HTTP/1.0). */
@@ -390,7 +398,7 @@ export class ClientConnection implements Responder {
     else this.#framing = this.#head?.supportsChunked ? "last-chunk" : "closing";
     const coding = this.#framing === "last-chunk" ? ["transfer-encoding", "chunked"] : [];
     this.#socket.write(this.#headText(status, [...headers, ...coding]), "latin1");
-    if (this.#isRequestComplete) this.deadline = this.#owner.coarseNow + this.#owner.limits.quietForMs;
+    if (this.#isRequestComplete) this.deadline = this.#owner.coarseNow + this.#streamIdleTimeoutMs;
   }
 
   /** Returns false if the caller must wait for `onDrain` before it writes more. */
@@ -412,8 +420,7 @@ export class ClientConnection implements Responder {
   }
 
   #afterWrite(canWriteMore: boolean): boolean {
-    const { takenWithinMs: sendTimeoutMs, quietForMs: streamIdleTimeoutMs } = this.#owner.limits;
-    this.deadline = this.#owner.coarseNow + (canWriteMore ? streamIdleTimeoutMs : sendTimeoutMs);
+    this.deadline = this.#owner.coarseNow + (canWriteMore ? this.#streamIdleTimeoutMs : this.#sendTimeoutMs);
     return canWriteMore;
   }
 
@@ -448,7 +455,7 @@ export class ClientConnection implements Responder {
   }
 
   #onSocketDrain(): void {
-    if (this.#isResponding) this.deadline = this.#owner.coarseNow + this.#owner.limits.quietForMs;
+    if (this.#isResponding) this.deadline = this.#owner.coarseNow + this.#streamIdleTimeoutMs;
     this.onDrain?.();
     this.#readNext();
   }
@@ -471,13 +478,13 @@ export class ClientConnection implements Responder {
     }
     this.#head = null;
     this.#phase = "head";
-    const { takenWithinMs: sendTimeoutMs, idleForMs: keepAliveTimeoutMs } = this.#owner.limits;
+    const { idleForMs: keepAliveTimeoutMs } = this.#owner.limits;
     // A client that does not know yet that the edge is stopping may send one more request, and learns it from the response.
     const waitMs = this.#owner.isClosing ? lingerMs : keepAliveTimeoutMs;
     // With TLS the response is always still buffered at this point, so the longer timeout applies.
-    const flushTimeoutMs = this.#socket.writableLength > 0 ? sendTimeoutMs : 0;
+    const flushTimeoutMs = this.#socket.writableLength > 0 ? this.#sendTimeoutMs : 0;
     this.deadline = this.#owner.coarseNow + Math.max(flushTimeoutMs, waitMs);
-    // In a later turn of the event loop, so that many pipelined requests do not deepen the stack.
+    // The next read is deferred, so that many pipelined requests do not deepen the stack.
     if (this.#unread !== null && !this.#socket.writableNeedDrain) setImmediate(() => this.#readNext());
   }
 
@@ -498,9 +505,7 @@ export class ClientConnection implements Responder {
     this.#stream = null;
     this.#phase = "response";
     this.deadline =
-      this.#owner.coarseNow +
-      lingerMs +
-      (this.#socket.writableLength > 0 ? this.#owner.limits.takenWithinMs : 0);
+      this.#owner.coarseNow + lingerMs + (this.#socket.writableLength > 0 ? this.#sendTimeoutMs : 0);
     this.#socket.end();
     this.#socket.resume();
   }

@@ -77,6 +77,14 @@ export class ClientStream implements Responder {
     }
   }
 
+  get #sendTimeoutMs(): number {
+    return this.#owner.limits.takenWithinMs;
+  }
+
+  get #streamIdleTimeoutMs(): number {
+    return this.#owner.limits.quietForMs;
+  }
+
   #extendBodyDeadline(): void {
     this.deadline = Math.max(this.deadline, this.#owner.coarseNow + this.#owner.limits.bodyWithinMs);
   }
@@ -104,7 +112,7 @@ export class ClientStream implements Responder {
     else this.#stream.on("data", onData).on("end", onEnd);
   }
 
-  /** Reads a gRPC call. It may pause in either direction, so only the idle timeout `quietForMs` limits it. */
+  /** Reads a gRPC call. It may pause in either direction, so only the idle timeout limits it. */
   #readCall(head: RequestHead): void {
     const call = new CallBody(this.#stream, this.#owner);
     this.call = call;
@@ -204,7 +212,7 @@ export class ClientStream implements Responder {
     if (!this.#isResponding || !this.#stream.writable) return true;
     const canWriteMore = this.#stream.write(bytes);
     this.#resetIdleDeadline();
-    if (!canWriteMore) this.deadline = this.#owner.coarseNow + this.#owner.limits.takenWithinMs;
+    if (!canWriteMore) this.deadline = this.#owner.coarseNow + this.#sendTimeoutMs;
     return canWriteMore;
   }
 
@@ -215,7 +223,7 @@ export class ClientStream implements Responder {
     this.#isResponding = false;
     this.onAbort = this.onDrain = null;
     this.#releaseBudget();
-    this.deadline = this.#owner.coarseNow + this.#owner.limits.takenWithinMs;
+    this.deadline = this.#owner.coarseNow + this.#sendTimeoutMs;
     const stream = this.#stream;
     if (this.call !== null) this.#stopRequest();
     else if (!stream.readableEnded && stream.listenerCount("wantTrailers") === 0)
@@ -241,7 +249,7 @@ export class ClientStream implements Responder {
   }
 
   #resetIdleDeadline(): void {
-    this.deadline = this.#owner.coarseNow + this.#owner.limits.quietForMs;
+    this.deadline = this.#owner.coarseNow + this.#streamIdleTimeoutMs;
   }
 
   #onStreamDrain(): void {

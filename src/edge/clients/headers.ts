@@ -75,7 +75,7 @@ export function kindOf(name: string): FieldKind | null {
   const isStripped = stripped.has(lower) || lower.startsWith("x-holdfast-") || isUnderscoreAlias(lower);
   const defaultKind = lower.startsWith("x-forwarded-") ? "forwarded-other" : "pass";
   const kind = kinds.get(lower) ?? (isStripped ? "strip" : defaultKind);
-  // Limited, because spellings come from clients. Copied, because a substring would keep its whole head in memory.
+  // The cache is limited, because clients choose the names. The key is a copy, because a substring keeps the whole head in memory.
   if (kindCache.size < 1000 && name.length <= 64) kindCache.set(copyStrings([name])[0] as string, kind);
   return kind;
 }

@@ -6,7 +6,7 @@ import { TLSSocket } from "node:tls";
  * Like `resetAndDestroy`, but safe in every state of the socket. `resetAndDestroy` waits for a connection that is still being
  * made, for as long as the kernel tries. While a FIN is on its way, libuv refuses a reset (EINVAL), and Node then drops the
  * handle without closing it: an otherwise idle process uses a whole core and never exits. Over TLS it throws; there the missing
- * close_notify shows the other side that the connection was cut.
+ * close_notify shows the other side that the connection was aborted.
  */
 export function reset(socket: Socket): void {
   if (socket.connecting || socket instanceof TLSSocket) socket.destroy();

@@ -1,5 +1,5 @@
 /**
- * Sockets that read into one shared buffer (the slab), without memory per connection or an allocation per read.
+ * Sockets that read into one shared buffer, without memory per connection or an allocation per read.
  *
  * Node allocates a buffer of 64 KB for each read, which is a third of a proxy's cost with small messages. One shared buffer is
  * enough, because there is one thread, and each read is handled before the next begins.
@@ -15,7 +15,7 @@ const sharedBuffer = Buffer.allocUnsafeSlow(64 * 1024);
 /** Cached, because reading `buffer` is a call into C++. */
 const sharedMemory = sharedBuffer.buffer;
 /**
- * Preallocated views of the slab by length, so that a short read allocates nothing. With the copy in `copyIfShared`, this saves 7 %
+ * Preallocated views of the buffer by length, so that a short read allocates nothing. With the copy in `copyIfShared`, this saves 7 %
  * of a point read's CPU time.
  */
 const views = Array.from({ length: 1024 }, (_, length) => sharedBuffer.subarray(0, length));

@@ -38,8 +38,9 @@ const responder = new Responder({
 let table: RoutingTable | null = null;
 let downRegions: ReadonlySet<RegionName> = new Set();
 let withdrawn: readonly string[] = [];
-const edgeHealth = new EdgeHealth(options.entrances, (found) => {
-  downRegions = found;
+const { entrances: edgesByRegion } = options;
+const edgeHealth = new EdgeHealth(edgesByRegion, (regions) => {
+  downRegions = regions;
   rebuildZones();
 });
 

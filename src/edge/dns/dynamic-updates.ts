@@ -1,6 +1,6 @@
 /**
- * Changes records on an external DNS server with dynamic updates (RFC 2136, `core/dns/update.ts`). A TXT record, the mark,
- * identifies the routing table that the server's records come from.
+ * Changes records on an external DNS server with dynamic updates (RFC 2136, `core/dns/update.ts`). A TXT record
+ * on the server holds the version (`TableMark`) of the routing table that its records come from.
  */
 import { writeQuestion } from "../../core/dns/message.ts";
 import { formatName, type WireName } from "../../core/dns/name.ts";
@@ -83,7 +83,7 @@ export class DynamicUpdates implements UpdateTarget {
   async #write(from: Zone, version: TableMark, force: boolean): Promise<void> {
     const { zone, names } = this.#options;
     for (let round = 0; round < roundsMax; round++) {
-      // Accepted without a signature, because Knot does not sign plain responses. A forged one could only cause another check:
+      // The reply is accepted without a signature, because Knot does not sign plain responses. A forged one could only cause another check:
       // the change itself is signed.
       const reply = await this.#exchange(
         (id) => writeQuestion(id, markNameOf(from.origin), types.TXT),

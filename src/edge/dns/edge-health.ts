@@ -10,7 +10,8 @@ import { emptyWindow, observe, type Window } from "../../core/observe/window.ts"
 import { get } from "../../host/network/http.ts";
 import type { DnsConfig } from "./dns-config.ts";
 
-type EdgeAddress = DnsConfig["entrances"][string][number];
+type EdgesByRegion = DnsConfig["entrances"];
+type EdgeAddress = EdgesByRegion[string][number];
 
 const everyMs = 1000;
 const timeoutMs = 900;
@@ -22,7 +23,7 @@ export class EdgeHealth {
   #lastReported = "";
 
   /** `onChange`: called with the regions whose edges are all down, whenever they change. */
-  constructor(edges: DnsConfig["entrances"], onChange: (downRegions: ReadonlySet<RegionName>) => void) {
+  constructor(edges: EdgesByRegion, onChange: (downRegions: ReadonlySet<RegionName>) => void) {
     this.#regions = new Map(
       Object.entries(edges).map(([region, regionEdges]) => [
         region,
@@ -43,7 +44,7 @@ export class EdgeHealth {
       }),
     );
     const downRegions = [...this.#regions]
-      .filter(([, regionEdges]) => regionEdges.every(({ window }) => window.sight === "down"))
+      .filter(([, regionEdges]) => regionEdges.every(({ window: { sight: status } }) => status === "down"))
       .map(([region]) => region);
     if (downRegions.join() === this.#lastReported) return;
     this.#lastReported = downRegions.join();

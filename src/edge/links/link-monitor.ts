@@ -29,6 +29,10 @@ export class LinkMonitor {
     this.#onChange = onChange;
   }
 
+  get hasDownLink(): boolean {
+    return this.view.cut.length > 0;
+  }
+
   get links(): readonly PeerLink[] {
     return this.#probes;
   }
@@ -65,9 +69,9 @@ export class LinkMonitor {
     for (const probe of this.#probes) probe.probe();
     const view = choosePaths(this.#probes);
     if (isSameJson(view, this.view)) return;
-    const { cut, detours } = view;
-    if (!isSameJson([cut, detours], [this.view.cut, this.view.detours]))
-      logEvent({ event: "paths-changed", cut, detours });
+    const { cut: downRegions, detours: relaysByRegion } = view;
+    if (!isSameJson([downRegions, relaysByRegion], [this.view.cut, this.view.detours]))
+      logEvent({ event: "paths-changed", cut: downRegions, detours: relaysByRegion });
     this.view = view;
     this.#onChange(view);
   }

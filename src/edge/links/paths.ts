@@ -1,12 +1,12 @@
 /**
- * Chooses how a serving process connects to other regions: directly, or by a detour through a third region's edge (the relay).
- * A region is `silent` when its edges have just stopped responding to probes, and `cut` when the link counts as down.
+ * Chooses how a serving process connects to other regions: directly, or through a relay, which is a third region's edge.
+ * A region is unresponsive when its edges have just stopped responding to probes, and down when that has lasted for seconds.
  */
 import type { Socket } from "node:net";
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import { isSameJson } from "../../core/traffic/canonical.ts";
-import { directPaths, type PathsView, type PeerEdge } from "../../core/traffic/distance/link-health.ts";
+import type { PathsView, PeerEdge } from "../../core/traffic/distance/link-health.ts";
 import { authorityOfAddress, type Destination, destinationsOf } from "../../core/traffic/distance/sites.ts";
 import { authorityOf, type RelayClient } from "../../host/instances/relay-client.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -17,17 +17,18 @@ export type Path = PeerEdge | null;
 export class Paths {
   readonly #client: RelayClient;
   readonly #listeners: (() => void)[] = [];
-  #view = directPaths;
+  #downRegions: readonly string[] = [];
+  #relaysByRegion: Readonly<Record<string, readonly PeerEdge[]>> = {};
   #unresponsiveSince = new Map<string, InstantMs>();
   #table: RoutingTable | null = null;
-  /** Computed only while there is a detour. */
+  /** The addresses that relays may connect to. They are computed only while a relay is in use. */
   #destinations: ReadonlyMap<string, Destination> | null = null;
 
   constructor(client: RelayClient) {
     this.#client = client;
   }
 
-  /** `listener` is called when `judge` may give another result for an open connection. */
+  /** `listener` is called when `statusOf` may give another result for an open connection. */
   onChange(listener: () => void): void {
     this.#listeners.push(listener);
   }
@@ -41,17 +42,19 @@ export class Paths {
 
   update(view: PathsView, linkKey: string): void {
     this.#client.linkKey = linkKey;
-    const previous = this.#view;
-    this.#view = view;
+    const { silent: unresponsiveRegions, cut: downRegions, detours: relaysByRegion } = view;
+    const hasChanged = !isSameJson([this.#downRegions, this.#relaysByRegion], [downRegions, relaysByRegion]);
+    this.#downRegions = downRegions;
+    this.#relaysByRegion = relaysByRegion;
     const now = monotonicNow();
     this.#unresponsiveSince = new Map(
-      view.silent.map((region) => [region, this.unresponsiveSince(region) ?? now]),
+      unresponsiveRegions.map((region) => [region, this.unresponsiveSince(region) ?? now]),
     );
-    if (!isSameJson([previous.cut, previous.detours], [view.cut, view.detours])) this.#notify();
+    if (hasChanged) this.#notify();
   }
 
   hasRelayTo(region: string): boolean {
-    return region in this.#view.detours;
+    return region in this.#relaysByRegion;
   }
 
   unresponsiveSince(region: string): InstantMs | undefined {
@@ -74,13 +77,13 @@ export class Paths {
     const relays = this.#relaysTo(authority);
     const isCurrent = path === null ? relays.length === 0 : relays.some((relay) => isSameJson(relay, path));
     if (isCurrent) return "current";
-    const { cut: downRegions } = this.#view;
+    const downRegions = this.#downRegions;
     // Without another path, the connection may still recover.
     if (downRegions.includes(region) && relays.length === 0) return "current";
     if (downRegions.includes(path?.region ?? region)) return "broken";
     if (!downRegions.includes(region)) return "outdated";
-    // A silent relay gets as long to recover as a direct link. One that responds has lost the destination.
-    return path !== null && this.#view.silent.includes(path.region) ? "current" : "broken";
+    // An unresponsive relay gets as long to recover as a direct link. One that responds has lost the destination.
+    return path !== null && this.#unresponsiveSince.has(path.region) ? "current" : "broken";
   }
 
   /** Resolves once the relay has connected to the destination, so a failure means that nothing was sent. */
@@ -89,7 +92,7 @@ export class Paths {
   }
 
   get #hasRelays(): boolean {
-    return Object.keys(this.#view.detours).length > 0;
+    return Object.keys(this.#relaysByRegion).length > 0;
   }
 
   #relaysTo(authority: string): readonly PeerEdge[] {
@@ -97,7 +100,7 @@ export class Paths {
     this.#destinations ??= destinationsOf(this.#table, authorityOf);
     const destination = this.#destinations.get(authority);
     if (destination === undefined) return [];
-    return (this.#view.detours[destination.region] ?? []).filter(({ region }) =>
+    return (this.#relaysByRegion[destination.region] ?? []).filter(({ region }) =>
       destination.via.includes(region),
     );
   }

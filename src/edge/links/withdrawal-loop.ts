@@ -46,9 +46,9 @@ export class WithdrawalLoop {
     this.#options = options;
   }
 
-  /** Call when the paths have changed. The loop runs until no link is cut. */
+  /** Call when the paths have changed. The loop runs until no link is down. */
   wake(afterMs: SpanMs = 0): void {
-    const isIdle = this.#options.monitor.view.cut.length === 0 && this.current === noWithdrawal;
+    const isIdle = !this.#options.monitor.hasDownLink && this.current === noWithdrawal;
     if (!isIdle && !this.#isClosed) this.#timer ??= setTimeout(() => void this.#runOnce(), afterMs).unref();
   }
 
@@ -76,7 +76,7 @@ export class WithdrawalLoop {
   #updateListeners(): void {
     const { monitor } = this.#options;
     const { isRefusing, isConfirmed } = this.current;
-    // If all links fail, every edge finds itself isolated. The regions then take turns, so that one always accepts connections.
+    // If all links fail, every edge finds itself isolated. The regions then listen in rotation, so that one always accepts connections.
     const rotatesListeners = isRefusing && !isConfirmed;
     const otherRegions = monitor.sites.flatMap(({ region, edges }) => (edges.length > 0 ? region : []));
     const areClosed = rotatesListeners
@@ -91,8 +91,7 @@ export class WithdrawalLoop {
 
   async #decide(now: number): Promise<Withdrawal> {
     // After the repair, an edge stays withdrawn until it has the table that names the new primary.
-    if (this.#options.monitor.view.cut.length === 0 && this.current.services.length === 0)
-      return noWithdrawal;
+    if (!this.#options.monitor.hasDownLink && this.current.services.length === 0) return noWithdrawal;
     const isFailing = this.current.outages.size > 0;
     const [checks, servedElsewhere, isIsolated] = await Promise.all([
       this.#options.checkServices(),

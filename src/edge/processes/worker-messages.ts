@@ -34,7 +34,7 @@ export type ToWorker =
   /** Requests a `WorkerReport`. */
   | { readonly kind: "get-report"; readonly id: number }
   | { readonly kind: "reload"; readonly id: number }
-  /** Service -> requests per second that the other workers are offered. */
+  /** Service -> requests per second at the other workers. */
   | { readonly kind: "sibling-load"; readonly rpsByService: Readonly<Record<string, number>> }
   /** Another worker has seen a write, so cached responses for these keys are invalid. */
   | { readonly kind: "cache-invalidated"; readonly keys: readonly string[] }

@@ -95,7 +95,7 @@ export class WorkerProcess {
     if (this.#worker.isConnected()) this.#worker.send(message);
   }
 
-  /** Requests a report (`tell`) or a reload. Resolves when the worker has responded, or after `timeoutMs`. */
+  /** Requests a report or a reload. Resolves when the worker has responded, or after `timeoutMs`. */
   async request(kind: "get-report" | "reload", timeoutMs: number): Promise<void> {
     if (this.isListening) await this.#request((id) => ({ kind, id }), timeoutMs);
   }

@@ -72,7 +72,6 @@ async function handleMessage(message: ToWorker): Promise<void> {
       return initialize(message);
     case "table":
       return applyTable(message);
-    // The main process requests a report.
     case "get-report":
       return send({ kind: "report", id: message.id, report: createReport() });
     case "reload":

@@ -90,7 +90,7 @@ export class Exchange implements AttemptListener {
   readonly #cache: CachedResponse;
   readonly #tries: Tries;
   readonly #measurement: Measurement;
-  /** Retries after a 5xx that a missing primary caused, and whether the last response was refused for that. */
+  /** Retries after a 5xx that a missing primary caused, and whether the last response was discarded for that. */
   #outageRetries = 0;
   #isDiscardedForOutage = false;
   /** The try of a gRPC response whose status is still to come, and how long its head took. */

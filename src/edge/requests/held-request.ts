@@ -76,7 +76,7 @@ export class HeldRequest {
     return null;
   }
 
-  /** Leaves the queue; `onResume` is not called. */
+  /** Removes the request from the queue; `onResume` is not called. */
   cancel(): void {
     this.#handle?.cancel();
   }

@@ -8,7 +8,7 @@ import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/wo
 import type { Metrics } from "../telemetry/metrics.ts";
 
 export interface HoldHandle {
-  /** Leaves the queue; no callback is called. */
+  /** Removes the waiter from the queue; no callback is called. */
   cancel(): void;
 }
 

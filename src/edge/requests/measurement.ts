@@ -17,7 +17,7 @@ import type { Upstream } from "../upstreams/upstream.ts";
 import { type ExchangeScope, hasStreamedBody, isPlainRead, latencyStartAt } from "./exchange-context.ts";
 import { probeIfUnresponsive } from "./unresponsive-region.ts";
 
-/** A response that breaks later than this is no failure: it is a stream or a download, which any restart of its instance breaks. */
+/** A later truncation is not a failure: the response is a stream or a download, which any restart of its instance interrupts. */
 const truncationWindowMs = 10_000;
 
 export class Measurement {
@@ -86,7 +86,7 @@ export class Measurement {
     });
   }
 
-  /** The response broke off in its body. Its sample becomes a failure; the totals keep the success of its head, and gain a failure. */
+  /** The response body was truncated. Its sample becomes a failure; the totals keep the success of its head, and gain a failure. */
   truncated(): void {
     const { context, backend } = this.#scope;
     if (this.#succeededUpstream === null || truncationWindowMs < this.#tookMs(monotonicNow())) return;

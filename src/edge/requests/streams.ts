@@ -1,4 +1,4 @@
-/** How long the instance behind a stream may be silent before the stream is closed (STREAM-1). */
+/** How long the instance behind a stream may be unresponsive before the stream is closed (STREAM-1). */
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";

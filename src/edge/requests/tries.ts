@@ -75,7 +75,7 @@ export class Tries {
     this.#tried = [];
   }
 
-  /** Leaves a target out without sending anything to it. */
+  /** Marks a target as tried without sending anything to it. */
   skip(upstream: Upstream): void {
     this.#tried.push(upstream);
   }
@@ -148,7 +148,7 @@ export class Tries {
     return attempt === this.#hedged ? this.#hedged : this.#main;
   }
 
-  /** Ends a try. The one that is left, if any, becomes the first. */
+  /** Releases a try's slots. The other try of a hedged pair becomes the main one. */
   release(current: Try): void {
     current.release();
     if (current === this.#hedged) this.#hedged = null;

@@ -52,7 +52,7 @@ export class Try extends Attempt {
   #checkedAt = this.since;
   #unreachableMs: SpanMs = 0;
   #watched: WatchedStream | null = null;
-  /** For STREAM-1: a chunk has arrived, or the client has yet to take the last one. */
+  /** For STREAM-1: a chunk has arrived, or the client has yet to read the last one. */
   #flow: "idle" | "active" | "paused" = "idle";
 
   constructor(
@@ -105,7 +105,7 @@ export class Try extends Attempt {
     this.#markPassive();
   }
 
-  /** Ends the try if its instance falls silent (STREAM-1). */
+  /** Ends the try if its instance stops responding (STREAM-1). */
   watchLiveness(timeoutMs: () => SpanMs): void {
     if (this.#watched !== null || !this.#holdsSlots) return;
     const isActive = () => {

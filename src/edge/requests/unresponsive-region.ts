@@ -5,9 +5,9 @@ import type { Upstream } from "../upstreams/upstream.ts";
 import { holdLeftMs } from "./budgets.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
 
-/** A shorter silence may be a lost packet, which must not move a session to another region. */
+/** A shorter time without responses may be a lost packet, which must not move a session to another region. */
 const avoidAfterMs: SpanMs = 1000;
-/** While the edges stay silent, a response shows for this long that the upstream is alive. */
+/** While the edges stay unresponsive, a response shows for this long that the upstream is alive. */
 const aliveForMs: SpanMs = 500;
 
 /** Returns the time since which the upstream may be dead, and probes it. Returns null if the upstream is alive. */
@@ -18,7 +18,7 @@ export function probeIfUnresponsive(
   const since = paths.unresponsiveSince(region);
   if (since === undefined) return null;
   const hasResponded = liveness.since(since) === "answers";
-  // A detour through a third region exists only while its relay gets responses from the region.
+  // A third region's relay is used only while it gets responses from the region.
   if (hasResponded && (paths.hasRelayTo(region) || liveness.since(monotonicNow() - aliveForMs) === "answers"))
     return null;
   liveness.probe(backend.route.rules.tryTimeoutMs);

@@ -124,7 +124,7 @@ function closeReason(
   return isAfterChange && isLost ? "writer changed" : null;
 }
 
-/** WEBSOCKET-3. */
+/** Why the WebSocket must close after `drainMs`, or null (WEBSOCKET-3). */
 function drainReason(
   { backend, region, url }: WebSocketRoute,
   table: RoutingTable,

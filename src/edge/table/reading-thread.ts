@@ -1,6 +1,6 @@
 /**
  * The worker thread of `table-loader.ts`. It parses and verifies a routing table (`read`), reports it as `parsed` or
- * `malformed`, and sends the changed services in batches (`tell`).
+ * `malformed`, and sends the services that differ from the baseline, the last applied table, in batches.
  */
 import { parentPort, workerData } from "node:worker_threads";
 import type { RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
@@ -20,6 +20,8 @@ type Services = RoutingTable["services"];
 const servicesPerMessage = 64;
 
 const { keys, base } = workerData as ThreadOptions;
+/** The kind of message that requests the next batch of changed services. */
+const getChanges = "tell";
 const reader = new TableReader();
 let lastParsed: ParsedTable | null = null;
 let baseline: Services = {};
@@ -80,7 +82,7 @@ function setBaseline(): void {
 
 async function handleMessage(message: ToThread): Promise<void> {
   if (message.kind === "read") parentPort?.postMessage(await read(message.bytes));
-  else if (message.kind === "tell") parentPort?.postMessage(changedFrom(message.from));
+  else if (message.kind === getChanges) parentPort?.postMessage(changedFrom(message.from));
   else setBaseline();
 }
 

@@ -2,9 +2,9 @@
  * Reads routing tables without delaying requests: small ones on this thread, big ones on another, so that neither the work for a
  * thousand services nor its garbage slows the serving thread.
  *
- * The thread starts after the first big table has been adopted, for the tables after it, so that no table waits for the start. It
- * sends only the services that changed since the last adopted table, a few per message, because receiving them is work for this
- * thread; unchanged services keep their objects here. Both threads agree on the adopted table, because only `adopt` changes it
+ * The thread starts after the first big table has been applied, for the tables after it, so that no table waits for the start. It
+ * sends only the services that changed since the last applied table (the baseline), a few per message, because receiving them is work for this
+ * thread; unchanged services keep their objects here. Both threads agree on the baseline, because only `setAsBaseline` changes it
  * and the channel keeps the order. This thread holds a big table as bytes in shared memory: as a string it would be large
  * garbage, and would cause a full collection of the heap every few tables.
  */
@@ -30,15 +30,19 @@ type Services = RoutingTable["services"];
 
 export interface ThreadOptions {
   readonly keys: PublicKeys | null;
-  /** The last adopted table. */
+  /** The baseline table. */
   readonly base: Uint8Array;
 }
 
+/** Message kinds and fields keep their released names: after a package upgrade, a new thread runs newer code. */
+const getChanges = "tell";
+const setBaseline = "adopt";
+
 export type ToThread =
   | { readonly kind: "read"; readonly bytes: Uint8Array }
-  /** Asks for the changed services from index `from` on. The name is fixed: after a package upgrade, a new thread runs newer code. */
-  | { readonly kind: "tell"; readonly from: number }
-  | { readonly kind: "adopt" };
+  /** Requests the changed services from index `from` on. */
+  | { readonly kind: typeof getChanges; readonly from: number }
+  | { readonly kind: typeof setBaseline };
 
 export type FromThread = { readonly kind: "ready" } | ThreadResponse;
 
@@ -51,9 +55,9 @@ interface ChangedServices {
 
 export interface ChangedService {
   readonly name: string;
-  /** All fields, or only those that differ from the adopted route. */
+  /** All fields, or only those that differ from the baseline's route. */
   readonly fields: Partial<ServiceRoute>;
-  /** Fields of the adopted route that are gone, or null if `fields` is the whole route. */
+  /** Fields of the baseline's route that were removed, or null if `fields` is the whole route. */
   readonly gone: readonly string[] | null;
 }
 
@@ -62,7 +66,7 @@ interface ValidTable {
   readonly head: Omit<RoutingTable, "services">;
   readonly keyId: string;
   readonly signature: string;
-  /** The names of the services in order, or null if they are the same as in the adopted table. */
+  /** The names of the services in order, or null if they are the same as in the baseline. */
   readonly names: readonly string[] | null;
   /** Number of changed services. */
   readonly changed: number;
@@ -73,7 +77,7 @@ interface ValidTable {
 interface ReadingThread {
   readonly worker: Worker;
   isReady: boolean;
-  /** The services of the table that the thread has adopted. */
+  /** The services of the thread's baseline. */
   services: Services;
   /** The callback for the pending response. There is at most one, because tables are applied sequentially. */
   onResponse: ((response: ThreadResponse | null) => void) | null;
@@ -142,7 +146,7 @@ export class TableLoader {
       if (response?.kind !== "parsed") return null;
       const changed = new Map<string, ServiceRoute>();
       while (changed.size < response.changed) {
-        const batch = await request(thread, { kind: "tell", from: changed.size });
+        const batch = await request(thread, { kind: getChanges, from: changed.size });
         if (batch?.kind !== "changed" || batch.services.length === 0) return null;
         for (const service of batch.services)
           changed.set(service.name, routeOf(thread.services[service.name], service));
@@ -225,7 +229,7 @@ function assembleTable(
     digest,
     setAsBaseline: () => {
       thread.services = services;
-      thread.worker.postMessage({ kind: "adopt" } satisfies ToThread);
+      thread.worker.postMessage({ kind: setBaseline } satisfies ToThread);
     },
   };
 }

@@ -34,11 +34,11 @@ export interface InvalidTable {
 }
 
 /**
- * Changed services per turn of the event loop. Each takes 40 microseconds with a warm compiler and 300 with a cold one: 0.6 to 5
- * ms a turn.
+ * Changed services between two yields to the event loop. Each takes 40 microseconds with a warm compiler and 300 with a cold one: 0.6 to 5
+ * ms a batch.
  */
 const changedPerBatch = 16;
-/** Unchanged services per turn. Comparing the text of one takes 4 microseconds. */
+/** Unchanged services per batch. Comparing the text of one takes 4 microseconds. */
 const comparedPerBatch = 512;
 
 export class TableReader {

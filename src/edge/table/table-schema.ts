@@ -76,7 +76,7 @@ const serviceRoute = z.object({
   ...degradationFields,
 });
 
-// Loose, because the signature also covers fields that a newer agent has added.
+// Unknown fields are allowed, because the signature also covers fields that a newer agent has added.
 const signedTable = z.object({
   keyId: z.string(),
   signature: z.string(),
@@ -121,7 +121,7 @@ export function readSignedTable(text: string): ParseOutcome {
     return { kind: "malformed", because: `not JSON: ${(error as Error).message}` };
   }
   const parsed = signedTable.safeParse(value);
-  // The parsed value and not zod's copy: inner objects are not loose, and the signature covers what was sent.
+  // Returns the original value and not zod's copy: inner objects are not loose, and the signature covers what was sent.
   if (parsed.success) return { kind: "parsed", signed: value as SignedTable };
   return { kind: "malformed", because: formatIssue(parsed.error, "") };
 }

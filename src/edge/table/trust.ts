@@ -69,9 +69,10 @@ export class Trust {
   static async open(directory: string, configured: ConfiguredTrust): Promise<Trust> {
     const bytes = await readIfExists(join(directory, file));
     const stored = bytes && readAs<z.infer<typeof storedSchema>>(storedSchema, textOf(bytes));
-    const trust = new Trust(directory, configured, stored?.ever ?? {});
+    const { over: configDigest, notice: update, ever: allKnownKeys = {} } = stored ?? {};
+    const trust = new Trust(directory, configured, allKnownKeys);
     // TRUST-3
-    if (stored?.over === trust.#configDigest) trust.#current = trust.#saved = stored.notice;
+    if (update && configDigest === trust.#configDigest) trust.#current = trust.#saved = update;
     return trust;
   }
 

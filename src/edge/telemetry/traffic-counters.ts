@@ -53,7 +53,7 @@ const statuses = [1, 2, 3, 4, 5].map((first) => `${first}xx`);
 export class TrafficCounters {
   readonly #metrics: Metrics;
   readonly #groups = new Map<string, SeriesGroup>();
-  /** The row that each service used last, which saves building and hashing a key for most requests. */
+  /** The group that each service used last, which saves building and hashing a key for most requests. */
   readonly #lastGroups = new Map<string, SeriesGroup>();
 
   constructor(metrics: Metrics) {

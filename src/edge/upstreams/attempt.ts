@@ -49,7 +49,7 @@ export interface AttemptListener {
   interim?(head: ParsedHead): void;
   /** The attempt is over without a usable response. */
   ended(attempt: Attempt, end: TryEnd): void;
-  /** A complete response in one piece. */
+  /** A complete, buffered response. */
   complete(attempt: Attempt, head: ParsedHead, body: Buffer | null): void;
   head(attempt: Attempt, head: ParsedHead): void;
   /** Returns false if the client is slow. The attempt then pauses until `resume`. */

@@ -17,7 +17,7 @@ export class Forwarding {
     this.#onChange = onChange;
   }
 
-  /** The trial for a new route, which is `previous` if it compares the same regions. Returns null if this edge has no choice. */
+  /** The comparison for a new route, which is `previous` if it compares the same regions. Returns null if this edge has no choice. */
   static for(
     route: ServiceRoute,
     local: string,

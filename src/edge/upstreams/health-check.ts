@@ -11,7 +11,7 @@ import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 /** `failed`: the upstream responded with an error. `timeout`: it accepted the request, and did not respond in time. */
 export type CheckResult = "passed" | "failed" | "timeout" | "unreachable";
 
-/** Maximum concurrent checks of one region in this process, so that a silent region delays no other. Further checks queue. */
+/** Maximum concurrent checks of one region in this process, so that an unresponsive region delays no other. Further checks queue. */
 const concurrentMax = 64;
 const queues = new Map<string, { running: number; readonly waiting: (() => void)[] }>();
 

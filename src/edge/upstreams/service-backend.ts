@@ -1,4 +1,4 @@
-/** The services of the current routing table with their upstreams, their rules, and their load. */
+/** One backend per service of the routing table, as in HAProxy: the service's upstreams, its rules, and its current load. */
 
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { EdgeFault } from "../../core/model/review/fault.ts";

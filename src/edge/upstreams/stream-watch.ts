@@ -1,5 +1,5 @@
 /**
- * Closes the streams to an instance that is dead or frozen, which would otherwise stay silent for as long as their sockets stay open.
+ * Closes the streams to an instance that is dead or frozen, which would otherwise hang for as long as their sockets stay open.
  *
  * STREAM-1. Streams close only if the instance has shown no sign of life for the whole limit: no byte on any stream, no response to any
  *     request, and none to a health check, whatever its status. A quiet stream to a responsive instance stays open.
@@ -11,7 +11,7 @@ import type { Liveness } from "./liveness.ts";
 export interface WatchedStream {
   /** Whether bytes have arrived since the last call, or the stream waits for its client. */
   isActive(): boolean;
-  /** The silence that its service tolerates now. */
+  /** How long its instance may currently be unresponsive. */
   timeoutMs(): SpanMs;
   close(): void;
 }
@@ -23,7 +23,7 @@ export class StreamWatch {
   readonly #streams = new Set<WatchedStream>();
   #timer: NodeJS.Timeout | null = null;
   #sweptAt = 0;
-  /** Counted in sweeps, so that a stall of this process is not taken for silence. */
+  /** This time is counted in sweeps, so that a stall of this process does not count against the instance. */
   #unresponsiveMs: SpanMs = 0;
 
   constructor(liveness: Liveness) {

@@ -56,7 +56,7 @@ export class TargetPicker {
   /** Healthy instance -> all healthy instances of its endpoint. */
   #siblings: ReadonlyMap<Upstream, readonly Upstream[]> = new Map();
   #candidates: readonly Candidate<Upstream>[] = [];
-  /** Region -> the arrangement without it, for comparisons. */
+  /** Region -> the ranking without it, for comparisons. */
   readonly #rankingsWithoutRegion = new Map<string, Arrangement<Upstream>>();
   readonly #costNow = (upstream: Upstream): number => upstream.costAt(monotonicNow());
   /** For tests: how often the order was computed. */
@@ -174,7 +174,7 @@ export class TargetPicker {
       : isUntried;
   }
 
-  /** Any instance of the first endpoint that fits, so that retries and overflow do not all go to the same one. */
+  /** Any instance of the first eligible endpoint, so that retries and overflow do not all go to the same one. */
   #firstOf(upstreams: readonly Upstream[], isEligible: (upstream: Upstream) => boolean): Upstream | null {
     const first = upstreams.find(isEligible) ?? null;
     const siblings = first && this.#siblings.get(first)?.filter(isEligible);

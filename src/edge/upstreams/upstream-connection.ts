@@ -26,7 +26,7 @@ import { flushSoon } from "../clients/write-batch.ts";
 
 /** Node's own servers allow 16 KiB. */
 const headMaxBytes = 64 * 1024;
-/** Longer than any try waits, and shorter than the kernel's two minutes, in which a silent region would tie up all connections. */
+/** Longer than any try waits, and shorter than the kernel's two minutes, in which an unreachable region would tie up all connections. */
 export const connectTimeoutMs = 3000;
 /** Gunicorn closes an idle connection after 2 s and does not announce it. */
 const defaultSafeIdleMs = 1000;
@@ -63,7 +63,7 @@ export interface UpstreamChannel {
 }
 
 export interface ResponseReceiver {
-  /** Part of the receiver, so that a queue of receivers is enough. */
+  /** The request to send. */
   readonly request: UpstreamRequest;
   /** Called just before the first byte is sent. */
   sent(connection: UpstreamChannel): void;

@@ -175,7 +175,7 @@ export class UpstreamPool implements ConnectionOwner {
     const now = monotonicNow();
     this.#http2?.sweep(now);
     for (const connection of this.#idle.filter(
-      ({ idleSince, keepAliveMs: lastsMs }) => lastsMs <= now - idleSince,
+      ({ idleSince, keepAliveMs: timeoutMs }) => timeoutMs <= now - idleSince,
     ))
       connection.destroy();
   }
