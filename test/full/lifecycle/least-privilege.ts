@@ -97,7 +97,9 @@ export async function checkPermissions(site: Site): Promise<void> {
       (name) => `${secrets}/${name}`,
     );
     for (const file of files) await assert.rejects(host.read(`runuser -u postgres -- cat ${file}`), denied);
-    for (const file of [...files, `/proc/${agent}/environ`, "/var/lib/holdfast/etcd/member/snap/db"])
+    // The second host of a region runs no etcd.
+    const state = host.name === "west-b" ? "topology.json" : "etcd/member/snap/db";
+    for (const file of [...files, `/proc/${agent}/environ`, `/var/lib/holdfast/${state}`])
       await assert.rejects(queryMember(host, `select length(pg_read_binary_file('${file}'))`), denied);
     for (const directory of ["/etc/holdfast", "/var/lib/holdfast", "/var/lib/postgresql"])
       await assert.rejects(queryMember(host, `copy (select 1) to '${directory}/probe'`), denied);
