@@ -127,6 +127,8 @@ export async function runPgUpgrade(
   const program = join(binaries.binDir, "pg_upgrade");
   const environment = { PGOPTIONS: toolOptions(old.major) };
   const writable = [workspace.root, scratch.socketDir, tablespacesOf(stateDir, workspace.incarnation)];
+  // The check reads the member's files, and connects to its socket.
+  if (mode === "check") writable.push(...server.access.writable);
   const confinement =
     mode === "sandboxed"
       ? { sandbox: upgradeSandbox([old.binDir, binaries.binDir], writable) }
