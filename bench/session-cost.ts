@@ -9,7 +9,7 @@
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import type { Client } from "pg";
-import { isReady } from "../src/edge/sql/protocol/postgres-wire.ts";
+import { endsWithReadyForQuery } from "../src/edge/sql/protocol/postgres-wire.ts";
 import { sessionStateQuery } from "../src/edge/sql/state-query.ts";
 import { clientOf, startPostgres } from "../test/edge/parts/postgres.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
@@ -37,7 +37,7 @@ function ask(client: Client): Promise<void> {
   stream.removeAllListeners("data");
   return new Promise((resolve) => {
     const hear = (bytes: Buffer): void => {
-      if (!isReady(bytes)) return;
+      if (!endsWithReadyForQuery(bytes)) return;
       stream.off("data", hear);
       for (const listener of listeners) stream.on("data", listener);
       resolve();

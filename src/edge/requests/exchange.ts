@@ -310,7 +310,7 @@ export class Exchange implements AttemptListener {
       case "hold":
         // This instance may be the only one that cannot reach the primary, so the next try goes elsewhere.
         current.target.succeeded();
-        if (!this.#backend.writes.isBeforeChange(current) && this.#backend.writes.areTooMany(current))
+        if (!this.#backend.writes.isBeforeChange(current) && this.#backend.writes.tryLowerLimit(current))
           this.#context.primaries.reportFailing(this.#backend.route.dataStores);
         this.#hold(next.because);
         return;

@@ -267,7 +267,7 @@ export class Tries {
     if (backend.writes.isBeforeChange(current)) return true;
     context.primaries.suspect(dataStores);
     if (context.primaries.isFailing(dataStores)) return true;
-    if (backend.writes.areLimited) backend.writes.areTooMany(current);
+    if (backend.writes.areLimited) backend.writes.tryLowerLimit(current);
     return false;
   }
 

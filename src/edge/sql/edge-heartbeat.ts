@@ -19,7 +19,7 @@ import type { GateDialer } from "./gate-dialer.ts";
 const heartbeatEveryMs: SpanMs = 1000;
 /** After three missed heartbeats a region counts as silent, and an edge connects again. */
 const silentMs: SpanMs = 3000;
-const longestPauseMs: SpanMs = 30_000;
+const backoffMaxMs: SpanMs = 30_000;
 const greeting = "HOLDFAST-EDGE";
 const greetingLine = new RegExp(`^${greeting} ([a-z0-9-]{1,63})\n`);
 /** Bounds the memory used if peers send invalid region names. */
@@ -27,7 +27,7 @@ const regionsMax = 1000;
 
 /** An edge's side: one connection to the gate that its sessions go to. */
 export class EdgeHeartbeat {
-  readonly #line: string;
+  readonly #heartbeatLine: string;
   readonly #dialer: GateDialer;
   readonly #gateOf: () => Address | null;
   #timer: NodeJS.Timeout | null = null;
@@ -35,13 +35,13 @@ export class EdgeHeartbeat {
   #socket: Socket | null = null;
   #isRelayed = false;
   #respondedAt: InstantMs = 0;
-  #pauseMs = heartbeatEveryMs;
+  #backoffMs = heartbeatEveryMs;
   #retryAt: InstantMs = 0;
 
   /** `gateOf`: returns the gate that needs heartbeats now, or null if none does. */
   constructor(region: RegionName, dialer: GateDialer, gateOf: () => Address | null) {
     this.#dialer = dialer;
-    this.#line = `${greeting} ${region}\n`;
+    this.#heartbeatLine = `${greeting} ${region}\n`;
     this.#gateOf = gateOf;
   }
 
@@ -55,7 +55,7 @@ export class EdgeHeartbeat {
   stop(): void {
     if (this.#timer !== null) clearInterval(this.#timer);
     this.#timer = null;
-    this.#drop();
+    this.#disconnect();
   }
 
   #sendHeartbeat(): void {
@@ -65,35 +65,35 @@ export class EdgeHeartbeat {
     const isRelayed = 0 < this.#dialer.extraConnectMs(gate);
     if (gate.host !== this.#gate?.host || gate.port !== this.#gate.port || isRelayed !== this.#isRelayed) {
       this.#isRelayed = isRelayed;
-      this.#drop();
+      this.#disconnect();
       this.#gate = gate;
-      this.#pauseMs = heartbeatEveryMs;
+      this.#backoffMs = heartbeatEveryMs;
       this.#retryAt = now;
     }
-    if (this.#socket !== null && this.#respondedAt + silentMs < now) this.#drop();
-    if (this.#socket !== null) this.#socket.write(this.#line);
+    if (this.#socket !== null && this.#respondedAt + silentMs < now) this.#disconnect();
+    if (this.#socket !== null) this.#socket.write(this.#heartbeatLine);
     else if (this.#retryAt <= now) this.#connect(gate, now);
   }
 
   #connect(gate: Address, now: InstantMs): void {
     this.#respondedAt = now;
-    this.#retryAt = now + this.#pauseMs;
-    this.#pauseMs = Math.min(2 * this.#pauseMs, longestPauseMs);
+    this.#retryAt = now + this.#backoffMs;
+    this.#backoffMs = Math.min(2 * this.#backoffMs, backoffMaxMs);
     const socket = this.#dialer.connectPlain(gate);
     this.#socket = socket;
     socket
       .on("data", () => {
         this.#respondedAt = monotonicNow();
-        this.#pauseMs = heartbeatEveryMs;
+        this.#backoffMs = heartbeatEveryMs;
       })
       .on("error", () => undefined)
       .on("close", () => {
         if (this.#socket === socket) this.#socket = null;
       });
-    socket.write(this.#line);
+    socket.write(this.#heartbeatLine);
   }
 
-  #drop(): void {
+  #disconnect(): void {
     if (this.#socket !== null) reset(this.#socket);
     this.#socket = null;
   }

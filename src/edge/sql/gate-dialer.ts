@@ -27,10 +27,10 @@ import { LocalSocket } from "./local-socket.ts";
 import { overTunnel } from "./tunnel-socket.ts";
 
 /** GATETLS-4. How long connections of a retired CA stay open. Thousands of sessions need this long to move. */
-export const retiredForMs: SpanMs = 60_000;
+export const retiredCaGraceMs: SpanMs = 60_000;
 
 /** The additional connect timeout for a tunnel, which takes three round trips to its relay, and one from there. */
-const tunnelMs: SpanMs = 1500;
+const tunnelConnectMs: SpanMs = 1500;
 
 const loopback = /^(?:localhost|127(?:\.\d+){3}|::1)$/;
 
@@ -66,7 +66,7 @@ export class GateDialer {
     this.#localGates = localGates;
     this.#trust = trust;
     this.#region = region;
-    this.#gates = new KnownServers(trust, retiredForMs);
+    this.#gates = new KnownServers(trust, retiredCaGraceMs);
     paths?.onChange(() => {
       for (const socket of [...this.#remote.keys()]) if (this.#pathStatus(socket) === "broken") reset(socket);
       for (const listener of this.#listeners) listener();
@@ -106,7 +106,7 @@ export class GateDialer {
 
   /** How much longer than usual a new connection to the gate may take. */
   extraConnectMs(gate: Address): SpanMs {
-    return this.#paths?.pathTo(authorityOfAddress(gate)) ? tunnelMs : 0;
+    return this.#paths?.pathTo(authorityOfAddress(gate)) ? tunnelConnectMs : 0;
   }
 
   /** A connection without TLS on the current path, for heartbeats and probes. */
@@ -125,8 +125,10 @@ export class GateDialer {
   }
 
   #pathStatus(socket: Socket): ReturnType<Paths["statusOf"]> {
-    const known = this.#remote.get(socket);
-    return known && this.#paths ? this.#paths.statusOf(known.path, known.authority, known.region) : "current";
+    const connection = this.#remote.get(socket);
+    return connection && this.#paths
+      ? this.#paths.statusOf(connection.path, connection.authority, connection.region)
+      : "current";
   }
 
   #tunnelTo(gate: Address): Promise<Socket> | undefined {

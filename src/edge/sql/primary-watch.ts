@@ -28,7 +28,7 @@ const timeoutMaxMs: SpanMs = 2000;
 /** PostgreSQL protocol, SSLRequest: length 8, code 80877103. */
 const sslRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]);
 
-interface Watched {
+interface WatchedPrimary {
   /** The primary's gate, or null if there is no primary until the next routing table. */
   readonly gate: Address | null;
   /** At least one probe has failed. */
@@ -36,7 +36,7 @@ interface Watched {
   /** Whether the primary counts as failing. If it is only suspected, no request waits for the probe. */
   isFailing: boolean;
   /** The timeout of the next probe. */
-  withinMs: SpanMs;
+  probeTimeoutMs: SpanMs;
   /** Cancels the probe, or the pause before it. */
   stop: () => void;
 }
@@ -44,12 +44,12 @@ interface Watched {
 const nothingToStop = (): void => undefined;
 
 export class PrimaryWatch {
-  readonly #watched = new Map<string, Watched>();
+  readonly #watched = new Map<string, WatchedPrimary>();
   /** When the gate of each data store's primary last responded. */
   readonly #respondedAt = new Map<string, InstantMs>();
   readonly #tableOf: () => RoutingTable | null;
   readonly #onRecovered: (store: string, hasProbeFailed: boolean) => void;
-  readonly #withinMs: SpanMs;
+  readonly #firstProbeTimeoutMs: SpanMs;
   #closed = false;
   /** The dialer for probes, or null if gates are always reached directly. */
   dialer: GateDialer | null = null;
@@ -62,7 +62,7 @@ export class PrimaryWatch {
   ) {
     this.#tableOf = tableOf;
     this.#onRecovered = onRecovered;
-    this.#withinMs = withinMs;
+    this.#firstProbeTimeoutMs = withinMs;
   }
 
   isFailing(stores: readonly string[]): boolean {
@@ -98,7 +98,7 @@ export class PrimaryWatch {
     this.#respondedAt.clear();
     for (const [name, watched] of this.#watched) {
       const store = this.#tableOf()?.stores[name];
-      if (store && isSame(store.writer?.gate ?? null, watched.gate)) continue;
+      if (store && isSameAddress(store.writer?.gate ?? null, watched.gate)) continue;
       this.#watched.delete(name);
       stop(watched);
       if (store && !store.writer) this.#watch(name, watched.isFailing);
@@ -115,8 +115,14 @@ export class PrimaryWatch {
     const store = this.#tableOf()?.stores[name];
     if (this.#closed || !store) return;
     const gate = store.writer?.gate ?? null;
-    const withinMs = this.#withinMs;
-    const watched: Watched = { gate, hasProbeFailed: false, isFailing, withinMs, stop: nothingToStop };
+    const probeTimeoutMs = this.#firstProbeTimeoutMs;
+    const watched: WatchedPrimary = {
+      gate,
+      hasProbeFailed: false,
+      isFailing,
+      probeTimeoutMs,
+      stop: nothingToStop,
+    };
     this.#watched.set(name, watched);
     if (gate !== null) this.#probe(name, watched, gate);
   }
@@ -125,12 +131,12 @@ export class PrimaryWatch {
     return monotonicNow() < (this.#respondedAt.get(name) ?? Number.NEGATIVE_INFINITY) + healthyForMs;
   }
 
-  #probeLater(name: string, watched: Watched, gate: Address): void {
+  #probeLater(name: string, watched: WatchedPrimary, gate: Address): void {
     const timer = setTimeout(() => this.#probe(name, watched, gate), probeEveryMs);
     watched.stop = () => clearTimeout(timer);
   }
 
-  #probe(name: string, watched: Watched, gate: Address): void {
+  #probe(name: string, watched: WatchedPrimary, gate: Address): void {
     const socket = this.dialer?.connectPlain(gate) ?? connect(gate);
     const settle = (isOpen: boolean): void => {
       // The close event also follows a response or a cancellation.
@@ -148,10 +154,10 @@ export class PrimaryWatch {
     };
     const timer = setTimeout(
       () => {
-        if (watched.withinMs < timeoutMaxMs) watched.withinMs *= 2;
+        if (watched.probeTimeoutMs < timeoutMaxMs) watched.probeTimeoutMs *= 2;
         settle(false);
       },
-      watched.withinMs + (this.dialer?.extraConnectMs(gate) ?? 0),
+      watched.probeTimeoutMs + (this.dialer?.extraConnectMs(gate) ?? 0),
     );
     const cancel = (): void => {
       clearTimeout(timer);
@@ -166,12 +172,12 @@ export class PrimaryWatch {
   }
 }
 
-function stop(watched: Watched): void {
+function stop(watched: WatchedPrimary): void {
   const cancel = watched.stop;
   watched.stop = nothingToStop;
   cancel();
 }
 
-function isSame(a: Address | null, b: Address | null): boolean {
+function isSameAddress(a: Address | null, b: Address | null): boolean {
   return a?.host === b?.host && a?.port === b?.port;
 }

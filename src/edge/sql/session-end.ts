@@ -8,7 +8,7 @@ import type { Socket } from "node:net";
 import type { SpanMs } from "../../core/model/time.ts";
 import { errorIn } from "../../host/postgres-messages.ts";
 import { reset } from "../clients/reset.ts";
-import { offerType } from "./move-offer.ts";
+import { stateReportType } from "./state-report.ts";
 
 /** For this long, input is read and discarded after a close. Unread input would turn the close into a reset. */
 export const lingerMs: SpanMs = 1000;
@@ -21,7 +21,7 @@ export const rolledBack = fatal(
   "the primary is changing and this connection ends: the open transaction is rolled back",
   "Connect again and repeat the transaction.",
 );
-export const noSession = fatal(
+export const sessionNotStarted = fatal(
   "the primary is changing: this session was not started",
   "Connect again in a moment.",
 );
@@ -45,7 +45,7 @@ export const backendExited = error(
   "08006",
 );
 /** SESSION-9. */
-export const noSequence = fatal(
+export const sequenceValueLost = fatal(
   "the primary has changed since this session used the sequence: its last value is not known any more, and this connection ends",
   "Connect again and repeat the transaction.",
 );
@@ -63,13 +63,13 @@ export const tooManyConnections = fatal(
   "53300",
 );
 /** STATEQUERY-2. */
-export const noPosition = fatal(
+export const invalidWalPosition = fatal(
   "holdfast.after is not a valid WAL position, so the edge cannot choose a member for this session",
   "Set it to what pg_current_wal_insert_lsn() returned at the primary, such as 0/16B3748.",
   "22023",
 );
 /** This error has PostgreSQL's SQLSTATE for a connection that `pg_hba.conf` rejects. */
-export const plainRefused = fatal(
+export const tlsRequired = fatal(
   "this edge accepts SQL clients over TLS only",
   "Connect with sslmode=require or stricter.",
   "28000",
@@ -99,7 +99,7 @@ function error(
  * PostgreSQL checks `pg_hba.conf` first, so a misspelt database or role gets an error about a file that Holdfast generates. This appends
  * advice to that error's message, since most drivers show no hint. Any other chunk is returned unchanged.
  */
-export function withAdvice(chunk: Buffer): Buffer {
+export function withHbaAdvice(chunk: Buffer): Buffer {
   if (chunk[0] !== errorType || chunk.length < 5 || chunk.length !== 1 + chunk.readUInt32BE(1)) return chunk;
   const at = chunk.indexOf("\0C28000\0Mno pg_hba.conf entry for host");
   const end = at < 0 ? -1 : chunk.indexOf(0, at + "\0C28000\0".length);
@@ -122,25 +122,25 @@ function isFinalMessage(chunk: Buffer): boolean {
 }
 
 /** Where a message begins that ends the session because its PostgreSQL or its gate's lease is gone, or -1 if there is none. */
-export function lossAt(chunk: Buffer): number {
+export function sessionLossOffset(chunk: Buffer): number {
   // Errors and notices end with a zero byte, and ReadyForQuery does not.
   if (chunk[chunk.length - 1] !== 0) return -1;
   // The gate's error may arrive together with the last response.
   for (const last of [notExecuted, rolledBack, backendExited])
     if (last.length <= chunk.length && last.equals(chunk.subarray(-last.length)))
       return chunk.length - last.length;
-  return isFinalMessage(chunk) || isOrphaned(chunk) ? 0 : -1;
+  return isFinalMessage(chunk) || isPostmasterExit(chunk) ? 0 : -1;
 }
 
 /** The postmaster was killed or shut down immediately. `pg_terminate_backend` has the same SQLSTATE, from another routine. */
-function isOrphaned(chunk: Buffer): boolean {
+function isPostmasterExit(chunk: Buffer): boolean {
   const text = chunk.length < 1024 ? chunk.toString("latin1") : "";
   return /^[EN].*\0C57P01(?=\0).*\0R(?:secure_read|quickdie)\0/s.test(text);
 }
 
 /** LEFTGATE-1. Whether a chunk from the previous gate is a response, and neither its final message nor a repeated offer. */
 export function isResponse(chunk: Buffer): boolean {
-  return chunk[0] !== offerType.charCodeAt(0) && !isFinalMessage(chunk);
+  return chunk[0] !== stateReportType.charCodeAt(0) && !isFinalMessage(chunk);
 }
 
 /** Sends the remaining output and closes, or resets the socket after `withinMs`. The caller must not use the socket afterwards. */

@@ -12,7 +12,7 @@ import {
   message,
   valueIn,
 } from "../../host/postgres-messages.ts";
-import { afterSetting } from "./text/effects.ts";
+import { minLsnSetting } from "./text/effects.ts";
 
 /** The OID of `query_to_xml(query, nulls, tableforest, targetns)`, a built-in function that executes SQL. */
 const queryToXml = 2924;
@@ -20,7 +20,7 @@ const queryToXml = 2924;
 export const temporarySchema = "temporary-schema";
 
 /** Extensions that keep no session state that a client depends on. */
-const stateless =
+const statelessExtensions =
   `plpgsql pg_trgm btree_gin btree_gist citext hstore pgcrypto uuid-ossp unaccent intarray ltree cube
   earthdistance fuzzystrmatch isn lo seg tablefunc tsm_system_rows tsm_system_time bloom dict_int
   dict_xsyn file_fdw postgres_fdw sslinfo xml2 intagg autoinc insert_username moddatetime refint tcn
@@ -30,7 +30,7 @@ const stateless =
   );
 
 /** A condition on `pg_extension`. */
-export const unknownExtension = `extname not in (${stateless.map((name) => `'${name}'`).join(", ")})`;
+export const unknownExtension = `extname not in (${statelessExtensions.map((name) => `'${name}'`).join(", ")})`;
 
 /**
  * SQL for the name of a trigger's table if that table belongs to an extension, and otherwise null. Only writes that name such a table
@@ -41,7 +41,7 @@ export const extensionTableOfTrigger = (oid: string): string => `
     join pg_depend m on m.classid = 'pg_class'::regclass and m.objid = c.oid and m.deptype = 'e' where t.oid = ${oid})`;
 
 /** This setting marks a read-only session. Its next standby must have replayed all that it has seen or waits for. */
-const onlyReads = "current_setting('holdfast.reads', true)";
+const readOnlySetting = "current_setting('holdfast.reads', true)";
 
 /** Settings that a session may have, although `pg_settings` does not list them as set by it. */
 interface UnlistedSettings {
@@ -69,11 +69,11 @@ union all select case source when 'session' then 'setting' else 'default' end, n
       and (source in ('global', 'database', 'user', 'database user') or lower(name) = any(${listOf(defaults)})))
 union all select 'setting', name, current_setting(name, true), null
   from unnest(${listOf([...names, ...defaults.filter((name) => name.includes("."))])}) name
-  where name <> '${afterSetting}' or ${onlyReads} is null
-union all select 'setting', '${afterSetting}',
+  where name <> '${minLsnSetting}' or ${readOnlySetting} is null
+union all select 'setting', '${minLsnSetting}',
   case when not pg_is_in_recovery() then pg_current_wal_insert_lsn()
-    else greatest(pg_last_wal_replay_lsn(), nullif(current_setting('${afterSetting}', true), '')::pg_lsn) end::text, null
-  where ${onlyReads} is not null
+    else greatest(pg_last_wal_replay_lsn(), nullif(current_setting('${minLsnSetting}', true), '')::pg_lsn) end::text, null
+  where ${readOnlySetting} is not null
 union all select case when from_sql then 'sql-prepared' else 'prepared' end, name, statement, parameter_types::oid[]::text
   from pg_catalog.pg_prepared_statement()
 union all select 'cursor', name, null, null from pg_catalog.pg_cursor() where name <> ''
@@ -100,7 +100,7 @@ select 'replayed', '', case
   when coalesce(after, '') = '' then true
   when after ~ '^[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}$'
     then replayed + case when (replayed - '0/0') % 8192 = 0 then 40 else 0 end >= after::pg_lsn end::text, null
-from current_setting('${afterSetting}', true) after, pg_last_wal_replay_lsn() replayed`;
+from current_setting('${minLsnSetting}', true) after, pg_last_wal_replay_lsn() replayed`;
 
 export const temporaryObjectsQuery = (): Buffer => rowsQuery(temporaryObjectsSql);
 export const replayQuery = (): Buffer => rowsQuery(replayStatusSql);
@@ -123,9 +123,9 @@ export function rowsQuery(query: string, settings: Readonly<Record<string, strin
     ([name, value]) => `pg_catalog.set_config('${name}', '${value}', true) is not null`,
   );
   const text = `pg_catalog.concat('with caller (search_path) as (select ', pg_catalog.quote_literal(path), '::text) ', $holdfast$${inner}$holdfast$)`;
-  const whole = `select pg_catalog.query_to_xml(${text}, false, false, '') as answer
+  const outer = `select pg_catalog.query_to_xml(${text}, false, false, '') as answer
     from (select pg_catalog.current_setting('search_path') as path offset 0) caller where ${set.join(" and ")}`;
-  return calledFunction(queryToXml, whole, "f", "f", "");
+  return calledFunction(queryToXml, outer, "f", "f", "");
 }
 
 /** Collects the response to such a query. */
@@ -134,14 +134,14 @@ export class StateResponse {
   readonly #messages: Message[] = [];
 
   /** `others`: notices, notifications and changed settings. */
-  read(chunk: Buffer): { readonly others: Buffer; readonly isWhole: boolean } {
+  read(chunk: Buffer): { readonly asyncMessages: Buffer; readonly isComplete: boolean } {
     const messages = this.#reader.read(chunk);
     const others = messages.filter(({ type }) => "NAS".includes(type));
     this.#messages.push(...messages.filter(({ type }) => !"NAS".includes(type)));
     return {
-      others: Buffer.concat(others.map(({ type, body }) => message(type, body))),
+      asyncMessages: Buffer.concat(others.map(({ type, body }) => message(type, body))),
       // A notification may follow at once, and come in two parts.
-      isWhole: this.#messages.at(-1)?.type === "Z" && !this.#reader.isInMessage,
+      isComplete: this.#messages.at(-1)?.type === "Z" && !this.#reader.isInMessage,
     };
   }
 

@@ -64,17 +64,17 @@ export class Writes {
   }
 
   succeeded(write: WriteAttempt): void {
-    this.#ramp = afterWriteSucceeded(this.#ramp, this.#endOf(write));
+    this.#ramp = afterWriteSucceeded(this.#ramp, this.#sampleOf(write));
   }
 
   /** Lowers the limit because the primary is overloaded. Returns false if a concurrent write has already lowered it. */
-  areTooMany(write: WriteAttempt): boolean {
+  tryLowerLimit(write: WriteAttempt): boolean {
     const before = this.#ramp;
-    this.#ramp = afterPrimaryBusy(before, this.#endOf(write));
+    this.#ramp = afterPrimaryBusy(before, this.#sampleOf(write));
     return this.#ramp !== before;
   }
 
-  #endOf({ elapsedMs, timeoutMs }: WriteAttempt): Write {
+  #sampleOf({ elapsedMs, timeoutMs }: WriteAttempt): Write {
     return { now: monotonicNow(), tookMs: elapsedMs, timeoutMs, underWay: this.#inFlight };
   }
 }

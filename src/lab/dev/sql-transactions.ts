@@ -105,14 +105,15 @@ function outlookOf(sent: readonly Sent[]): Outlook {
   if (statements.some(isWrite) && 1 < (sent.at(-1)?.statements.length ?? 0)) return "closes";
   if (
     statements.some(
-      ({ words }) => words[0] === "copy" || words.some((word) => word.includes("advisory_xact")),
+      ({ identifiers }) =>
+        identifiers[0] === "copy" || identifiers.some((word) => word.includes("advisory_xact")),
     )
   )
     return "not-replayed";
   if (statements.some((one) => one.kind !== "commit" && one.kind !== "rollback" && !isLockFree(one)))
     return "locks";
-  const showsGenerated = ({ kind, words }: Statement) =>
-    kind === "write" ? words.includes("returning") : words.some((word) => generated.test(word));
+  const showsGenerated = ({ kind, identifiers }: Statement) =>
+    kind === "write" ? identifiers.includes("returning") : identifiers.some((word) => generated.test(word));
   return statements.some(showsGenerated) ? "generated-values" : "continues";
 }
 

@@ -2,15 +2,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { finalErrorIn, type GatePhase, phaseAfterResponse } from "../../../src/edge/sql/gate/gate-phase.ts";
-import { noSession, notExecuted, rolledBack } from "../../../src/edge/sql/session-end.ts";
+import { notExecuted, rolledBack, sessionNotStarted } from "../../../src/edge/sql/session-end.ts";
 
 const [asked, ready, busy] = [
-  { hasStarted: false, isBusy: false },
-  { hasStarted: true, isBusy: false },
-  { hasStarted: true, isBusy: true },
+  { isLoginComplete: false, isBusy: false },
+  { isLoginComplete: true, isBusy: false },
+  { isLoginComplete: true, isBusy: true },
 ];
 
-test("a login ends with ReadyForQuery, and an early login first takes its turn", () => {
+test("a login ends with ReadyForQuery, and a pre-promotion login first waits for the login permit", () => {
   const walk = (from: GatePhase, ...words: readonly (typeof ready)[]): readonly GatePhase[] => {
     let phase = from;
     return words.map((word) => {
@@ -45,7 +45,7 @@ test("a session gets a final error only if its outcome is known and its edge wil
     (["opening", "startup-sent", "logging-in", "awaiting-permit", "restoring", "active"] as const).map(
       (phase) => finalErrorIn(phase, { ...rests, ...more }),
     );
-  assert.deepEqual(words({}), [null, null, noSession, null, notExecuted, notExecuted]);
+  assert.deepEqual(words({}), [null, null, sessionNotStarted, null, notExecuted, notExecuted]);
   assert.deepEqual(words({ isInTransaction: true }).slice(-2), [rolledBack, rolledBack]);
   assert.deepEqual(words({ hasAllResponses: false, mayBeClosing: true }), [
     null,

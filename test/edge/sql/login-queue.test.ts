@@ -15,7 +15,7 @@ function crowd(t: TestContext, size: number, near: readonly number[] = []) {
   };
   const entrants: QueuedLogin[] = Array.from({ length: size }, (_, n) => ({
     isLocal: near.includes(n),
-    release: () => ask(n),
+    resumeForwarding: () => ask(n),
   }));
   const pass = (ms: number) => {
     clock.now += ms;
@@ -28,9 +28,9 @@ function crowd(t: TestContext, size: number, near: readonly number[] = []) {
 test("sessions connect one at a time, in order of arrival", (t) => {
   const { entry, entrants, inside } = crowd(t, 3);
   assert.deepEqual(inside, [0]);
-  entry.leave(entrants[0]!);
+  entry.remove(entrants[0]!);
   assert.deepEqual(inside, [0, 1]);
-  entry.leave(entrants[1]!);
+  entry.remove(entrants[1]!);
   assert.deepEqual(inside, [0, 1, 2]);
 });
 
@@ -38,7 +38,7 @@ test("a slow session delays the others by one turn, and its login does not end a
   const { entry, entrants, inside, pass } = crowd(t, 3);
   pass(100);
   assert.deepEqual(inside, [0, 1]);
-  entry.leave(entrants[0]!);
+  entry.remove(entrants[0]!);
   assert.deepEqual(inside, [0, 1]);
 });
 
@@ -59,22 +59,22 @@ test("the next session connects while PostgreSQL waits for a remote client", (t)
 test("local clients go first, and have more time to respond", (t) => {
   const { entry, entrants, inside, pass } = crowd(t, 5, [2, 4]);
   assert.deepEqual(inside, [0]);
-  entry.leave(entrants[0]!);
+  entry.remove(entrants[0]!);
   assert.deepEqual(inside, [0, 2]);
   entry.awaitsClient(entrants[2]!);
   pass(19);
   assert.deepEqual(inside, [0, 2]);
   pass(1);
   assert.deepEqual(inside, [0, 2, 4]);
-  entry.leave(entrants[4]!);
+  entry.remove(entrants[4]!);
   assert.deepEqual(inside, [0, 2, 4, 1]);
 });
 
 test("a session that closes or stops waiting blocks no other", (t) => {
   const { entry, entrants, inside } = crowd(t, 4);
-  entry.leave(entrants[1]!);
-  entrants[2]!.release = () => {};
-  entry.leave(entrants[0]!);
+  entry.remove(entrants[1]!);
+  entrants[2]!.resumeForwarding = () => {};
+  entry.remove(entrants[0]!);
   assert.deepEqual(inside, [0, 3]);
 });
 
@@ -85,6 +85,6 @@ test("half a second after the opening all may connect", (t) => {
   pass(401);
   assert.equal(inside.length, 40);
   ask(0);
-  entry.leave(entrants[0]!);
+  entry.remove(entrants[0]!);
   assert.equal(inside.length, 41);
 });

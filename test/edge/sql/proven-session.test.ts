@@ -39,7 +39,7 @@ async function beginProof(t: TestContext) {
   const common = { member: "pg-west", target, tls: null, edges, metrics: new Metrics() };
   const side = new SessionGroup({ ...common, isForReaders: false });
   const inAMinute = monotonicNow() + 60_000;
-  const renew = () => side.order({ epoch: 1, mode: "open", holdAt: inAMinute, cutAt: inAMinute });
+  const renew = () => side.applyCommand({ epoch: 1, mode: "open", holdAt: inAMinute, cutAt: inAMinute });
   renew();
   const [accepted, client] = duplexPair();
   const session = side.admit(asSocket(accepted), asSocket(accepted)) ?? assert.fail();
@@ -94,7 +94,7 @@ for (const what of ["a renewal of the lease", "a drain"])
 test("SESSION-1: a response that is proven after the deadline is held until a renewal", async (t) => {
   const { side, renew, answer, told } = await beginProof(t);
   await answer(value);
-  side.order({ epoch: 1, mode: "open", holdAt: monotonicNow(), cutAt: monotonicNow() + 60_000 });
+  side.applyCommand({ epoch: 1, mode: "open", holdAt: monotonicNow(), cutAt: monotonicNow() + 60_000 });
   await answer(value);
   assert.doesNotMatch(told(), /INSERT/);
   renew();

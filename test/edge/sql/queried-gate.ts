@@ -75,7 +75,7 @@ export async function startQueriedGate({
   const side = new SessionGroup({ ...common, isForReaders });
   const order: QueriedGate["order"] = (mode) => {
     const inAMinute = monotonicNow() + 60_000;
-    side.order({ epoch: 1, mode, holdAt: inAMinute, cutAt: inAMinute });
+    side.applyCommand({ epoch: 1, mode, holdAt: inAMinute, cutAt: inAMinute });
   };
   order("open");
   const gate = createServer({ allowHalfOpen: true }, (socket) => {

@@ -9,9 +9,9 @@ const fields = (type: "N" | "E", code: string, text: string, routine: string) =>
   message(type, `SWARNING\0C${code}\0M${text}\0Fsyncrep.c\0L300\0R${routine}\0\0`);
 const row = message("D", Buffer.alloc(100));
 
-function kindOf({ hasUnconfirmedCommit, noSequenceAt }: ScanResult): string | null {
+function kindOf({ hasUnconfirmedCommit, sequenceErrorOffset }: ScanResult): string | null {
   if (hasUnconfirmedCommit) return "unconfirmed";
-  return noSequenceAt === null ? null : "no-sequence";
+  return sequenceErrorOffset === null ? null : "no-sequence";
 }
 
 const alarming = {
@@ -46,7 +46,7 @@ for (const [kind, alarm] of Object.entries(alarming))
     );
     const whole = new ServerMessageScanner().scan(all);
     assert.deepEqual(
-      [kindOf(whole), whole.noSequenceAt],
+      [kindOf(whole), whole.sequenceErrorOffset],
       [kind, kind === "unconfirmed" ? null : others.length],
     );
   });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
-import { fatal, lossAt, notExecuted, rolledBack } from "../../../src/edge/sql/session-end.ts";
+import { fatal, notExecuted, rolledBack, sessionLossOffset } from "../../../src/edge/sql/session-end.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { edgeConfig, folder, startHere, type TestEdge, until } from "../parts/edges.ts";
 import { service, signed, table, target } from "../parts/tables.ts";
@@ -56,11 +56,11 @@ const lastError = (client: WireClient) => /E.{4}SFATAL\0VFATAL\0C(\w+)\0M([^\0]*
 test("the loss of a primary is recognized after a response, and distinguished from a terminated session", () => {
   const response = Buffer.from("Z\0\0\0\x05T");
   const shutdown = (routine: string) => Buffer.from(`E\0\0\0\x30SFATAL\0C57P01\0R${routine}\0\0`);
-  assert.equal(lossAt(response), -1);
-  assert.equal(lossAt(notExecuted), 0);
-  assert.equal(lossAt(Buffer.concat([response, rolledBack])), response.length);
-  assert.equal(lossAt(shutdown("secure_read")), 0);
-  assert.equal(lossAt(shutdown("ProcessInterrupts")), -1);
+  assert.equal(sessionLossOffset(response), -1);
+  assert.equal(sessionLossOffset(notExecuted), 0);
+  assert.equal(sessionLossOffset(Buffer.concat([response, rolledBack])), response.length);
+  assert.equal(sessionLossOffset(shutdown("secure_read")), 0);
+  assert.equal(sessionLossOffset(shutdown("ProcessInterrupts")), -1);
 });
 
 test("a switchover sends held and idle sessions an error that nothing ran, and resets busy ones", async () => {

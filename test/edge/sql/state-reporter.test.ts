@@ -24,17 +24,17 @@ test("a WAL position is checked even if the response to its SET reaches the clie
   const nothing = () => undefined;
   const history = new StatementHistory();
   const session = {
-    passedBytes: 0,
+    forwardedBytes: 0,
     isIdle: false,
     isClosed: false,
     history,
     query: internal,
     catalog: new CatalogCache(),
-    release: nothing,
-    offer: () => true,
+    resumeForwarding: nothing,
+    sendStateReport: () => true,
     close: nothing,
   };
-  const owner = { isForReaders: true, isDraining: false, changed: nothing, recordDecision: nothing };
+  const owner = { isForReaders: true, isDraining: false, activityChanged: nothing, recordDecision: nothing };
   const reporter = new StateReporter(session, owner, {
     user: "app",
     database: "orders",

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { StatementHistory } from "../../../src/edge/sql/gate/statement-history.ts";
 import { Login } from "../../../src/edge/sql/handover/login.ts";
-import { Successor } from "../../../src/edge/sql/handover/successor.ts";
+import { SessionRestorer } from "../../../src/edge/sql/handover/session-restorer.ts";
 import { ProtocolState } from "../../../src/edge/sql/protocol/postgres-wire.ts";
-import { startOf } from "../../../src/edge/sql/protocol/startup-packet.ts";
+import { parseStartup } from "../../../src/edge/sql/protocol/startup-packet.ts";
 import { marker } from "../../../src/edge/sql/text/effects.ts";
 import { message, query, ready } from "../parts/wire-server.ts";
 
@@ -14,7 +14,7 @@ function read(...chunks: readonly (Buffer | string | null)[]): StatementHistory 
   const history = new StatementHistory();
   const follower = new ProtocolState({ fromClient: history });
   for (const chunk of chunks)
-    if (chunk === null) history.endRound();
+    if (chunk === null) history.endBusyPeriod();
     else follower.fromClient(typeof chunk === "string" ? query(chunk) : chunk);
   return history;
 }
@@ -38,7 +38,7 @@ for (const [text, expected] of Object.entries(names))
   test(`custom settings of: ${text}`, () => {
     const history = read(text);
     assert.deepEqual(history.settingNames, expected);
-    assert.equal(history.hidesState, false);
+    assert.equal(history.mayHaveHiddenState, false);
   });
 
 for (const text of [
@@ -59,7 +59,7 @@ for (const text of [
   "select 1 where 'a' like 'b' escape '\\'; reset app.tenant",
 ])
   test(`sets app.tenant: ${text}`, () =>
-    assert.deepEqual([read(text).settingNames, read(text).hidesState], [["app.tenant"], false]));
+    assert.deepEqual([read(text).settingNames, read(text).mayHaveHiddenState], [["app.tenant"], false]));
 
 for (const text of [
   "select set_config($1, $2, false)",
@@ -78,10 +78,10 @@ for (const text of [
   "select set_config('seed', '0.3', false)",
   "load 'auto_explain'",
 ])
-  test(`may hide state: ${text}`, () => assert.equal(read(text).hidesState, true));
+  test(`may hide state: ${text}`, () => assert.equal(read(text).mayHaveHiddenState, true));
 
 test('a quoted column is not a setting: update "User" set "name" = $1', () => {
-  assert.equal(read('update "User" set "name" = $1').hidesState, false);
+  assert.equal(read('update "User" set "name" = $1').mayHaveHiddenState, false);
 });
 
 test("a setting is found wherever its message is split", () => {
@@ -122,12 +122,12 @@ test("the next gate recognizes the settings that an edge restores", () => {
     ["synchronous_commit", "off"],
     ["app.tenant", "it's \\ ours"],
   ] as const;
-  const successor = new Successor(new Login(null), { settings, statements: [], unnamed: null });
+  const successor = new SessionRestorer(new Login(null), { settings, statements: [], unnamed: null });
   const step = successor.receive(ready("I"));
   assert.ok(step.kind === "continues");
   const history = read(step.send);
   assert.deepEqual(
-    [history.isAsynchronous, history.settingNames, history.hidesState],
+    [history.isAsynchronous, history.settingNames, history.mayHaveHiddenState],
     [true, ["app.tenant"], false],
   );
 });
@@ -138,7 +138,7 @@ test("synchronous_commit is read from the options of a connection", () => {
     const packet = Buffer.concat([Buffer.alloc(8), Buffer.from(text)]);
     packet.writeUInt32BE(packet.length, 0);
     packet.writeUInt16BE(3, 4);
-    return startOf(packet).isAsynchronous;
+    return parseStartup(packet).isAsynchronous;
   };
   assert.equal(start("-c synchronous_commit=off"), true);
   assert.equal(start("-c statement_timeout=0"), false);
@@ -182,8 +182,8 @@ test("each execution of a prepared statement that sets holdfast.after is noticed
   const history = read(parse("after", "select set_config('holdfast.after', $1, false)"));
   const follower = new ProtocolState({ fromClient: history });
   for (const name of ["after", "other", "after"]) {
-    history.hasNewPosition = false;
+    history.hasUncheckedLsn = false;
     follower.fromClient(bind(name));
-    assert.equal(history.hasNewPosition, name === "after");
+    assert.equal(history.hasUncheckedLsn, name === "after");
   }
 });

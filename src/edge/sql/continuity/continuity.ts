@@ -8,22 +8,22 @@ import type { RestorableState } from "../../../core/sql/move.ts";
 import { cancelled } from "../session-end.ts";
 import { crashWarning, type SessionLoss } from "./crash-evidence.ts";
 import { Execution } from "./execution.ts";
-import { assess, type Interruption, type Obstacle } from "./interruption.ts";
-import { PlainRead } from "./plain-read.ts";
-import { Recovery, type RecoveryEnd } from "./recovery.ts";
+import { FastPathRead } from "./fast-path-read.ts";
+import { analyzeInterruption, type Interruption, type Unrecoverable } from "./interruption.ts";
+import { Recovery, type RecoveryOutcome } from "./recovery.ts";
 import type { Failover } from "./replay-rules.ts";
 import { RequestQueue } from "./request.ts";
 import type { SequenceUse } from "./sequence-values.ts";
-import { type Restore, SessionState } from "./session-state.ts";
+import { SessionState, type StateToRestore } from "./session-state.ts";
 import { Tracker, type TrackerOutput } from "./tracker.ts";
 import type { JournalBudget } from "./transaction.ts";
-import { stringAt, uint32At, wire } from "./wire.ts";
+import { encodeMessage, stringAt, uint32At } from "./wire.ts";
 
 export interface ContinuityOwner {
   readonly budget: JournalBudget;
   readonly sequenceUse: SequenceUse;
   /** Whether the session could continue at another primary. If not, the edge queries no commit tickets (`ticket.ts`). */
-  isProtected(): boolean;
+  canFailOver(): boolean;
   now(): InstantMs;
 }
 
@@ -39,7 +39,7 @@ export class Continuity {
   readonly #owner: ContinuityOwner;
   #tracker: Tracker;
   /** CONTINUITY-9. The read in flight that bypasses the tracker, if any. */
-  #read: PlainRead | null = null;
+  #fastPathRead: FastPathRead | null = null;
   /** Set from the loss of a session until the client is served again. */
   #interruption: Interruption | null = null;
   #recovery: Recovery | null = null;
@@ -47,7 +47,7 @@ export class Continuity {
   #queued = "";
   #toServer = "";
   #toClient = "";
-  #recoveryEnd: RecoveryEnd | null = null;
+  #recoveryOutcome: RecoveryOutcome | null = null;
   /** The ParameterStatus values that the client has received since its login. */
   readonly #parameters = new Map<string, string>();
   /** Only a report has the defaults that the session began with, which may have changed by the time of a failover. */
@@ -60,7 +60,7 @@ export class Continuity {
   /** The session must be idle, and new unless a `report` follows. */
   constructor(owner: ContinuityOwner) {
     this.#owner = owner;
-    this.#tracker = this.#track(new SessionState());
+    this.#tracker = this.#createTracker(new SessionState());
     this.#reportAt = owner.now() + reportEveryMs;
   }
 
@@ -84,8 +84,8 @@ export class Continuity {
   }
 
   /** CONTINUITY-13. PostgreSQL has ended the session because the edge's commit was late. */
-  get hasExpired(): boolean {
-    return this.#tracker.guarded?.hasExpired === true;
+  get hasCommitTimedOut(): boolean {
+    return this.#tracker.autocommitExchange?.hasCommitTimedOut === true;
   }
 
   /**
@@ -107,8 +107,8 @@ export class Continuity {
     return this.#queued.length + this.#tracker.queue.bytes > queuedMaxBytes;
   }
 
-  /** Messages of the client are held until the rest of their request arrives, or `sendPartial` is called. */
-  get hasPartial(): boolean {
+  /** Messages of the client are held until the rest of their request arrives, or `sendPartialRequest` is called. */
+  get hasPartialRequest(): boolean {
     return this.#interruption === null && this.#tracker.queue.hasPartial;
   }
 
@@ -116,8 +116,8 @@ export class Continuity {
    * Sends the held messages of an incomplete request. The rest may never come: PostgreSQL executes messages without a Sync or Flush
    * too, and a client may wait for their error.
    */
-  sendPartial(): void {
-    if (!this.hasPartial) return;
+  sendPartialRequest(): void {
+    if (!this.hasPartialRequest) return;
     this.#tracker.queue.endPartial();
     this.#tracker.fromClient("");
   }
@@ -135,48 +135,49 @@ export class Continuity {
   }
 
   /** Returns the outcome of the recovery that has finished since the last call, or null if none has. */
-  takeEnd(): RecoveryEnd | null {
-    const end = this.#recoveryEnd;
-    this.#recoveryEnd = null;
-    return end;
+  takeRecoveryOutcome(): RecoveryOutcome | null {
+    const outcome = this.#recoveryOutcome;
+    this.#recoveryOutcome = null;
+    return outcome;
   }
 
   /** CONTINUITY-9. Returns true if the caller must forward `chunk` unchanged instead of calling `fromClient`. */
-  beginRead(chunk: string): boolean {
-    if (this.#read !== null || this.#interruption !== null || !this.#tracker.allowsFastPath) return false;
-    this.#read = PlainRead.of(chunk, this.#tracker.execution.state, this.#owner.budget);
-    return this.#read !== null;
+  tryFastPathRequest(chunk: string): boolean {
+    if (this.#fastPathRead !== null || this.#interruption !== null || !this.#tracker.allowsFastPath)
+      return false;
+    this.#fastPathRead = FastPathRead.of(chunk, this.#tracker.execution.state, this.#owner.budget);
+    return this.#fastPathRead !== null;
   }
 
   /** CONTINUITY-9. Returns what the caller sends to the client, or null if the caller must call `fromServer`. */
-  passRead(chunk: Buffer): Buffer | null {
-    const passed = this.#read?.pass(chunk) ?? null;
-    if (this.#read?.isComplete) {
-      this.#read = null;
+  tryFastPathResponse(chunk: Buffer): Buffer | null {
+    const forwarded = this.#fastPathRead?.forward(chunk) ?? null;
+    if (this.#fastPathRead?.isComplete) {
+      this.#fastPathRead = null;
       this.#requestReportIfDue();
     }
-    return passed;
+    return forwarded;
   }
 
   /** Hands the read in flight to the tracker. The tracker's output is discarded, because those bytes were already sent. */
-  #trackRead(): void {
-    const read = this.#read;
+  #exitFastPath(): void {
+    const read = this.#fastPathRead;
     if (read === null) return;
-    this.#read = null;
+    this.#fastPathRead = null;
     this.#tracker.fromClient(read.request);
     this.#tracker.fromServer(read.abandon());
     this.#toServer = this.#toClient = "";
   }
 
   fromClient(chunk: string): void {
-    this.#trackRead();
+    this.#exitFastPath();
     if (this.#interruption === null) this.#tracker.fromClient(chunk);
     else this.#queued += chunk;
   }
 
   fromServer(chunk: string): void {
     if (this.#recovery !== null) return this.#advance(this.#recovery, chunk);
-    this.#trackRead();
+    this.#exitFastPath();
     this.#tracker.fromServer(chunk);
     this.#requestReportIfDue();
   }
@@ -185,7 +186,7 @@ export class Continuity {
     const tracker = this.#tracker;
     if ((tracker.execution.state.isKnown && !this.#needsFirstReport) || !tracker.isIdle) return;
     const now = this.#owner.now();
-    if (now < this.#reportAt || !this.#owner.isProtected()) return;
+    if (now < this.#reportAt || !this.#owner.canFailOver()) return;
     this.#needsFirstReport = false;
     this.#reportAt = now + this.#reportPauseMs;
     this.#reportPauseMs = Math.min(2 * this.#reportPauseMs, reportAtLeastEveryMs);
@@ -194,7 +195,7 @@ export class Continuity {
 
   /** Applies the gate's state report. Call it in order with PostgreSQL's responses. */
   report(reported: RestorableState): void {
-    this.#trackRead();
+    this.#exitFastPath();
     this.#tracker.execution.state.report(reported);
     this.#needsFirstReport = false;
     this.#reportPauseMs = reportEveryMs;
@@ -202,7 +203,7 @@ export class Continuity {
 
   /** Records a cancel request, so that the statement is not replayed if the session is lost before the cancellation takes effect. */
   cancelRequested(): void {
-    this.#trackRead();
+    this.#exitFastPath();
     if (this.#tracker.pending.size > 0) this.#tracker.execution.transaction.isCancelled = true;
   }
 
@@ -228,19 +229,19 @@ export class Continuity {
   }
 
   /** Handles the loss of the session. Returns the state to restore in a new session, or an `Obstacle` if recovery is impossible. */
-  interrupt(): Restore | Obstacle {
-    this.#trackRead();
+  interrupt(): StateToRestore | Unrecoverable {
+    this.#exitFastPath();
     if (this.#interruption === null) {
       this.#wasLostMidMessage = this.#tracker.isInServerMessage;
-      const interruption = assess(this.#tracker);
+      const interruption = analyzeInterruption(this.#tracker);
       if ("because" in interruption) return interruption;
       this.#interruption = interruption;
       this.#queued = this.#tracker.queue.unsent;
     } else this.#tracker.execution.transaction.dropJournal();
     this.#recovery = null;
     this.#toServer = "";
-    this.#tracker = this.#track(this.#interruption.state.beforeTransaction());
-    return this.#tracker.execution.state.restore;
+    this.#tracker = this.#createTracker(this.#interruption.state.beforeTransaction());
+    return this.#tracker.execution.state.stateToRestore;
   }
 
   /** Continues in a new session, after a switchover or after `interrupt`. `parameters` are the new session's ParameterStatus values. */
@@ -251,7 +252,8 @@ export class Continuity {
     if (sequences !== null) sequences.isInherited = true;
     if (this.#interruption === null) return;
     for (const [name, value] of parameters)
-      if ((this.#parameters.get(name) ?? value) !== value) this.#outOfBand(wire("S", `${name}\0${value}\0`));
+      if ((this.#parameters.get(name) ?? value) !== value)
+        this.#outOfBand(encodeMessage("S", `${name}\0${value}\0`));
     this.#recovery = new Recovery(this.#interruption, this.#tracker, failover, (text) => {
       this.#toServer += text;
     });
@@ -260,24 +262,24 @@ export class Continuity {
 
   /** Returns the memory of the session's journals to the budget. */
   close(): void {
-    this.#trackRead();
+    this.#exitFastPath();
     this.#tracker.execution.transaction.dropJournal();
     this.#interruption?.transaction.dropJournal();
   }
 
   #advance(recovery: Recovery, chunk: string): void {
-    const end = recovery.advance(chunk);
-    this.#recoveryEnd = end;
-    if (end === null || end.kind === "closed") return;
+    const outcome = recovery.advance(chunk);
+    this.#recoveryOutcome = outcome;
+    if (outcome === null || outcome.kind === "closed") return;
     this.#interruption?.transaction.dropJournal();
     const queued = this.#queued;
     this.#interruption = this.#recovery = null;
     this.#queued = "";
-    this.#toClient += end.toClient;
-    this.#tracker.fromClient(end.requests + queued);
+    this.#toClient += outcome.toClient;
+    this.#tracker.fromClient(outcome.requests + queued);
   }
 
-  #track(state: SessionState): Tracker {
+  #createTracker(state: SessionState): Tracker {
     const output: TrackerOutput = {
       toServer: (text) => {
         this.#toServer += text;
@@ -287,7 +289,7 @@ export class Continuity {
         else this.#recovery.responded(text);
       },
       outOfBand: (text) => this.#outOfBand(text),
-      takesTickets: () => this.#owner.isProtected(),
+      takesTickets: () => this.#owner.canFailOver(),
     };
     return new Tracker(new Execution(state, this.#owner.budget, this.#owner.sequenceUse), output);
   }

@@ -5,9 +5,9 @@
 import { boundStatement, type ClientMessage, nameAt } from "./request.ts";
 import type { SequenceUse } from "./sequence-values.ts";
 import type { SessionState } from "./session-state.ts";
-import { isValueQuery, opaque, type Statement } from "./statement.ts";
+import { isSequenceQuery, opaque, type Statement } from "./statement.ts";
 import { type JournalBudget, Transaction } from "./transaction.ts";
-import { bind, execute, parse, wire } from "./wire.ts";
+import { bind, encodeMessage, execute, parse } from "./wire.ts";
 
 /** A placeholder among a statement's words for the triggers and defaults that a write can run (`recovery-check.ts`). */
 export const anyWrite = "+";
@@ -152,13 +152,13 @@ export class Execution {
   }
 
   #recordExecution(statement: Statement): void {
-    const { kind, words } = statement;
+    const { kind, identifiers } = statement;
     this.transaction.recordStatement(statement);
     if (kind === "opaque") this.state.isKnown = false;
-    if (isValueQuery(statement) && this.sequenceUse.calledFunction !== "currval")
+    if (isSequenceQuery(statement) && this.sequenceUse.calledFunction !== "currval")
       this.sequenceUse.calledFunction = statement.name === "currval" ? "currval" : "lastval";
-    if (kind === "write" || kind === "utility") this.state.addWord(anyWrite);
-    this.state.addWords(words);
+    if (kind === "write" || kind === "utility") this.state.addIdentifier(anyWrite);
+    this.state.addIdentifiers(identifiers);
   }
 
   #succeeded({ kind, name, modes }: Statement, response: string, command: string): void {
@@ -189,5 +189,9 @@ export class Execution {
 function messagesToRepeat({ parse: parsed, bind: bound }: Portal): string {
   const text = parsed?.text ?? "";
   const parameters = bound.slice(bound.indexOf("\0", bound.indexOf("\0", 5) + 1));
-  return wire("P", text.slice(text.indexOf("\0", 5))) + wire("B", `\0${parameters}`) + execute("");
+  return (
+    encodeMessage("P", text.slice(text.indexOf("\0", 5))) +
+    encodeMessage("B", `\0${parameters}`) +
+    execute("")
+  );
 }

@@ -17,8 +17,8 @@ export type CommitInFlight =
   | { readonly kind: "none" }
   /** `response` is the response to an autocommit write without its ReadyForQuery, or null if the pending request is a COMMIT. */
   | { readonly kind: "ticket"; readonly ticket: Ticket; readonly response: string | null }
-  /** The commit has no ticket, and its SQL shows no write. `words` are the keywords and identifiers of that SQL. */
-  | { readonly kind: "reads"; readonly words: readonly string[] };
+  /** The commit has no ticket, and its SQL shows no write. `identifiers` are the keywords and identifiers of that SQL. */
+  | { readonly kind: "reads"; readonly identifiers: readonly string[] };
 
 export interface Interruption {
   readonly state: SessionState;
@@ -35,30 +35,30 @@ export interface Interruption {
   readonly withheld: string;
   readonly commit: CommitInFlight;
   /** The keywords and identifiers of all statements of the transaction. */
-  readonly words: readonly string[];
+  readonly identifiers: readonly string[];
   /** Whether a transaction or request was in progress. */
   readonly hasWork: boolean;
 }
 
 /** Why a session cannot be recovered. */
-export interface Obstacle {
+export interface Unrecoverable {
   readonly because: string;
 }
 
 const unknownEffects = { because: "it has run a statement with unknown effects" };
 const commitWithoutTicket = { because: "a commit was in flight, and the edge cannot look up its outcome" };
 
-export function assess(tracker: Tracker): Interruption | Obstacle {
+export function analyzeInterruption(tracker: Tracker): Interruption | Unrecoverable {
   const { state, transaction } = tracker.execution;
   const pending = [...tracker.pending];
-  const steps = tracker.steps.all;
+  const inFlight = tracker.inFlight.all;
   // A transaction block that an earlier failover has aborted can be recovered again, and stays aborted.
   const mayFailAgain = !tracker.isAborting || (transaction.isInBlock && transaction.isRetry);
   if (
     !tracker.isResumable ||
     transaction.hasEnded ||
     !mayFailAgain ||
-    steps.some(({ role }) => typeof role === "object")
+    inFlight.some(({ purpose }) => typeof purpose === "object")
   )
     return {
       because: "it was in the middle of an error, a COPY, a long message or the end of a transaction",
@@ -68,24 +68,24 @@ export function assess(tracker: Tracker): Interruption | Obstacle {
   if (pending.some(({ isRepeatable }) => !isRepeatable))
     return { because: "a request in flight cannot be sent again" };
   const predicted = tracker.execution.predict(
-    steps.flatMap(({ role, message }) => (role === "client" ? message : [])),
+    inFlight.flatMap(({ purpose, message }) => (purpose === "client" ? message : [])),
   );
   const pendingStatements = predicted.filter((one) => one !== "sync");
   if (pendingStatements.some(({ kind }) => kind === "opaque" || kind === "utility")) return unknownEffects;
   const commit =
-    (tracker.guarded?.isCommitSent ?? mayCommit(predicted, transaction.isInBlock))
+    (tracker.autocommitExchange?.isCommitSent ?? mayCommit(predicted, transaction.isInBlock))
       ? commitOf(tracker, pendingStatements)
       : ({ kind: "none" } as const);
   if (commit === null) return commitWithoutTicket;
-  const words = [
-    ...(transaction.statements === null ? state.words : wordsOf(transaction.statements)),
-    ...wordsOf(pendingStatements),
+  const identifiers = [
+    ...(transaction.statements === null ? state.identifiers : identifiersOf(transaction.statements)),
+    ...identifiersOf(pendingStatements),
   ];
   const hasWork = pending.length > 0 || transaction.isInBlock || transaction.journal?.length !== 0;
   const isMidResponse = pending.some(({ delivered }) => delivered.bytes > 0);
-  const completed = transaction.statements?.slice(0, tracker.guarded?.statementsBefore);
+  const completed = transaction.statements?.slice(0, tracker.autocommitExchange?.statementsBefore);
   const deliveredStatements = completed?.concat(isMidResponse ? pendingStatements : []) ?? null;
-  const withheld = tracker.guarded?.held ?? "";
+  const withheld = tracker.autocommitExchange?.withheld ?? "";
   return {
     state,
     transaction,
@@ -95,7 +95,7 @@ export function assess(tracker: Tracker): Interruption | Obstacle {
     isMidResponse,
     withheld,
     commit,
-    words,
+    identifiers,
     hasWork,
   };
 }
@@ -111,20 +111,28 @@ function mayCommit(predicted: readonly (Statement | "sync")[], isInBlock: boolea
 }
 
 function commitOf(tracker: Tracker, pendingStatements: readonly Statement[]): CommitInFlight | null {
-  const { ticket, unchecked, uncheckedFrom, statements } = tracker.execution.transaction;
-  const { guarded, pending } = tracker;
+  const { ticket, effectSinceTicketQuery, indexAfterTicketQuery, statements } = tracker.execution.transaction;
+  const { autocommitExchange, pending } = tracker;
   if (ticket === null) {
     if (
       statements === null ||
-      unchecked === "write" ||
+      effectSinceTicketQuery === "write" ||
       pendingStatements.some(({ kind }) => kind === "write")
     )
       return null;
-    return { kind: "reads", words: wordsOf([...statements.slice(uncheckedFrom), ...pendingStatements]) };
+    return {
+      kind: "reads",
+      identifiers: identifiersOf([...statements.slice(indexAfterTicketQuery), ...pendingStatements]),
+    };
   }
   const [request] = pending;
   if (pending.size !== 1 || request === undefined) return null;
-  if (guarded !== null) return { kind: "ticket", ticket, response: guarded.held + guarded.tag };
+  if (autocommitExchange !== null)
+    return {
+      kind: "ticket",
+      ticket,
+      response: autocommitExchange.withheld + autocommitExchange.commandComplete,
+    };
   const isCommit =
     pendingStatements.length === 1 &&
     pendingStatements[0]?.kind === "commit" &&
@@ -132,8 +140,8 @@ function commitOf(tracker: Tracker, pendingStatements: readonly Statement[]): Co
   return isCommit ? { kind: "ticket", ticket, response: null } : null;
 }
 
-export function wordsOf(statements: readonly Statement[]): readonly string[] {
-  return statements.flatMap(({ kind, words }) =>
-    kind === "write" || kind === "utility" ? [anyWrite, ...words] : words,
+export function identifiersOf(statements: readonly Statement[]): readonly string[] {
+  return statements.flatMap(({ kind, identifiers }) =>
+    kind === "write" || kind === "utility" ? [anyWrite, ...identifiers] : identifiers,
   );
 }

@@ -11,7 +11,7 @@
 import type { StateItem } from "../../../core/sql/move.ts";
 import { extensionTableOfTrigger, rowsQuery, unknownExtension } from "../state-query.ts";
 import { anyWrite } from "./execution.ts";
-import { type Interruption, wordsOf } from "./interruption.ts";
+import { type Interruption, identifiersOf } from "./interruption.ts";
 import { timelineOf } from "./ticket.ts";
 
 /**
@@ -19,7 +19,7 @@ import { timelineOf } from "./ticket.ts";
  * characters.
  */
 const anyStatement = "*";
-const plainWord = /^[a-z0-9_]+$/;
+const plainIdentifier = /^[a-z0-9_]+$/;
 
 const localSetConfig = String.raw`\s*\((?:[^()]|\([^()]*\))*,\s*true\s*\)`;
 const changesSession = [
@@ -119,53 +119,55 @@ union all select 'ticket', case when '${xid}'::xid8 < pg_current_xact_id() then 
   from query_to_xml(case when (select bool_and(has_function_privilege(oid, 'execute')) from pg_proc where proname = 'pg_logical_emit_message')
     then $w$select pg_logical_emit_message(true, 'holdfast', ''::text)$w$ else 'select lo_unlink(lo_create(0))' end, false, false, '')`;
 
-export function recoveryCheck({ state, words, deliveredStatements, commit }: Interruption): Buffer {
+export function recoveryCheck({ state, identifiers, deliveredStatements, commit }: Interruption): Buffer {
   const roots = Object.entries({
-    session: [...state.words],
-    transaction: words,
-    seen: wordsOf(deliveredStatements?.filter(({ kind }) => kind !== "write") ?? []),
-    "seen-write": wordsOf(deliveredStatements?.filter(({ kind }) => kind === "write") ?? []),
-    reads: commit.kind === "reads" ? commit.words : [],
+    session: [...state.identifiers],
+    transaction: identifiers,
+    seen: identifiersOf(deliveredStatements?.filter(({ kind }) => kind !== "write") ?? []),
+    "seen-write": identifiersOf(deliveredStatements?.filter(({ kind }) => kind === "write") ?? []),
+    reads: commit.kind === "reads" ? commit.identifiers : [],
   }).map(([root, all]) => {
-    const plain = new Set(all.filter((word) => word === anyWrite || plainWord.test(word)));
+    const plain = new Set(
+      all.filter((identifier) => identifier === anyWrite || plainIdentifier.test(identifier)),
+    );
     if (all.length > 0) plain.add(anyStatement);
-    return `select '${root}', unnest('{${[...plain].map((word) => `"${word}"`).join(",")}}'::text[])`;
+    return `select '${root}', unnest('{${[...plain].map((identifier) => `"${identifier}"`).join(",")}}'::text[])`;
   });
   const ofTicket = commit.kind === "ticket" ? commitStatusQuery(BigInt(commit.ticket.xid).toString()) : "";
   return rowsQuery(reachableEffectsQuery(roots.join(" union all ")) + ofTicket, { jit: "off" });
 }
 
-export interface Findings {
+export interface RecoveryCheckResult {
   /** An object that may have changed the session, or null if there is none. */
-  readonly state: string | null;
+  readonly sessionStateSetter: string | null;
   /** A foreign or unlogged table that the transaction used: WAL does not record the changes to such a table. */
-  readonly external: string | null;
+  readonly nonWalTable: string | null;
   /** An advisory lock that the client has seen granted: equal results do not show that no other session held it in between. */
   readonly advisoryLock: string | null;
   /** CONTINUITY-11. A function, view or trigger that may have taken a lock for a statement whose result the client has seen. */
-  readonly lock: string | null;
+  readonly lockSource: string | null;
   /** A function, rule or trigger that may have copied rows or opened a cursor for such a statement. */
-  readonly snapshot: string | null;
+  readonly snapshotReader: string | null;
   readonly defaultIsolation: string | null;
   /** A function or command through which a transaction without a ticket may have written or notified. */
-  readonly effect: string | null;
+  readonly sideEffectSource: string | null;
   /** The transaction used a view whose command tags can count rows that left no WAL record (`ticket.ts`). */
   readonly hasInsteadTrigger: boolean;
   readonly ticket: { readonly status: string; readonly timeline: number } | null;
 }
 
-export function findingsIn(rows: readonly StateItem[]): Findings {
+export function parseRecoveryCheck(rows: readonly StateItem[]): RecoveryCheckResult {
   const first = (kind: string) => rows.find(({ what }) => what === kind);
   const nameOf = (kind: string) => first(kind)?.name ?? null;
   const ticket = first("ticket");
   return {
-    state: nameOf("state"),
-    external: nameOf("external"),
+    sessionStateSetter: nameOf("state"),
+    nonWalTable: nameOf("external"),
     advisoryLock: nameOf("advisory-lock"),
-    lock: nameOf("lock"),
-    snapshot: nameOf("snapshot"),
+    lockSource: nameOf("lock"),
+    snapshotReader: nameOf("snapshot"),
     defaultIsolation: nameOf("isolation"),
-    effect: nameOf("write") ?? nameOf("notify"),
+    sideEffectSource: nameOf("write") ?? nameOf("notify"),
     hasInsteadTrigger: first("instead-trigger") !== undefined,
     ticket: ticket ? { status: ticket.name, timeline: timelineOf(ticket.value ?? "") } : null,
   };

@@ -10,7 +10,7 @@
 import { serializationFailure } from "../session-end.ts";
 import { StateResponse } from "../state-query.ts";
 import type { Interruption } from "./interruption.ts";
-import { type Findings, findingsIn, recoveryCheck } from "./recovery-check.ts";
+import { parseRecoveryCheck, type RecoveryCheckResult, recoveryCheck } from "./recovery-check.ts";
 import {
   type Failover,
   mayHaveCrashedServer,
@@ -20,11 +20,11 @@ import {
 } from "./replay-rules.ts";
 import type { Request } from "./request.ts";
 import { ResponseDigest } from "./response-digest.ts";
-import { judgeTicket, type Verdict } from "./ticket.ts";
+import { type CommitOutcome, commitOutcomeOf } from "./ticket.ts";
 import { failingParse, type Tracker } from "./tracker.ts";
-import { flush, internalStatement, sync, wire } from "./wire.ts";
+import { encodeMessage, flush, internalStatement, sync } from "./wire.ts";
 
-export type RecoveryEnd =
+export type RecoveryOutcome =
   | { readonly kind: "closed"; readonly because: string }
   | {
       /** `resumed`: the session was between transactions. `rolled-back`: the client gets 40001. */
@@ -37,9 +37,9 @@ export type RecoveryEnd =
     };
 
 /** Each `yield` waits for more from PostgreSQL. */
-type Waiting<T> = Generator<void, T, void>;
+type Coroutine<T> = Generator<void, T, void>;
 
-const idle = wire("Z", "I");
+const idle = encodeMessage("Z", "I");
 const notPrepared = closed("a statement of its transaction cannot be prepared again");
 const run = (sql: string): string => internalStatement(sql).join("") + sync;
 const textOf = (requests: readonly Request[]): string => requests.map(({ text }) => text).join("");
@@ -47,7 +47,7 @@ const textOf = (requests: readonly Request[]): string => requests.map(({ text })
 export class Recovery {
   readonly #interruption: Interruption;
   readonly #tracker: Tracker;
-  readonly #steps: Waiting<RecoveryEnd>;
+  readonly #coroutine: Coroutine<RecoveryOutcome>;
   /** Collects the response to the recovery check while that query runs. */
   #checkResponse: StateResponse | null = null;
   #onResponse: (text: string) => void = () => undefined;
@@ -61,56 +61,59 @@ export class Recovery {
   ) {
     this.#interruption = interruption;
     this.#tracker = tracker;
-    this.#steps = this.#recover(failover, toServer);
+    this.#coroutine = this.#recover(failover, toServer);
   }
 
   /** Call it first with an empty string, and then with each chunk from PostgreSQL. Returns null while the recovery continues. */
-  advance(chunk: string): RecoveryEnd | null {
+  advance(chunk: string): RecoveryOutcome | null {
     if (this.#checkResponse === null) this.#tracker.fromServer(chunk);
-    else if (this.#checkResponse.read(Buffer.from(chunk, "latin1")).isWhole) this.#checkResponse = null;
-    return this.#steps.next().value ?? null;
+    else if (this.#checkResponse.read(Buffer.from(chunk, "latin1")).isComplete) this.#checkResponse = null;
+    return this.#coroutine.next().value ?? null;
   }
 
   responded(text: string): void {
     this.#onResponse(text);
   }
 
-  *#recover(failover: Failover, toServer: (text: string) => void): Waiting<RecoveryEnd> {
+  *#recover(failover: Failover, toServer: (text: string) => void): Coroutine<RecoveryOutcome> {
     const { hasWork, state, commit, transaction } = this.#interruption;
     const resumed = { kind: "resumed", toClient: "", requests: "" } as const;
-    if (!hasWork && state.words.size === 0) return resumed;
-    const findings = yield* this.#check(toServer);
-    if (findings === null) return closed("the next primary did not respond to the recovery check");
-    if (findings.state !== null) return closed(`${findings.state} may keep state in the session`);
+    if (!hasWork && state.identifiers.size === 0) return resumed;
+    const check = yield* this.#check(toServer);
+    if (check === null) return closed("the next primary did not respond to the recovery check");
+    if (check.sessionStateSetter !== null)
+      return closed(`${check.sessionStateSetter} may keep state in the session`);
     if (!hasWork) return resumed;
-    if (findings.external !== null)
-      return closed(`the transaction used the foreign or unlogged table ${findings.external}`);
-    if (commit.kind === "reads" && findings.effect !== null)
-      return closed(`the transaction may have committed an effect of ${findings.effect}`);
+    if (check.nonWalTable !== null)
+      return closed(`the transaction used the foreign or unlogged table ${check.nonWalTable}`);
+    if (commit.kind === "reads" && check.sideEffectSource !== null)
+      return closed(`the transaction may have committed an effect of ${check.sideEffectSource}`);
     if (commit.kind === "ticket") {
-      const verdict: Verdict = findings.ticket
-        ? judgeTicket(commit.ticket, { ...findings.ticket, forks: failover.forks })
+      const commitOutcome: CommitOutcome = check.ticket
+        ? commitOutcomeOf(commit.ticket, { ...check.ticket, forks: failover.forks })
         : "unknown";
-      const mayLackRecord = verdict === "committed" && commit.response === null && findings.hasInsteadTrigger;
-      if (verdict === "unknown" || mayLackRecord) return closed("the outcome of its commit cannot be proven");
-      if (verdict === "committed") return yield* this.#confirm(commit.response);
+      const mayLackRecord =
+        commitOutcome === "committed" && commit.response === null && check.hasInsteadTrigger;
+      if (commitOutcome === "unknown" || mayLackRecord)
+        return closed("the outcome of its commit cannot be proven");
+      if (commitOutcome === "committed") return yield* this.#confirm(commit.response);
     }
     if (mayHaveCrashedServer(this.#interruption, failover))
       return closed("its statement may have crashed the server");
-    const refusal = replayRefusal(this.#interruption, findings, failover);
+    const refusal = replayRefusal(this.#interruption, check, failover);
     return yield* refusal === null ? this.#replay(transaction.journal ?? []) : this.#rollBack(refusal);
   }
 
-  *#check(toServer: (text: string) => void): Waiting<Findings | null> {
+  *#check(toServer: (text: string) => void): Coroutine<RecoveryCheckResult | null> {
     const response = new StateResponse();
     this.#checkResponse = response;
     toServer(recoveryCheck(this.#interruption).toString("latin1"));
     while (this.#checkResponse !== null) yield;
-    return response.items === null || response.hasFailed ? null : findingsIn(response.items);
+    return response.items === null || response.hasFailed ? null : parseRecoveryCheck(response.items);
   }
 
   /** The transaction has committed. `response`: see `CommitInFlight`. */
-  *#confirm(response: string | null): Waiting<RecoveryEnd> {
+  *#confirm(response: string | null): Coroutine<RecoveryOutcome> {
     const { transaction, pending } = this.#interruption;
     if (transaction.settings.length > 0) {
       const commands = transaction.settings.map(([, command]) => command).join("");
@@ -132,27 +135,28 @@ export class Recovery {
       : { kind: "committed", toClient, requests: "" };
   }
 
-  *#replay(journal: readonly Request[]): Waiting<RecoveryEnd> {
+  *#replay(journal: readonly Request[]): Coroutine<RecoveryOutcome> {
     const { transaction, pending } = this.#interruption;
     transaction.isRetry = true;
     this.#tracker.execution.transaction.isRetry = true;
     for (const request of journal)
-      if ((yield* this.#compare(request, true)) !== "") return yield* this.#rollBack(this.#differs(request));
+      if ((yield* this.#replayAndCompare(request, true)) !== "")
+        return yield* this.#rollBack(this.#mismatchCause(request));
     const [first, ...others] = pending;
     if (first === undefined || first.delivered.bytes === 0)
       return { kind: "replayed", toClient: "", requests: textOf(pending) };
-    const toClient = yield* this.#compare(first, false);
-    if (toClient === null) return yield* this.#rollBack(this.#differs(first));
+    const toClient = yield* this.#replayAndCompare(first, false);
+    if (toClient === null) return yield* this.#rollBack(this.#mismatchCause(first));
     return { kind: "replayed", toClient, requests: textOf(others) };
   }
 
-  #differs({ messages }: Request): RollbackCause {
+  #mismatchCause({ messages }: Request): RollbackCause {
     const statement = this.#tracker.execution.predict(messages).find((one) => one !== "sync");
     return { code: "differs", because: `the response to ${summaryOf(statement)} differs` };
   }
 
   /** Returns what follows the part of the response that the client has, or null if that part differs. */
-  *#compare({ text, messages, delivered }: Request, isComplete: boolean): Waiting<string | null> {
+  *#replayAndCompare({ text, messages, delivered }: Request, isComplete: boolean): Coroutine<string | null> {
     const digest = new ResponseDigest();
     let rest = "";
     this.#onResponse = (response) => {
@@ -166,7 +170,7 @@ export class Recovery {
     return digest.equals(delivered) ? rest : null;
   }
 
-  *#rollBack(cause: RollbackCause): Waiting<RecoveryEnd> {
+  *#rollBack(cause: RollbackCause): Coroutine<RecoveryOutcome> {
     const { transaction, pending, pendingStatements, isMidResponse, withheld } = this.#interruption;
     // Without its block, the requests that a client has sent behind a failed BEGIN would commit one by one.
     const needsBlock = transaction.isInBlock || pendingStatements.some(({ kind }) => kind === "begin");
@@ -189,7 +193,7 @@ export class Recovery {
   }
 
   /** Prepared statements outlast a rollback. Returns false if PostgreSQL refuses a named one, which may have depended on a SET LOCAL. */
-  *#restorePrepared(alsoNames: readonly string[]): Waiting<boolean> {
+  *#restorePrepared(alsoNames: readonly string[]): Coroutine<boolean> {
     const { state } = this.#interruption;
     const names = new Set([...state.changedNames, ...alsoNames]);
     // Drivers parse the unnamed statement for each use, so its loss is no reason to close the session.
@@ -198,7 +202,7 @@ export class Recovery {
   }
 
   /** Sends the requests and returns their response, or null if it contains an ErrorResponse. */
-  *#exchange(requests: string): Waiting<string | null> {
+  *#exchange(requests: string): Coroutine<string | null> {
     let response: string | null = "";
     // Discard the rest of a response that differed, which may be long.
     this.#onResponse = () => undefined;
@@ -212,6 +216,6 @@ export class Recovery {
   }
 }
 
-function closed(because: string): RecoveryEnd {
+function closed(because: string): RecoveryOutcome {
   return { kind: "closed", because };
 }

@@ -9,7 +9,7 @@
 import type { TimelineFork } from "../../../core/model/record.ts";
 import type { CrashRole } from "./crash-evidence.ts";
 import type { Interruption } from "./interruption.ts";
-import type { Findings } from "./recovery-check.ts";
+import type { RecoveryCheckResult } from "./recovery-check.ts";
 import type { Statement, StatementKind } from "./statement.ts";
 
 export interface RollbackCause {
@@ -47,7 +47,7 @@ export function mayHaveCrashedServer(
 /** Returns why the transaction must be rolled back, or null if it may be replayed. */
 export function replayRefusal(
   interruption: Interruption,
-  findings: Findings,
+  check: RecoveryCheckResult,
   { replayAfterLocks, crash }: Failover,
 ): RollbackCause | null {
   const { transaction, pendingStatements, deliveredStatements } = interruption;
@@ -64,13 +64,13 @@ export function replayRefusal(
       code: "not-recorded",
       because: "it is too large to replay, has used COPY, or had an error in a pipeline",
     };
-  if (findings.advisoryLock !== null)
-    return { code: "advisory-lock", because: `it has called ${findings.advisoryLock}` };
+  if (check.advisoryLock !== null)
+    return { code: "advisory-lock", because: `it has called ${check.advisoryLock}` };
   if (replayAfterLocks) return null;
   const locking = deliveredStatements.find((statement) => !isLockFree(statement));
-  const source = locking ? summaryOf(locking) : findings.lock;
+  const source = locking ? summaryOf(locking) : check.lockSource;
   if (source !== null) return { code: "lock", because: `its client may rely on a lock taken by ${source}` };
-  const reader = snapshotReader(interruption, findings);
+  const reader = snapshotReader(interruption, check);
   return reader === null
     ? null
     : { code: "snapshot", because: `a replay would change the snapshot of ${reader}` };
@@ -79,43 +79,43 @@ export function replayRefusal(
 /** Names what depends on a snapshot of the old primary beyond the responses that a replay compares. Returns null if nothing does. */
 function snapshotReader(
   { transaction, pendingStatements, deliveredStatements }: Interruption,
-  findings: Findings,
+  check: RecoveryCheckResult,
 ): string | null {
   const queries = deliveredStatements?.filter(({ kind }) => queryKinds.includes(kind)) ?? [];
   const copying = queries.find(mayCopyRows);
   if (copying) return summaryOf(copying);
-  if (findings.snapshot !== null) return findings.snapshot;
+  if (check.snapshotReader !== null) return check.snapshotReader;
   // The remaining snapshots matter only to later statements.
   if (!transaction.isInBlock || pendingStatements[0]?.kind === "commit") return null;
-  const cursor = queries.find(({ words }) => words[0] === "declare");
+  const cursor = queries.find(({ identifiers }) => identifiers[0] === "declare");
   if (cursor) return summaryOf(cursor);
-  const level =
-    transaction.modes.findLast((mode) => mode.startsWith("isolation")) ?? findings.defaultIsolation;
+  const level = transaction.modes.findLast((mode) => mode.startsWith("isolation")) ?? check.defaultIsolation;
   const keepsSnapshot = ["repeatable read", "serializable"].some((name) => level?.endsWith(name));
   return keepsSnapshot && queries.length > 0 ? "the whole transaction" : null;
 }
 
-function mayCopyRows({ kind, words }: Statement): boolean {
+function mayCopyRows({ kind, identifiers }: Statement): boolean {
   return (
-    kind === "write" && (words.includes("table") || (words.includes("select") && words.includes("from")))
+    kind === "write" &&
+    (identifiers.includes("table") || (identifiers.includes("select") && identifiers.includes("from")))
   );
 }
 
 /** Whether the text locks neither a table nor an existing row. `recovery-check.ts` inspects the functions, views and triggers behind it. */
-export function isLockFree({ kind, words }: Statement): boolean {
-  if (kind === "local") return words[0] !== "lock";
-  if (kind === "utility") return words[0] === "notify";
+export function isLockFree({ kind, identifiers }: Statement): boolean {
+  if (kind === "local") return identifiers[0] !== "lock";
+  if (kind === "utility") return identifiers[0] === "notify";
   if (!queryKinds.includes(kind)) return lockFreeKinds.includes(kind);
   // UPDATE also covers FOR UPDATE and ON CONFLICT DO UPDATE.
-  return !words.some((word, at) =>
+  return !identifiers.some((word, at) =>
     word === "share"
-      ? words[at - 1] === "for" || words[at - 1] === "key"
+      ? identifiers[at - 1] === "for" || identifiers[at - 1] === "key"
       : word === "update" || word === "delete" || word === "merge",
   );
 }
 
 /** The first keywords and identifiers of a statement. Its values stay out of the log. */
 export function summaryOf(statement: Statement | undefined): string {
-  const words = statement?.words.slice(0, 3).join(" ");
+  const words = statement?.identifiers.slice(0, 3).join(" ");
   return words ? `"${words}"` : "a request";
 }

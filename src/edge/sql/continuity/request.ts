@@ -1,11 +1,11 @@
 /** Groups a client's messages into requests: the messages up to one after which the client may wait for a response. */
 
-import { wholeMaxBytes } from "../protocol/message-splitter.ts";
+import { analyzedMaxBytes } from "../protocol/message-splitter.ts";
 import { TextCache } from "../text/cache.ts";
 import { nameMaxBytes } from "../text/tokens.ts";
 import { ResponseDigest } from "./response-digest.ts";
 import { classify, opaque, type Statement } from "./statement.ts";
-import { Framer, type Piece, stringAt } from "./wire.ts";
+import { type Fragment, Framer, stringAt } from "./wire.ts";
 
 export interface ClientMessage {
   readonly type: string;
@@ -50,7 +50,7 @@ export function boundStatement(text: string): string {
 
 export class RequestQueue {
   readonly #framer = new Framer(
-    (type, text, piece) => this.#add(type, text, piece),
+    (type, text, fragment) => this.#add(type, text, fragment),
     (type) => type === "d",
   );
   readonly #ready: Request[] = [];
@@ -102,11 +102,11 @@ export class RequestQueue {
     this.#bytes -= this.#ready.shift()?.text.length ?? 0;
   }
 
-  #add(type: string, text: string, piece: Piece): void {
-    if (piece !== "tail") this.#messages.push(clientMessage(text, piece === "whole"));
+  #add(type: string, text: string, fragment: Fragment): void {
+    if (fragment !== "tail") this.#messages.push(clientMessage(text, fragment === "whole"));
     this.#text += text;
-    const isWhole = piece === "whole";
-    if (isWhole && "PBDEC".includes(type) && this.#text.length < wholeMaxBytes) return;
+    const isWhole = fragment === "whole";
+    if (isWhole && "PBDEC".includes(type) && this.#text.length < analyzedMaxBytes) return;
     this.#end(isWhole && "PBDECSHQ".includes(type));
   }
 

@@ -7,12 +7,12 @@
  */
 
 import { internalName } from "../protocol/message-splitter.ts";
+import { parseSequenceQuery } from "../text/sequence-query.ts";
 import { tokenize } from "../text/tokens.ts";
-import { parseValueQuery } from "../text/value-query.ts";
 import { boundStatement, type ClientMessage, clientMessage, nameAt } from "./request.ts";
 import type { SequenceValues, SessionState } from "./session-state.ts";
-import { isValueQuery, type Statement } from "./statement.ts";
-import { closeStatement, stringAt, wire } from "./wire.ts";
+import { isSequenceQuery, type Statement } from "./statement.ts";
+import { closeStatement, encodeMessage, stringAt } from "./wire.ts";
 
 /** Which sequence functions the clients of one role and database have called through this edge. */
 export interface SequenceUse {
@@ -31,24 +31,24 @@ const block = (body: string): string =>
   `do /* holdfast sequence values */ $$ declare one pg_catalog.oid; begin ${body} end $$`;
 
 /** The statements that record the values. */
-export const recording = {
+export const sequenceValueQueries = {
   lastval: block(raiseValue("0", "lastval()")),
   currval: block(
     `${raiseValue("0", "lastval()")} for one in ${usedSequences} loop ${raiseValue("one", "currval(one)")} end loop;`,
   ),
 } as const;
 
-/** Adds the value in a notice of `recording`. Returns false for any other notice. */
-export function addValue(values: Map<string, string>, notice: string): boolean {
+/** Adds the value in a notice of `sequenceValueQueries`. Returns false for any other notice. */
+export function addSequenceValue(values: Map<string, string>, notice: string): boolean {
   const [, oid, value] = /\0Mholdfast sequence (\d+) (-?\d+)\0/.exec(notice) ?? [];
   if (oid !== undefined && value !== undefined) values.set(oid, value);
   return oid !== undefined;
 }
 
 /** Whether the statement certainly calls no `nextval`. For COMMIT, see `hasNoDeferredTrigger`. */
-export function keepsValues(statement: Statement): boolean {
+export function preservesSequenceValues(statement: Statement): boolean {
   const { kind } = statement;
-  return kind === "begin" || kind === "commit" || kind === "deallocate" || isValueQuery(statement);
+  return kind === "begin" || kind === "commit" || kind === "deallocate" || isSequenceQuery(statement);
 }
 
 /** A deferred trigger runs at the commit, after the values were recorded. Those of foreign keys are internal, and only read. */
@@ -57,16 +57,16 @@ const hasNoDeferredTrigger =
 
 /** The same query with the same columns. Without a recorded value it fails like the original (SESSION-9). */
 function withValues(sql: string, { values }: SequenceValues): string {
-  const query = parseValueQuery(tokenize(sql)?.[0]?.tokens ?? []);
+  const query = parseSequenceQuery(tokenize(sql)?.[0]?.tokens ?? []);
   if (query === null) return sql;
-  const { call, sequence, rest } = query;
+  const { call, sequence, castAndAlias } = query;
   const oid = sequence === null ? "0" : `(${sequence})::pg_catalog.regclass`;
   const cases = [...values].map(
     ([key, value]) =>
       `when ${oid}::pg_catalog.oid operator(pg_catalog.=) '${key}' and ${hasNoDeferredTrigger} then '${value}' `,
   );
   const name = sequence === null ? "lastval" : "currval";
-  return `select (select case ${cases.join("")}else ${call} end as ${name})${rest}`;
+  return `select (select case ${cases.join("")}else ${call} end as ${name})${castAndAlias}`;
 }
 
 interface Substitution {
@@ -78,13 +78,13 @@ interface Substitution {
 }
 
 /**
- * Rewrites each message of a request that `keepsValues`. A Bind gets a separate statement that the edge prepares, so the client's
+ * Rewrites each message of a request that `preservesSequenceValues`. A Bind gets a separate statement that the edge prepares, so the client's
  * prepared statement stays as it is.
  */
-export function substitute(
+export function substituteSequenceValues(
   messages: readonly ClientMessage[],
   state: SessionState,
-  carried: SequenceValues,
+  inherited: SequenceValues,
 ): readonly Substitution[] {
   const parsed = new Map<string, ClientMessage>();
   return messages.map((message) => {
@@ -93,15 +93,15 @@ export function substitute(
     const name = type === "B" ? boundStatement(text) : null;
     const source = name === null ? message : (parsed.get(name) ?? state.prepared(name));
     const [statement, second] = source?.statements ?? [];
-    if (type === "P" || !source || !statement || second || !isValueQuery(statement))
+    if (type === "P" || !source || !statement || second || !isSequenceQuery(statement))
       return { message, before: [], text };
-    const sql = withValues(statement.sql, carried);
-    if (type === "Q") return { message, before: [], text: wire("Q", `${sql}\0`) };
-    const parse = wire("P", `${internalName}\0${sql}${afterTwoStrings(source.text)}`);
+    const sql = withValues(statement.sql, inherited);
+    if (type === "Q") return { message, before: [], text: encodeMessage("Q", `${sql}\0`) };
+    const parse = encodeMessage("P", `${internalName}\0${sql}${afterTwoStrings(source.text)}`);
     return {
       message,
       before: [closeStatement(internalName), parse].map((one) => clientMessage(one)),
-      text: wire("B", `${stringAt(text, 5)}\0${internalName}${afterTwoStrings(text)}`),
+      text: encodeMessage("B", `${stringAt(text, 5)}\0${internalName}${afterTwoStrings(text)}`),
     };
   });
 }

@@ -11,7 +11,7 @@ import { type ClientMessage, clientMessage } from "./request.ts";
 import { closeStatement, parseIn, sync } from "./wire.ts";
 
 /** What a new session needs. `commands`: messages that repeat the settings made since the report. */
-export type Restore = RestorableState & { readonly commands?: string };
+export type StateToRestore = RestorableState & { readonly commands?: string };
 
 export interface SequenceValues {
   /** The values of `currval`, by the OID of the sequence. `lastval` has the key 0. */
@@ -23,7 +23,7 @@ export interface SequenceValues {
 /** Drivers keep up to 1000 prepared statements. */
 const entriesMax = 1200;
 const bytesMax = 1024 * 1024;
-const wordsMax = 5000;
+const identifiersMax = 5000;
 /** Settings that affect how PostgreSQL has parsed earlier statements. */
 const lexicalSettings = ["client_encoding", "names", "standard_conforming_strings", "all"];
 
@@ -37,8 +37,8 @@ export class SessionState {
   #settings = new Map<string, string>();
   #bytes = 0;
   /** The keywords and identifiers of the statements that ran since the report. */
-  readonly words = new Set<string>();
-  #lastWords: readonly string[] | null = null;
+  readonly identifiers = new Set<string>();
+  #lastIdentifiers: readonly string[] | null = null;
   /** Whether this object lists all state of the session. Once false, it stays false until the next report. */
   isKnown = true;
   /** CONTINUITY-7. The sequence values at the start of the open transaction, or null if they are unknown. */
@@ -53,8 +53,8 @@ export class SessionState {
     );
     if (overlooked) return;
     this.#reset({ ...snapshot, statements: snapshot.statements.filter(({ name }) => name === "") });
-    this.words.clear();
-    this.#lastWords = null;
+    this.identifiers.clear();
+    this.#lastIdentifiers = null;
     this.isKnown = true;
     const named = snapshot.statements.filter(({ name }) => name !== "" && name !== internalName);
     for (const { name, text, types } of snapshot.unnamed === null ? named : [...named, snapshot.unnamed]) {
@@ -105,7 +105,7 @@ export class SessionState {
 
   /** A transaction with this setting has committed. */
   set(key: string, command: string): void {
-    if (key.split(",").some((name) => lexicalSettings.includes(name)) && this.#hasSensitiveText)
+    if (key.split(",").some((name) => lexicalSettings.includes(name)) && this.#hasEscapesOrNonAscii)
       this.isKnown = false;
     const before = this.#settings.get(key) ?? "";
     this.#settings.delete(key);
@@ -113,14 +113,14 @@ export class SessionState {
     this.#grow(command.length - before.length);
   }
 
-  addWords(words: readonly string[]): void {
-    if (words === this.#lastWords) return;
-    this.#lastWords = words;
-    for (const word of words) this.addWord(word);
+  addIdentifiers(identifiers: readonly string[]): void {
+    if (identifiers === this.#lastIdentifiers) return;
+    this.#lastIdentifiers = identifiers;
+    for (const identifier of identifiers) this.addIdentifier(identifier);
   }
 
-  addWord(word: string): void {
-    if (this.words.size < wordsMax) this.words.add(word);
+  addIdentifier(identifier: string): void {
+    if (this.identifiers.size < identifiersMax) this.identifiers.add(identifier);
     else this.isKnown = false;
   }
 
@@ -150,7 +150,7 @@ export class SessionState {
     return closeStatement(name) + (this.#prepared.get(name)?.text ?? "") + sync;
   }
 
-  get restore(): Restore {
+  get stateToRestore(): StateToRestore {
     const all = [...this.#prepared].map(([name, { text }]) => preparedIn(name, text));
     return {
       ...this.#report,
@@ -160,7 +160,7 @@ export class SessionState {
     };
   }
 
-  get #hasSensitiveText(): boolean {
+  get #hasEscapesOrNonAscii(): boolean {
     const named = [...this.#prepared].flatMap(([name, { text }]) =>
       name === "" ? [] : preparedIn(name, text).text,
     );

@@ -6,8 +6,8 @@
  */
 import { parseSet, type SetConfigCall, setConfigCalls } from "../text/assignment.ts";
 import { beginsInnerWrite } from "../text/effects.ts";
+import { parseSequenceQuery } from "../text/sequence-query.ts";
 import { identifierOf, tokenize, wordOf } from "../text/tokens.ts";
-import { parseValueQuery } from "../text/value-query.ts";
 
 export type StatementKind =
   | "read"
@@ -34,17 +34,17 @@ export type StatementKind =
 
 export interface Statement {
   readonly kind: StatementKind;
-  /** The setting or prepared statement that the statement names, or the function of a `ValueQuery`. */
+  /** The setting or prepared statement that the statement names, or the function of a `SequenceQuery`. */
   readonly name: string;
-  /** The text of a setting or a `ValueQuery`; otherwise empty. */
+  /** The text of a setting or a `SequenceQuery`; otherwise empty. */
   readonly sql: string;
   /** Keywords and identifiers. */
-  readonly words: readonly string[];
+  readonly identifiers: readonly string[];
   /** The transaction modes of a BEGIN or SET TRANSACTION, such as `read only`. */
   readonly modes?: readonly string[];
 }
 
-export const opaque: Statement = { kind: "opaque", name: "", sql: "", words: [] };
+export const opaque: Statement = { kind: "opaque", name: "", sql: "", identifiers: [] };
 /** An opaque text that begins with a rollback, such as ROLLBACK AND CHAIN. */
 export const opaqueRollback: Statement = { ...opaque };
 
@@ -89,7 +89,7 @@ const kinds = new Map<string, StatementKind>([
   ...["begin", "start"].map((word) => [word, "begin"] as const),
 ]);
 
-export function isValueQuery({ kind, name }: Statement): boolean {
+export function isSequenceQuery({ kind, name }: Statement): boolean {
   return kind === "call" && name !== "";
 }
 
@@ -97,9 +97,9 @@ export function classify(sql: string): readonly Statement[] {
   const tokenized = tokenize(sql);
   const statements = tokenized?.map((one) => {
     const statement = classifyOne(one.tokens);
-    const valueQuery = statement.kind === "call" ? parseValueQuery(one.tokens) : null;
-    if (valueQuery)
-      return { ...statement, name: valueQuery.sequence === null ? "lastval" : "currval", sql: one.sql };
+    const sequenceQuery = statement.kind === "call" ? parseSequenceQuery(one.tokens) : null;
+    if (sequenceQuery)
+      return { ...statement, name: sequenceQuery.sequence === null ? "lastval" : "currval", sql: one.sql };
     return statement.kind === "setting" ? { ...statement, sql: one.sql } : statement;
   }) ?? [opaque];
   if (statements.every(({ kind }) => kind !== "opaque")) return statements;
@@ -128,7 +128,7 @@ function classifyOne(tokens: readonly string[]): Statement {
 }
 
 function simple(kind: StatementKind, name = ""): Statement {
-  return { kind, name, sql: "", words: [] };
+  return { kind, name, sql: "", identifiers: [] };
 }
 
 function modesIn(tokens: readonly string[]): readonly string[] {
@@ -162,12 +162,12 @@ function settingKey(name: string, tokens: readonly string[]): string {
 
 function classifyQuery(initial: StatementKind, tokens: readonly string[]): Statement {
   let kind = initial;
-  const words: string[] = [];
+  const identifiers: string[] = [];
   for (let at = 0; at < tokens.length; at++) {
     const token = tokens[at] as string;
     const word = wordOf(token);
     if (word === null) continue;
-    words.push(word);
+    identifiers.push(word);
     const before = tokens[at - 1] ?? "";
     if (word.length > 6 && (opaqueWords.has(word) || word.startsWith("pg_temp"))) return opaque;
     if (token === "into" && before !== "insert" && before !== "merge") return opaque;
@@ -176,12 +176,12 @@ function classifyQuery(initial: StatementKind, tokens: readonly string[]): State
     if (beginsInnerWrite(tokens, at)) kind = "write";
     else if (tokens[at + 1] === "(" && !builtInWords.has(word)) kind = "call";
   }
-  const calls = words.includes("set_config") ? setConfigCalls(tokens) : [];
+  const calls = identifiers.includes("set_config") ? setConfigCalls(tokens) : [];
   if (calls.some(({ name }) => isUnrepeatable(name ?? ""))) return opaque;
   if (calls.some(({ isLocal }) => !isLocal)) return classifySetConfig(tokens, calls);
   // An UPDATE of this view is a SET.
-  if (kind === "write" && words.includes("pg_settings")) return opaque;
-  return { kind, name: "", sql: "", words };
+  if (kind === "write" && identifiers.includes("pg_settings")) return opaque;
+  return { kind, name: "", sql: "", identifiers };
 }
 
 /** A SELECT of nothing but calls such as `set_config('name', constant, false)` is the same as SET. */

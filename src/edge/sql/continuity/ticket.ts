@@ -45,7 +45,7 @@ export function timelineOf(walFile: string): number {
   return Number.parseInt(walFile.slice(0, 8), 16);
 }
 
-export type Verdict = "committed" | "not-committed" | "unknown";
+export type CommitOutcome = "committed" | "not-committed" | "unknown";
 
 export interface TicketFacts {
   /** The result of `pg_xact_status` at the next primary; `future` if that server has not reached the ID. */
@@ -56,7 +56,7 @@ export interface TicketFacts {
   readonly forks: readonly TimelineFork[] | null;
 }
 
-export function judgeTicket(ticket: Ticket, { status, timeline, forks }: TicketFacts): Verdict {
+export function commitOutcomeOf(ticket: Ticket, { status, timeline, forks }: TicketFacts): CommitOutcome {
   // This is true whether the ID was reused or not.
   if (status === "aborted" || status === "future") return "not-committed";
   if (forks === null || forks.length === 0 || forks.at(-1)?.timeline !== timeline) return "unknown";

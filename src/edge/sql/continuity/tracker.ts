@@ -14,12 +14,21 @@
 
 import { internalName } from "../protocol/message-splitter.ts";
 import type { Execution } from "./execution.ts";
-import { Guard, type GuardMode } from "./guard.ts";
+import { InFlightMessages, type MessagePurpose, type SentMessage } from "./in-flight-messages.ts";
 import { type ClientMessage, clientMessage, nameAt, type Request, RequestQueue } from "./request.ts";
-import { keepsValues, substitute } from "./sequence-values.ts";
+import { preservesSequenceValues, substituteSequenceValues } from "./sequence-values.ts";
 import { opaqueRollback, type Statement } from "./statement.ts";
-import { type Role, type Step, Steps } from "./steps.ts";
-import { closeStatement, Framer, flush, internalStatement, type Piece, parse, sync, wire } from "./wire.ts";
+import { TicketExchange, type TicketMode } from "./ticket-exchange.ts";
+import {
+  closeStatement,
+  encodeMessage,
+  type Fragment,
+  Framer,
+  flush,
+  internalStatement,
+  parse,
+  sync,
+} from "./wire.ts";
 
 export interface TrackerOutput {
   toServer(text: string): void;
@@ -32,7 +41,7 @@ export interface TrackerOutput {
 }
 
 /** Each probe interrupts a pipeline. After this many without a ticket that stays valid, the next probe is deferred until the COMMIT. */
-const probesInBlockMax = 3;
+const ticketQueriesInBlockMax = 3;
 /** The limit on request bytes in flight, above which a pipeline waits. It exceeds the socket buffers of a direct connection. */
 const pendingMaxBytes = 8 * 1024 * 1024;
 /** The gate reports the session's state after it has seen this text. An older gate ignores it. */
@@ -57,15 +66,15 @@ const reportMessages = toMessages([
 export class Tracker {
   readonly execution: Execution;
   readonly queue = new RequestQueue();
-  readonly steps = new Steps();
+  readonly inFlight = new InFlightMessages();
   /** Requests that were sent and have no complete response. */
   readonly pending = new Set<Request>();
   readonly #output: TrackerOutput;
   readonly #framer = new Framer(
-    (type, text, piece) => this.#fromServer(type, text, piece),
+    (type, text, fragment) => this.#fromServer(type, text, fragment),
     (type) => type === "D" || type === "d",
   );
-  #guard: Guard | null = null;
+  #ticketExchange: TicketExchange | null = null;
   /** A write waits for the response to the BEGIN before it. */
   #awaitsBegin = false;
   /** The handler for the remaining chunks of a long server message. */
@@ -81,14 +90,14 @@ export class Tracker {
   /** Whether responses can still be matched with requests. If not, bytes are only forwarded. */
   #isInSync = true;
   #mayTakeTickets = true;
-  #mayRecordValues = true;
+  #mayRecordSequences = true;
   #pendingBytes = 0;
   /** Whether to discard the remaining chunks of a long client message whose first chunk was not sent. */
   #dropsTail = false;
   /** The next request waits until less is in flight. */
   #isPipelineFull = false;
   /** CONTINUITY-8. Whether a surplus ReadyForQuery may arrive. */
-  #surplus: "none" | "possible" | "until-barrier" = "none";
+  #extraReadyForQuery: "none" | "possible" | "until-barrier" = "none";
 
   constructor(execution: Execution, output: TrackerOutput) {
     this.execution = execution;
@@ -100,7 +109,7 @@ export class Tracker {
     if ((this.#awaitsBegin || this.#awaitsPreviousResponse) && this.#isInSync && this.pending.size > 0)
       return true;
     if (this.#isPipelineFull && this.#isInSync && pendingMaxBytes < this.#pendingBytes) return true;
-    return this.#guard !== null;
+    return this.#ticketExchange !== null;
   }
 
   get isInServerMessage(): boolean {
@@ -117,21 +126,24 @@ export class Tracker {
   }
 
   /** The autocommit write in flight, or null if there is none. */
-  get guarded(): Readonly<Guard> | null {
-    return this.#guard?.mode === "autocommit" ? this.#guard : null;
+  get autocommitExchange(): Readonly<TicketExchange> | null {
+    return this.#ticketExchange?.mode === "autocommit" ? this.#ticketExchange : null;
   }
 
   /** No transaction is open, and no message is in flight. */
   get isIdle(): boolean {
     const { isInBlock, journal } = this.execution.transaction;
-    return this.#isInSync && this.steps.first === undefined && !isInBlock && journal?.length === 0;
+    return this.#isInSync && this.inFlight.first === undefined && !isInBlock && journal?.length === 0;
   }
 
   /** CONTINUITY-9. The session is idle, and no earlier message affects the next request. */
   get allowsFastPath(): boolean {
     const isClean =
-      this.#abortError === null && this.#surplus === "none" && !this.#hasFailed && !this.#dropsTail;
-    const isEmpty = this.queue.isEmpty && this.#framer.isBetweenMessages && !this.steps.isSkipping;
+      this.#abortError === null &&
+      this.#extraReadyForQuery === "none" &&
+      !this.#hasFailed &&
+      !this.#dropsTail;
+    const isEmpty = this.queue.isEmpty && this.#framer.isBetweenMessages && !this.inFlight.isSkipping;
     return this.isIdle && isClean && isEmpty && !this.execution.transaction.isRetry;
   }
 
@@ -176,7 +188,7 @@ export class Tracker {
       this.#awaitsPreviousResponse = this.isAborting && this.pending.size > 0 && isStatementMessage(request);
       // PostgreSQL buffers its responses until a Sync or Flush.
       if (this.#isPipelineFull || this.#awaitsPreviousResponse) return this.#output.toServer(flush);
-      if (this.#surplus === "possible" && isStatementMessage(request)) this.#sendBarrier();
+      if (this.#extraReadyForQuery === "possible" && isStatementMessage(request)) this.#sendBarrier();
       const isOnlyRequest = this.pending.size === 0 && this.#isInSync && !this.#hasFailed;
       const statements = isOnlyRequest ? this.#statementsOf(request) : [];
       const takesTicket = statements.length > 0 && this.#abortError === null && this.#wantsTicket(request);
@@ -186,7 +198,7 @@ export class Tracker {
       this.#dropsTail = false;
       if (this.#abortError !== null) this.#sendAborted(request, statements[0], this.#abortError);
       else if (!takesTicket || !this.#sendWithTicket(request, statements))
-        this.#sendPlain(request, statements);
+        this.#sendWithoutTicket(request, statements);
       if (request.pendingMessages === 0) continue;
       this.pending.add(request);
       this.#pendingBytes += request.text.length;
@@ -195,8 +207,8 @@ export class Tracker {
 
   /** CONTINUITY-8. */
   #sendBarrier(): void {
-    this.#surplus = "until-barrier";
-    if (this.steps.isSkipping) this.#isInSync = false;
+    this.#extraReadyForQuery = "until-barrier";
+    if (this.inFlight.isSkipping) this.#isInSync = false;
     if (this.#isInSync) this.#send(barrier, "internal", null);
   }
 
@@ -224,24 +236,24 @@ export class Tracker {
     return isComplete && isRepeatable && needsTicket && this.#mayTakeTickets && this.#output.takesTickets();
   }
 
-  /** CONTINUITY-2, CONTINUITY-7. Returns true if the request is a COMMIT, and must wait for the edge's probe (`guard.ts`). */
+  /** CONTINUITY-2, CONTINUITY-7. Returns true if the request is a COMMIT, and must wait for the edge's probe (`ticket-exchange.ts`). */
   #checkBeforeCommit(statements: readonly Statement[], takesTicket: boolean): boolean {
     const { transaction } = this.execution;
     if (!transaction.isInBlock || statements.length !== 1 || statements[0]?.kind !== "commit") return false;
-    if (transaction.isProbedForCommit || transaction.isAborted || this.isAborting) return false;
+    if (transaction.hasQueriedBeforeCommit || transaction.isAborted || this.isAborting) return false;
     const isNeeded =
       transaction.ticket === null
-        ? takesTicket && transaction.unchecked !== "read"
-        : transaction.sequences === null && this.#recordedValues !== "none";
+        ? takesTicket && transaction.effectSinceTicketQuery !== "read"
+        : transaction.sequences === null && this.#sequenceValuesToRecord !== "none";
     if (!isNeeded) return false;
-    transaction.isProbedForCommit = true;
-    this.#sendGuarded("before-commit", null);
+    transaction.hasQueriedBeforeCommit = true;
+    this.#startTicketExchange("before-commit", null);
     return true;
   }
 
   /** CONTINUITY-7. */
-  get #recordedValues() {
-    return (this.#mayRecordValues ? this.execution.sequenceUse.calledFunction : null) ?? "none";
+  get #sequenceValuesToRecord() {
+    return (this.#mayRecordSequences ? this.execution.sequenceUse.calledFunction : null) ?? "none";
   }
 
   /** Sends the request followed by the ticket query. Returns false, and sends nothing, unless it is a write that this query can follow. */
@@ -256,36 +268,41 @@ export class Tracker {
     if (!isInBlock && this.queue.length > 0) return false;
     const isSimple = request.messages[0]?.type === "Q";
     if (isSimple && begins) return false;
-    if (isInBlock && probesInBlockMax <= this.execution.transaction.probes++) return false;
+    if (isInBlock && ticketQueriesInBlockMax <= this.execution.transaction.ticketQueryCount++) return false;
     if (isSimple && !isInBlock) this.#send(beginMessages, "internal", request);
     this.#send(isSimple ? request.messages : request.messages.slice(0, -1), "client", request);
-    this.#sendGuarded(isInBlock ? "in-block" : "autocommit", request);
+    this.#startTicketExchange(isInBlock ? "in-block" : "autocommit", request);
     return true;
   }
 
-  #sendGuarded(mode: GuardMode, request: Request | null): void {
-    this.#guard = new Guard(mode, request, this.execution);
-    this.#sendBatch(this.#guard.probe(this.#recordedValues), "probe", request);
+  #startTicketExchange(mode: TicketMode, request: Request | null): void {
+    this.#ticketExchange = new TicketExchange(mode, request, this.execution);
+    this.#sendBatch(this.#ticketExchange.ticketQuery(this.#sequenceValuesToRecord), "ticket-query", request);
   }
 
   /** All responses up to the ReadyForQuery belong to one step. */
-  #sendBatch(text: string, role: "probe" | "ending", request: Request | null): void {
+  #sendBatch(text: string, purpose: "ticket-query" | "commit-or-rollback", request: Request | null): void {
     this.#output.toServer(text);
-    this.steps.add(syncMessage, role, request);
+    this.inFlight.add(syncMessage, purpose, request);
   }
 
   /** CONTINUITY-7. `statements`: empty if another request is in flight. */
-  #sendPlain(request: Request, statements: readonly Statement[]): void {
+  #sendWithoutTicket(request: Request, statements: readonly Statement[]): void {
     const { state, transaction } = this.execution;
     const { sequences } = state;
     const isInherited =
       sequences?.isInherited && sequences.values.size > 0 && transaction.sequences === "unchanged";
-    if (!isInherited || !request.isRepeatable || statements.length === 0 || !statements.every(keepsValues))
+    if (
+      !isInherited ||
+      !request.isRepeatable ||
+      statements.length === 0 ||
+      !statements.every(preservesSequenceValues)
+    )
       return this.#sendUnchanged(request);
-    for (const { message, before, text } of substitute(request.messages, state, sequences)) {
+    for (const { message, before, text } of substituteSequenceValues(request.messages, state, sequences)) {
       this.#send(before, "internal", request);
       this.#output.toServer(text);
-      this.steps.add(message, "client", request);
+      this.inFlight.add(message, "client", request);
     }
   }
 
@@ -293,7 +310,7 @@ export class Tracker {
     if (this.#isInSync && request.isRepeatable && request.messages.some(isNamedParse))
       return this.#send(request.messages, "client", request);
     this.#output.toServer(request.text);
-    if (this.#isInSync) for (const message of request.messages) this.steps.add(message, "client", request);
+    if (this.#isInSync) for (const message of request.messages) this.inFlight.add(message, "client", request);
   }
 
   /** CONTINUITY-10. PostgreSQL itself fails the request, so that its state and the client's agree. `first`: what the request executes first. */
@@ -318,86 +335,88 @@ export class Tracker {
     }
   }
 
-  #send(messages: readonly ClientMessage[], role: Role, request: Request | null): void {
+  #send(messages: readonly ClientMessage[], purpose: MessagePurpose, request: Request | null): void {
     for (const message of messages) {
       this.#output.toServer(message.text);
-      this.steps.add(message, role, request);
+      this.inFlight.add(message, purpose, request);
       // PREPARED-1. The client may know the statement's columns from another connection, as behind a pooler.
-      if (role === "client" && isNamedParse(message))
-        this.#send(toMessages([wire("D", `S${nameAt(message.text, 5)}\0`)]), "description", request);
+      if (purpose === "client" && isNamedParse(message))
+        this.#send(toMessages([encodeMessage("D", `S${nameAt(message.text, 5)}\0`)]), "description", request);
     }
   }
 
-  #fromServer(type: string, text: string, piece: Piece): void {
-    if (piece === "tail") return this.#forwardTail?.(text);
-    const step = this.steps.first;
-    if (type === "N" && step?.role === "probe" && this.#guard?.recordValue(text)) return;
-    const isOutOfBand = type === "N" || type === "A" || type === "S" || this.#isSurplus(type, step);
+  #fromServer(type: string, text: string, fragment: Fragment): void {
+    if (fragment === "tail") return this.#forwardTail?.(text);
+    const sent = this.inFlight.first;
+    if (type === "N" && sent?.purpose === "ticket-query" && this.#ticketExchange?.recordSequenceValue(text))
+      return;
+    const isOutOfBand =
+      type === "N" || type === "A" || type === "S" || this.#isExtraReadyForQuery(type, sent);
     const isFatal = type === "E" && /\0V(?:FATAL|PANIC)\0/.test(text);
-    if (isFatal && this.#guard?.expires(text)) return;
-    const isUnexpected = step === undefined || (type === "Z" && !"SQF".includes(step.message.type));
+    if (isFatal && this.#ticketExchange?.detectCommitTimeout(text)) return;
+    const isUnexpected = sent === undefined || (type === "Z" && !"SQF".includes(sent.message.type));
     if (!isOutOfBand && (isFatal || type === "W" || isUnexpected)) this.#isInSync = false;
-    if (isOutOfBand || step === undefined || !this.#isInSync) {
+    if (isOutOfBand || sent === undefined || !this.#isInSync) {
       this.#forwardTail = (rest) => this.#output.outOfBand(rest);
       return this.#output.outOfBand(text);
     }
-    if (piece === "head") this.#forwardTail = (rest) => this.#deliver(step, rest);
-    if (type === "E") this.#failed(step, text);
-    else if (type === "Z") this.#ready(step, text);
-    else this.#responded(step, type, text);
+    if (fragment === "head") this.#forwardTail = (rest) => this.#deliver(sent, rest);
+    if (type === "E") this.#failed(sent, text);
+    else if (type === "Z") this.#ready(sent, text);
+    else this.#responded(sent, type, text);
   }
 
   /** CONTINUITY-8. */
-  #isSurplus(type: string, step: Step | undefined): boolean {
-    if (this.#surplus === "none") return false;
-    const isAtBarrier = step?.request === null && step.message.type === "C";
-    if (isAtBarrier && type === "3") this.#surplus = "none";
-    return type === "Z" && (isAtBarrier || step === undefined);
+  #isExtraReadyForQuery(type: string, sent: SentMessage | undefined): boolean {
+    if (this.#extraReadyForQuery === "none") return false;
+    const isAtBarrier = sent?.request === null && sent.message.type === "C";
+    if (isAtBarrier && type === "3") this.#extraReadyForQuery = "none";
+    return type === "Z" && (isAtBarrier || sent === undefined);
   }
 
-  #responded(step: Step, type: string, text: string): void {
-    const { role, message } = step;
+  #responded(sent: SentMessage, type: string, text: string): void {
+    const { purpose, message } = sent;
     const { execution } = this;
-    if (role === "probe") return this.#guard?.probed(type, text);
-    if (role === "ending") return;
-    if (role === "client" && type === "C") {
+    if (purpose === "ticket-query") return this.#ticketExchange?.receiveTicketResponse(type, text);
+    if (purpose === "commit-or-rollback") return;
+    if (purpose === "client" && type === "C") {
       // CONTINUITY-10. Only a ROLLBACK can have completed.
       this.#abortError = null;
       execution.transaction.completed(text);
     }
-    if (role === "client") this.#deliver(step, text, type === "C");
+    if (purpose === "client") this.#deliver(sent, text, type === "C");
     if (type === "G") execution.transaction.dropJournal();
     if (message.type === "Q") {
-      if (type === "C" && role === "client") execution.completedInQuery(message, text);
+      if (type === "C" && purpose === "client") execution.completedInQuery(message, text);
       return;
     }
-    if (type === "G") for (const request of this.steps.beginCopy()) this.#finishIfComplete(request);
+    if (type === "G") for (const request of this.inFlight.beginCopy()) this.#finishIfComplete(request);
     if (!"123TnCIs".includes(type) || message.type === "F") return;
-    if (role === "client") execution.completed(message, text);
-    this.steps.endCopy();
-    this.steps.shift();
-    this.#finishIfComplete(step.request);
+    if (purpose === "client") execution.completed(message, text);
+    this.inFlight.endCopy();
+    this.inFlight.shift();
+    this.#finishIfComplete(sent.request);
   }
 
-  #failed(step: Step, text: string): void {
-    const { role, request, message } = step;
-    const guard = request === this.#guard?.request ? this.#guard : null;
-    if (guard?.suppressesError(text, role)) return;
-    if (role === "client") this.execution.failed(message);
-    else if (role !== "internal" || guard !== null) this.execution.transaction.hasRolledBack = true;
-    const hasIgnoredSync = this.steps.endCopy();
+  #failed(sent: SentMessage, text: string): void {
+    const { purpose, request, message } = sent;
+    const exchange = request === this.#ticketExchange?.request ? this.#ticketExchange : null;
+    if (exchange?.suppressesError(text, purpose)) return;
+    if (purpose === "client") this.execution.failed(message);
+    else if (purpose !== "internal" || exchange !== null) this.execution.transaction.hasRolledBack = true;
+    const hasIgnoredSync = this.inFlight.endCopy();
     if (request !== null) {
       this.#hasFailed = true;
       // A replay without the error would execute what was skipped, which may be a COMMIT.
       if (!this.#isSingleStatement(request)) this.execution.transaction.dropJournal();
-      this.#deliver(step, typeof role === "object" ? role.error : (this.#abortError ?? text));
-    } else if (guard !== null) this.abort(text);
+      this.#deliver(sent, typeof purpose === "object" ? purpose.error : (this.#abortError ?? text));
+    } else if (exchange !== null) this.abort(text);
     if (!"SQF".includes(message.type))
-      for (const skipped of this.steps.skipToSync()) this.#finishIfComplete(skipped);
+      for (const skipped of this.inFlight.skipToSync()) this.#finishIfComplete(skipped);
     if (!hasIgnoredSync) return;
     // CONTINUITY-8. It is too late for a barrier if the client has sent its next request.
-    this.#surplus = "possible";
-    if (this.steps.all.some(({ message: next }) => next.type !== "S")) this.#isInSync = false;
+    this.#extraReadyForQuery = "possible";
+    if (this.inFlight.all.some(({ message: next }) => next.type !== "S")) this.#isInSync = false;
   }
 
   /** Whether the request is complete and has at most one statement, which is not a COMMIT. */
@@ -408,32 +427,32 @@ export class Tracker {
     return isWhole && executed.length < 2 && named.every(({ kind }) => kind !== "commit");
   }
 
-  #ready(step: Step, text: string): void {
-    const { request, message } = step;
-    const guard = this.#guard;
+  #ready(sent: SentMessage, text: string): void {
+    const { request, message } = sent;
+    const exchange = this.#ticketExchange;
     const status = text[5] ?? "";
-    this.steps.shift();
-    if (guard !== null && !this.#finishGuard(guard, status)) return;
+    this.inFlight.shift();
+    if (exchange !== null && !this.#finishTicketExchange(exchange, status)) return;
     if (request === null) return;
-    this.#deliver(step, guard === null ? text : guard.held + guard.tag + text);
+    this.#deliver(sent, exchange === null ? text : exchange.withheld + exchange.commandComplete + text);
     this.#hasFailed = false;
     this.#finishIfComplete(request);
-    this.execution.ready((guard && request.messages.at(-1)) ?? message, status);
+    this.execution.ready((exchange && request.messages.at(-1)) ?? message, status);
   }
 
   /** Returns false while the guard still awaits responses. */
-  #finishGuard(guard: Guard, status: string): boolean {
-    if (this.steps.first !== undefined) return false;
-    const next = guard.next(status);
+  #finishTicketExchange(exchange: TicketExchange, status: string): boolean {
+    if (this.inFlight.first !== undefined) return false;
+    const next = exchange.next(status);
     if (next !== null) {
-      this.#sendBatch(next, "ending", guard.request);
+      this.#sendBatch(next, "commit-or-rollback", exchange.request);
       return false;
     }
-    if (guard.denied === "ticket") this.#mayTakeTickets = false;
-    if (guard.denied === "sequences") this.#mayRecordValues = false;
+    if (exchange.denied === "ticket") this.#mayTakeTickets = false;
+    if (exchange.denied === "sequences") this.#mayRecordSequences = false;
     // No replay follows, so its response needs no digest.
-    if (guard.mode === "autocommit") this.execution.transaction.dropJournal();
-    this.#guard = null;
+    if (exchange.mode === "autocommit") this.execution.transaction.dropJournal();
+    this.#ticketExchange = null;
     return true;
   }
 
@@ -443,13 +462,13 @@ export class Tracker {
     this.execution.transaction.record(request);
   }
 
-  #deliver({ request }: Step, text: string, isTag = false): void {
-    const passed = this.#guard?.hold(text, isTag) ?? text;
-    if (passed === "") return;
-    if (request !== null) this.execution.transaction.delivered(request, passed);
-    this.#output.toClient(passed);
-    const commit = this.#guard?.takeEarlyCommit();
-    if (commit) this.#sendBatch(commit, "ending", request);
+  #deliver({ request }: SentMessage, text: string, isCommandComplete = false): void {
+    const forwarded = this.#ticketExchange?.withhold(text, isCommandComplete) ?? text;
+    if (forwarded === "") return;
+    if (request !== null) this.execution.transaction.delivered(request, forwarded);
+    this.#output.toClient(forwarded);
+    const commit = this.#ticketExchange?.takeStreamingCommit();
+    if (commit) this.#sendBatch(commit, "commit-or-rollback", request);
   }
 }
 

@@ -1,6 +1,6 @@
 /** What the edge knows of a session's current transaction: all that happened since PostgreSQL was last idle. */
 import type { Request } from "./request.ts";
-import { keepsValues } from "./sequence-values.ts";
+import { preservesSequenceValues } from "./sequence-values.ts";
 import type { SequenceValues } from "./session-state.ts";
 import type { Statement } from "./statement.ts";
 import type { Ticket } from "./ticket.ts";
@@ -42,13 +42,13 @@ export class Transaction {
   /** The transaction ID and WAL position by which the next primary can tell whether the commit happened (`ticket.ts`). */
   ticket: Ticket | null = null;
   /** How many writes of this transaction were followed by a ticket query. */
-  probes = 0;
+  ticketQueryCount = 0;
   /** The probe before its COMMIT was sent, and is not repeated if it fails. */
-  isProbedForCommit = false;
+  hasQueriedBeforeCommit = false;
   /** The highest of read < call < write among the statements since the last ticket query. */
-  unchecked: "read" | "call" | "write" = "read";
+  effectSinceTicketQuery: "read" | "call" | "write" = "read";
   /** The index in `statements` of the first statement after the last ticket query. */
-  uncheckedFrom = 0;
+  indexAfterTicketQuery = 0;
   /** The statements that have run, or null if there were too many to record. */
   statements: Statement[] | null = [];
   /** CONTINUITY-7. The sequence values after this transaction's statements, or null if they are unknown. */
@@ -102,11 +102,12 @@ export class Transaction {
     this.statements?.push(statement);
     if (this.ticket !== null && !this.#hasFinalTicket && kind !== "commit") {
       this.ticket = null;
-      this.unchecked = "write";
+      this.effectSinceTicketQuery = "write";
     }
-    if (!keepsValues(statement)) this.sequences = null;
-    if (kind === "write" || kind === "utility" || this.statements === null) this.unchecked = "write";
-    else if (kind === "call" && this.unchecked === "read") this.unchecked = "call";
+    if (!preservesSequenceValues(statement)) this.sequences = null;
+    if (kind === "write" || kind === "utility" || this.statements === null)
+      this.effectSinceTicketQuery = "write";
+    else if (kind === "call" && this.effectSinceTicketQuery === "read") this.effectSinceTicketQuery = "call";
   }
 
   /** `tag`: the CommandComplete message of one of its statements. */
@@ -119,7 +120,7 @@ export class Transaction {
   recordTicket(ticket: Ticket | null): void {
     this.ticket = ticket;
     this.#hasFinalTicket = ticket !== null && this.#hasChangedRows;
-    this.unchecked = "read";
-    this.uncheckedFrom = this.statements?.length ?? 0;
+    this.effectSinceTicketQuery = "read";
+    this.indexAfterTicketQuery = this.statements?.length ?? 0;
   }
 }

@@ -4,10 +4,10 @@
  * Source: PostgreSQL 18, "Message Formats".
  */
 import type { PreparedStatement } from "../../../core/sql/move.ts";
-import { internalName, wholeMaxBytes } from "../protocol/message-splitter.ts";
+import { analyzedMaxBytes, internalName } from "../protocol/message-splitter.ts";
 import { nameMaxBytes } from "../text/tokens.ts";
 
-export function wire(type: string, body = ""): string {
+export function encodeMessage(type: string, body = ""): string {
   const length = body.length + 4;
   return (
     type +
@@ -27,12 +27,13 @@ export function stringAt(text: string, at: number): string {
   return text.slice(at, end < 0 ? text.length : end);
 }
 
-export const sync = wire("S");
-export const flush = wire("H");
-export const parse = (name: string, sql: string): string => wire("P", `${name}\0${sql}\0\0\0`);
-export const bind = (portal: string, name: string): string => wire("B", `${portal}\0${name}\0\0\0\0\0\0\0`);
-export const execute = (portal: string): string => wire("E", `${portal}\0\0\0\0\0`);
-export const closeStatement = (name: string): string => wire("C", `S${name}\0`);
+export const sync = encodeMessage("S");
+export const flush = encodeMessage("H");
+export const parse = (name: string, sql: string): string => encodeMessage("P", `${name}\0${sql}\0\0\0`);
+export const bind = (portal: string, name: string): string =>
+  encodeMessage("B", `${portal}\0${name}\0\0\0\0\0\0\0`);
+export const execute = (portal: string): string => encodeMessage("E", `${portal}\0\0\0\0\0`);
+export const closeStatement = (name: string): string => encodeMessage("C", `S${name}\0`);
 
 /**
  * Builds the messages that run the edge's internal statements. The first two close a statement and portal that an earlier error may
@@ -40,7 +41,7 @@ export const closeStatement = (name: string): string => wire("C", `S${name}\0`);
  */
 export function internalStatement(...statements: readonly string[]): readonly string[] {
   const close = closeStatement(internalName);
-  const closePortal = wire("C", `P${internalName}\0`);
+  const closePortal = encodeMessage("C", `P${internalName}\0`);
   const run = (sql: string) => [
     parse(internalName, sql),
     bind(internalName, internalName),
@@ -51,9 +52,9 @@ export function internalStatement(...statements: readonly string[]): readonly st
   return [close, closePortal, ...statements.flatMap(run)];
 }
 
-/** `head`: the first `wholeMaxBytes` or more of a long message. `tail`: a later piece of it. */
-export type Piece = "whole" | "head" | "tail";
-export type OnFrame = (type: string, text: string, piece: Piece) => void;
+/** `head`: the first `analyzedMaxBytes` or more of a long message. `tail`: a later piece of it. */
+export type Fragment = "whole" | "head" | "tail";
+export type OnFrame = (type: string, text: string, fragment: Fragment) => void;
 
 /** Splits one direction of a session into messages. Consecutive rows of a result or of a COPY come as one frame. */
 export class Framer {
@@ -106,9 +107,9 @@ export class Framer {
   }
 
   #bufferPartial(type: string, part: string, length: number): void {
-    if (part.length < wholeMaxBytes) {
+    if (part.length < analyzedMaxBytes) {
       this.#rest = part;
-      this.#needed = Math.min(length, wholeMaxBytes);
+      this.#needed = Math.min(length, analyzedMaxBytes);
       return;
     }
     this.#tailType = type;

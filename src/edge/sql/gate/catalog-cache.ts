@@ -6,9 +6,9 @@ import { type Catalog, readCatalog } from "./catalog.ts";
 import type { InternalQuery } from "./internal-query.ts";
 
 /** How long a state report may use the cached catalog. DDL that passes through the gate invalidates it at once. */
-const freshForMs: SpanMs = 3000;
+const stateReportMaxAgeMs: SpanMs = 3000;
 /** How long a commit proof (`commit-proof.ts`) may use the cached catalog. */
-const recentForMs: SpanMs = 10_000;
+const commitProofMaxAgeMs: SpanMs = 10_000;
 /**
  * The pause after a read, as a multiple of its duration. While a restore creates thousands of functions, reads then take at most a
  * third of the time.
@@ -20,7 +20,7 @@ export class CatalogCache {
   /** The last result, however old. */
   latest: Catalog | null = null;
   /** Resolves when the read in progress ends, or null if there is none. */
-  reading: Promise<void> | null = null;
+  pendingRead: Promise<void> | null = null;
   #readAt: InstantMs = never;
   #pauseUntil: InstantMs = never;
   #changedAt: InstantMs = never;
@@ -28,7 +28,7 @@ export class CatalogCache {
   /** When a read of the catalog last failed, by role. */
   readonly #failedAt = new Map<string, InstantMs>();
   /** Keyword or identifier -> the last time at which it could invoke a function that sets session state which no query can list. */
-  readonly #hidingStateUntil = new Map<string, InstantMs>();
+  readonly #hiddenStateSetterUntil = new Map<string, InstantMs>();
 
   /** Makes the next state report read the catalog again, in case a change has bypassed the gate. */
   expire(): void {
@@ -41,50 +41,55 @@ export class CatalogCache {
 
   /** A statement has just changed the catalog, and it has not been read since. */
   get isInvalid(): boolean {
-    return this.#readAt < this.#changedAt && monotonicNow() < this.#changedAt + recentForMs;
+    return this.#readAt < this.#changedAt && monotonicNow() < this.#changedAt + commitProofMaxAgeMs;
   }
 
   /** Returns the catalog if it is fresh enough for a state report, or null if it must be read again. */
   fresh(now: InstantMs): Catalog | null {
-    return Math.max(this.#changedAt, this.#expiredAt) < this.#readAt && now < this.#readAt + freshForMs
+    return Math.max(this.#changedAt, this.#expiredAt) < this.#readAt &&
+      now < this.#readAt + stateReportMaxAgeMs
       ? this.latest
       : null;
   }
 
   /** Whether a response to this role must wait for a new read. */
-  isDue(role: string, now: InstantMs): boolean {
+  needsRefresh(role: string, now: InstantMs): boolean {
     const isOutdated =
       this.#readAt <= this.#changedAt
         ? this.#pauseUntil <= now
-        : this.reading === null && this.#readAt + recentForMs <= now;
-    return isOutdated && (this.#failedAt.get(role) ?? never) + recentForMs <= now;
+        : this.pendingRead === null && this.#readAt + commitProofMaxAgeMs <= now;
+    return isOutdated && (this.#failedAt.get(role) ?? never) + commitProofMaxAgeMs <= now;
   }
 
   /** The SQL words that could set unlistable session state at any time since `since`. That state outlives a dropped function. */
-  hidingStateSince(since: InstantMs): readonly string[] {
-    return [...this.#hidingStateUntil].filter(([, until]) => since <= until).map(([word]) => word);
+  hiddenStateSettersSince(since: InstantMs): readonly string[] {
+    return [...this.#hiddenStateSetterUntil]
+      .filter(([, until]) => since <= until)
+      .map(([identifier]) => identifier);
   }
 
   /** Reads the catalog, and resolves with null on failure. Call it only while no other read is in progress. */
   read(query: InternalQuery, role: string): Promise<Catalog | null> {
     const startedAt = monotonicNow();
     const result = readCatalog(query, this.latest).then((catalog) => {
-      this.reading = null;
+      this.pendingRead = null;
       if (catalog !== null) this.#store(catalog, startedAt);
       else if (!query.isClosed) this.#failedAt.set(role, startedAt);
       return catalog;
     });
-    this.reading = result.then(() => undefined);
+    this.pendingRead = result.then(() => undefined);
     return result;
   }
 
   #store(catalog: Catalog, startedAt: InstantMs): void {
     const now = monotonicNow();
-    for (const word of this.latest?.words.hidesState ?? []) this.#hidingStateUntil.set(word, now);
-    for (const word of catalog.words.hidesState) this.#hidingStateUntil.set(word, Number.POSITIVE_INFINITY);
-    this.#hidingStateUntil.delete(marker.hidesState);
+    for (const identifier of this.latest?.identifiersByEffect.setsHiddenState ?? [])
+      this.#hiddenStateSetterUntil.set(identifier, now);
+    for (const identifier of catalog.identifiersByEffect.setsHiddenState)
+      this.#hiddenStateSetterUntil.set(identifier, Number.POSITIVE_INFINITY);
+    this.#hiddenStateSetterUntil.delete(marker.setsHiddenState);
     this.latest = catalog;
     this.#readAt = startedAt;
-    this.#pauseUntil = now + Math.min(recentForMs, pausePerReadTime * (now - startedAt));
+    this.#pauseUntil = now + Math.min(commitProofMaxAgeMs, pausePerReadTime * (now - startedAt));
   }
 }

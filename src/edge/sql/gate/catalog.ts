@@ -5,7 +5,7 @@
  */
 import type { StateItem } from "../../../core/sql/move.ts";
 import { extensionTableOfTrigger, rowsQuery, stateItemsIn, unknownExtension } from "../state-query.ts";
-import { detached } from "../text/cache.ts";
+import { copyString } from "../text/cache.ts";
 import { effectsOfBody, marker } from "../text/effects.ts";
 import { isAscii, isPlainName, lowerCase } from "../text/tokens.ts";
 import type { InternalQuery } from "./internal-query.ts";
@@ -19,7 +19,7 @@ export interface Catalog {
   /** Settings for which a database or a role has a default. */
   readonly defaults: readonly string[];
   /** For each effect, its marker and the words that reach it. */
-  readonly words: Readonly<Record<keyof typeof marker, ReadonlySet<string>>>;
+  readonly identifiersByEffect: Readonly<Record<keyof typeof marker, ReadonlySet<string>>>;
 }
 
 /** The target size of the function bodies in one response. The gate serves no other session while it analyzes them. */
@@ -43,7 +43,7 @@ const statelessFunctions = `select objid from pg_depend join pg_extension e on e
 const ruleName = `case ev_type when '1' then (select relname::text from pg_class where oid = ev_class) else '${anyWrite}' end`;
 
 /** OIDs below 16384 are PostgreSQL's own. */
-const summary = `
+const summaryQuery = `
 select 'version', concat(count(*), ' ', sum(xmin::text::int8)), sum(bytes)::text, null from (
   select xmin, 200 + octet_length(prosrc) as bytes from pg_proc where oid >= 16384
   union all select xmin, 400 from pg_rewrite where oid >= 16384
@@ -56,7 +56,7 @@ union select 'default', lower(split_part(one, '=', 1)), null, null from pg_db_ro
  * Rows of kind `calls` have a caller and the word or marker that it reaches. The input functions and operators of an extension's types
  * are not volatile, and are left out: every statement would reach them.
  */
-const page = (inPage: string): string => `
+const pageQuery = (inPage: string): string => `
 with functions as materialized (
   select p.oid, proname::text as name, prosrc, prosqlbody, provolatile, lanname in ('sql', 'plpgsql') as is_sql,
     lanname in ('c', 'internal') as is_compiled, prorettype in ('trigger'::regtype, 'event_trigger'::regtype) as is_trigger, lanname
@@ -74,7 +74,7 @@ union all select 'body', '${anyWrite}', ${encoded("pg_get_expr(adbin, adrelid)")
 union all select 'calls', name, '${marker.writes}', null from functions where provolatile = 'v' and not is_trigger
 union all select 'calls', name, 'insert', null from functions where provolatile = 'v' and prosqlbody is not null
 union all select 'calls', name, '${marker.hidesWarnings}', null from functions where not is_sql and prosrc ilike '%client_min_messages%'
-union all select 'calls', name, '${marker.hidesState}', null from functions
+union all select 'calls', name, '${marker.setsHiddenState}', null from functions
   where not is_sql and lanname <> 'internal' and oid not in (${statelessFunctions})
 union all select distinct 'calls', case classid::regclass::text
     when 'pg_proc' then (select proname::text from pg_proc where oid = objid)
@@ -87,27 +87,27 @@ union all select distinct 'calls', case classid::regclass::text
   where classid::regclass::text in ('pg_proc', 'pg_rewrite', 'pg_policy')
     or not is_plain and classid::regclass::text not in ('pg_language', 'pg_am', 'pg_amproc', 'pg_type', 'pg_foreign_data_wrapper')`;
 
-/** Reads the catalog, reusing the last result `known` if no function has changed. Resolves with null if a query fails. */
-export async function readCatalog(query: InternalQuery, known: Catalog | null): Promise<Catalog | null> {
+/** Reads the catalog, reusing the last result `previous` if no function has changed. Resolves with null if a query fails. */
+export async function readCatalog(query: InternalQuery, previous: Catalog | null): Promise<Catalog | null> {
   const run = async (sql: string) => stateItemsIn((await query.run(rowsQuery(sql, settings))).messages);
-  const rows = await run(summary);
+  const rows = await run(summaryQuery);
   if (rows === null) return null;
   const defaults = rows
     .filter(({ what, name }) => what === "default" && isPlainName(name))
     .map(({ name }) => name);
   const { name: version = "", value: bytes = null } = rows.find(({ what }) => what === "version") ?? {};
-  if (known?.version === version) return { ...known, defaults };
+  if (previous?.version === version) return { ...previous, defaults };
   const graph = new CallGraph();
   // An odd count spreads OIDs better, since objects often take two or four.
   const pages = bytes === null ? 0 : Math.floor(Number(bytes) / pageBytes) | 1;
   for (let index = 0; index < pages; index++) {
-    const objects = await run(page(`::int8 % ${pages} = ${index}`));
+    const objects = await run(pageQuery(`::int8 % ${pages} = ${index}`));
     if (objects === null) return null;
     for (const object of objects) graph.add(object);
   }
   // A session keeps what a function has set after the function is dropped.
-  const settingNames = [...new Set([...(known?.settingNames ?? []), ...graph.settingNames])];
-  return { version, settingNames, defaults, words: graph.wordsByEffect() };
+  const settingNames = [...new Set([...(previous?.settingNames ?? []), ...graph.settingNames])];
+  return { version, settingNames, defaults, identifiersByEffect: graph.identifiersByEffect() };
 }
 
 class CallGraph {
@@ -118,43 +118,43 @@ class CallGraph {
     // The bytes of other names depend on the client's encoding.
     const caller = isAscii(name) ? lowerCase(name) : anyStatement;
     if (what === "calls") return this.#addCall(caller, lowerCase(value ?? ""));
-    const { words, assignments } = effectsOfBody(
+    const { identifiers, assignments } = effectsOfBody(
       Buffer.from(value ?? "", "base64").toString("latin1"),
       what === "trigger",
     );
     // Only the declared volatility shows whether a function writes: in PL/pgSQL, SELECT INTO is a read.
-    for (const word of words) if (word !== marker.writes) this.#addCall(caller, word);
+    for (const identifier of identifiers) if (identifier !== marker.writes) this.#addCall(caller, identifier);
     for (const { name: setting } of assignments)
-      if (setting?.includes(".")) this.settingNames.add(detached(setting));
+      if (setting?.includes(".")) this.settingNames.add(copyString(setting));
   }
 
   #addCall(caller: string, callee: string): void {
     this.#callers.set(callee, (this.#callers.get(callee) ?? new Set<string>()).add(caller));
   }
 
-  wordsByEffect(): Catalog["words"] {
+  identifiersByEffect(): Catalog["identifiersByEffect"] {
     return {
-      hidesState: this.#reaching(marker.hidesState),
-      hidesWarnings: this.#reaching(marker.hidesWarnings),
-      changesLevel: this.#reaching(marker.changesLevel),
-      writes: this.#reaching(marker.writes),
+      setsHiddenState: this.#transitiveCallersOf(marker.setsHiddenState),
+      hidesWarnings: this.#transitiveCallersOf(marker.hidesWarnings),
+      changesMessageLevel: this.#transitiveCallersOf(marker.changesMessageLevel),
+      writes: this.#transitiveCallersOf(marker.writes),
     };
   }
 
-  #reaching(effect: string): ReadonlySet<string> {
-    const words = new Set([effect]);
+  #transitiveCallersOf(effect: string): ReadonlySet<string> {
+    const callers = new Set([effect]);
     // The loop also visits the words that it adds.
-    for (const word of words) {
-      for (const caller of this.#callers.get(word) ?? []) words.add(caller);
+    for (const identifier of callers) {
+      for (const caller of this.#callers.get(identifier) ?? []) callers.add(caller);
       // The command tags of these statements already show that they write.
-      if (effect !== marker.writes) for (const alias of aliases.get(word) ?? []) words.add(alias);
+      if (effect !== marker.writes) for (const alias of aliases.get(identifier) ?? []) callers.add(alias);
     }
-    return words;
+    return callers;
   }
 }
 
 /** Assumed while the catalog cannot be read: only a statement's own text has effects, and any statement may write. */
-export const wordsWithoutCatalog: Catalog["words"] = {
-  ...new CallGraph().wordsByEffect(),
+export const identifiersWithoutCatalog: Catalog["identifiersByEffect"] = {
+  ...new CallGraph().identifiersByEffect(),
   writes: new Set([anyStatement]),
 };

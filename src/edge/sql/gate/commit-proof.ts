@@ -17,9 +17,9 @@ import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { calledFunction, valueIn } from "../../../host/postgres-messages.ts";
 import { internalStatement, sync } from "../continuity/wire.ts";
-import type { SessionStart } from "../protocol/startup-packet.ts";
-import { warningsSetting } from "../text/effects.ts";
-import { type Catalog, wordsWithoutCatalog } from "./catalog.ts";
+import type { StartupInfo } from "../protocol/startup-packet.ts";
+import { messageLevelSetting } from "../text/effects.ts";
+import { type Catalog, identifiersWithoutCatalog } from "./catalog.ts";
 import type { CatalogCache } from "./catalog-cache.ts";
 import { type InternalQuery, queryCancelled, retriesMax } from "./internal-query.ts";
 import type { StatementHistory } from "./statement-history.ts";
@@ -28,7 +28,7 @@ import type { StatementHistory } from "./statement-history.ts";
  * A configuration reload can change `client_min_messages` at any time. With a shorter validity, more writes wait 0.1 ms
  * for the gate to read it.
  */
-const levelValidForMs: SpanMs = 1000;
+const messageLevelValidForMs: SpanMs = 1000;
 /** Another PostgreSQL process delivers a cancel request, so it may hit a later statement. */
 const cancelWindowMs: SpanMs = 10_000;
 /**
@@ -44,15 +44,18 @@ const never = Number.NEGATIVE_INFINITY;
 const requestOf = (...statements: readonly string[]): Buffer =>
   Buffer.from(internalStatement(...statements).join("") + sync, "latin1");
 /** A call of `current_setting` leaves the client's last query in `pg_stat_activity`. SHOW needs no privilege. */
-const levelQueries = [calledFunction(2077, warningsSetting), requestOf(`show ${warningsSetting}`)];
+const messageLevelQueries = [
+  calledFunction(2077, messageLevelSetting),
+  requestOf(`show ${messageLevelSetting}`),
+];
 /** A commit waits for standbys only if its transaction has written WAL. After the rollback, logical decoding shows nothing of that. */
-const proofs = [
+const proofTransactions = [
   "pg_logical_emit_message(true, 'holdfast', ''::pg_catalog.text)",
   "lo_create(0::pg_catalog.oid)",
 ].map((call) =>
   requestOf(
     "begin isolation level read committed, read write",
-    `set local ${warningsSetting} = warning`,
+    `set local ${messageLevelSetting} = warning`,
     "set local statement_timeout = 0",
     "savepoint holdfast",
     `select pg_catalog.${call}`,
@@ -67,30 +70,30 @@ export interface ProvenSession {
   readonly query: InternalQuery;
   readonly catalog: CatalogCache;
   /** Forwards the held response. */
-  release(): void;
+  resumeForwarding(): void;
   /** Resets the connection: the outcome of the last statement is unknown. */
   destroy(): void;
 }
 
 export class CommitProof {
   readonly #session: ProvenSession;
-  readonly #start: Pick<SessionStart, "user" | "isReplication">;
+  readonly #startup: Pick<StartupInfo, "user" | "isReplication">;
   /** Whether the session received warnings when its `client_min_messages` was last read. */
   #warnings: "unknown" | "visible" | "hidden" = "unknown";
-  #levelReadAt: InstantMs = never;
+  #messageLevelReadAt: InstantMs = never;
   /** The arrival time of a cancel request that has not hit a statement yet. */
   #cancelledAt: InstantMs = never;
   #cancelTimer: NodeJS.Timeout | undefined;
   /** The query variants that PostgreSQL has not yet denied to this role. */
-  #levelQueries = levelQueries;
-  #proofs = proofs;
+  #messageLevelQueries = messageLevelQueries;
+  #proofTransactions = proofTransactions;
   #isInProgress = false;
   /** Whether the gate must hold the next request in order to read the level, because a pipeline may otherwise never be idle. */
   #isCheckOverdue = false;
 
-  constructor(session: ProvenSession, start: Pick<SessionStart, "user" | "isReplication">) {
+  constructor(session: ProvenSession, startup: Pick<StartupInfo, "user" | "isReplication">) {
     this.#session = session;
-    this.#start = start;
+    this.#startup = startup;
   }
 
   /** A response is held, and nothing is forwarded in either direction. */
@@ -101,28 +104,33 @@ export class CommitProof {
   /** PROOFSQL-2. */
   get forbidsPipelining(): boolean {
     return (
-      !this.#start.isReplication &&
-      (this.#isCheckOverdue || this.#mayHideWarnings || this.#mayBeCancelled || this.#uses("changesLevel"))
+      !this.#startup.isReplication &&
+      (this.#isCheckOverdue ||
+        this.#mayHideWarnings ||
+        this.#mayBeCancelled ||
+        this.#mayHaveEffect("changesMessageLevel"))
     );
   }
 
   get #mayHideWarnings(): boolean {
-    return this.#warnings !== "visible" || this.#session.catalog.isInvalid || this.#uses("hidesWarnings");
+    return (
+      this.#warnings !== "visible" || this.#session.catalog.isInvalid || this.#mayHaveEffect("hidesWarnings")
+    );
   }
 
   get #mayBeCancelled(): boolean {
     return this.#cancelledAt !== never && monotonicNow() < this.#cancelledAt + cancelWindowMs;
   }
 
-  #uses(effect: keyof Catalog["words"]): boolean {
+  #mayHaveEffect(effect: keyof Catalog["identifiersByEffect"]): boolean {
     const { history, catalog } = this.#session;
-    return history.uses((catalog.latest?.words ?? wordsWithoutCatalog)[effect]);
+    return history.uses((catalog.latest?.identifiersByEffect ?? identifiersWithoutCatalog)[effect]);
   }
 
   /** A cancel request for this session is about to reach PostgreSQL. */
   cancelRequested(): void {
     this.#cancelledAt = monotonicNow();
-    if (this.#isInProgress) this.#limitWait();
+    if (this.#isInProgress) this.#startProofTimeout();
   }
 
   /** A statement has failed with `query_canceled`, so the request cannot hit a commit any more. */
@@ -135,22 +143,22 @@ export class CommitProof {
    * `hasWriteTag`, see `ServerMessageScanner`.
    */
   mayForward(hasWriteTag: boolean): boolean {
-    if (this.#start.isReplication) return this.#mayForwardUnproven();
+    if (this.#startup.isReplication) return this.#mayForwardUnproven();
     const now = monotonicNow();
     const { catalog, history } = this.#session;
-    const isLevelOld = this.#levelReadAt + levelValidForMs <= now;
+    const isLevelOld = this.#messageLevelReadAt + messageLevelValidForMs <= now;
     const needsCheck =
       this.forbidsPipelining ||
-      catalog.isDue(this.#start.user, now) ||
-      (isLevelOld && (hasWriteTag || this.#uses("writes")));
+      catalog.needsRefresh(this.#startup.user, now) ||
+      (isLevelOld && (hasWriteTag || this.#mayHaveEffect("writes")));
     if (needsCheck) void this.#check(hasWriteTag);
-    else history.endRound();
+    else history.endBusyPeriod();
     return !needsCheck;
   }
 
   /** Checks a response that ends a transaction while the next one is open or in flight. Returns false if the session was closed. */
   mayForwardWhileBusy(): boolean {
-    this.#isCheckOverdue = this.#levelReadAt + levelValidForMs <= monotonicNow();
+    this.#isCheckOverdue = this.#messageLevelReadAt + messageLevelValidForMs <= monotonicNow();
     return this.#mayForwardUnproven();
   }
 
@@ -161,7 +169,7 @@ export class CommitProof {
     return false;
   }
 
-  #limitWait(): void {
+  #startProofTimeout(): void {
     this.#cancelTimer ??= setTimeout(() => this.#session.destroy(), proofTimeoutMs);
   }
 
@@ -169,34 +177,35 @@ export class CommitProof {
     this.#isInProgress = true;
     this.#isCheckOverdue = false;
     const cancelledAt = this.#cancelledAt;
-    if (this.#mayBeCancelled) this.#limitWait();
+    if (this.#mayBeCancelled) this.#startProofTimeout();
     const isConfirmed = await this.#confirm(hasWriteTag);
     clearTimeout(this.#cancelTimer);
     this.#cancelTimer = undefined;
     if (!isConfirmed) return this.#session.destroy();
     if (this.#cancelledAt === cancelledAt) this.#cancelledAt = never;
     this.#isInProgress = false;
-    this.#session.history.endRound();
-    this.#session.release();
+    this.#session.history.endBusyPeriod();
+    this.#session.resumeForwarding();
   }
 
   /** PROOFSQL-1. */
   async #confirm(hasWriteTag: boolean): Promise<boolean> {
     const before = this.#warnings;
     const mayBeCancelled = this.#mayBeCancelled;
-    await this.#readLevel();
+    await this.#readMessageLevel();
     const hasCatalog = await this.#refreshCatalog();
-    const wasVisible = before === "visible" || (before === "unknown" && !this.#uses("changesLevel"));
+    const wasVisible =
+      before === "visible" || (before === "unknown" && !this.#mayHaveEffect("changesMessageLevel"));
     const mayBeHidden = !wasVisible || (!hasCatalog && hasWriteTag) || this.#mayHideWarnings;
-    if (!mayBeCancelled && !(mayBeHidden && (hasWriteTag || this.#uses("writes")))) return true;
+    if (!mayBeCancelled && !(mayBeHidden && (hasWriteTag || this.#mayHaveEffect("writes")))) return true;
     const outcome = await this.#prove();
     return outcome === "proven" || (outcome === "not-permitted" && !(mayBeCancelled && mayBeHidden));
   }
 
-  async #readLevel(): Promise<void> {
+  async #readMessageLevel(): Promise<void> {
     this.#warnings = "unknown";
-    for (const request of this.#levelQueries) {
-      this.#levelReadAt = monotonicNow();
+    for (const request of this.#messageLevelQueries) {
+      this.#messageLevelReadAt = monotonicNow();
       const { messages, error } = await this.#session.query.run(request);
       const result = messages.find(({ type }) => type === "V" || type === "D");
       if (result !== undefined) {
@@ -205,30 +214,30 @@ export class CommitProof {
         this.#warnings = level === "error" ? "hidden" : "visible";
       }
       if (!notPermitted.includes(error ?? "")) return;
-      this.#levelQueries = this.#levelQueries.slice(1);
+      this.#messageLevelQueries = this.#messageLevelQueries.slice(1);
     }
   }
 
   /** Reads the catalog if that is due. Resolves with false if another session is reading it and takes too long. */
   async #refreshCatalog(): Promise<boolean> {
     const { catalog, query } = this.#session;
-    const { user } = this.#start;
-    if (!catalog.isDue(user, monotonicNow())) return true;
-    if (catalog.reading === null) await catalog.read(query, user);
-    else await Promise.race([catalog.reading, pause(catalogWaitMaxMs, undefined, { ref: false })]);
-    return catalog.reading === null;
+    const { user } = this.#startup;
+    if (!catalog.needsRefresh(user, monotonicNow())) return true;
+    if (catalog.pendingRead === null) await catalog.read(query, user);
+    else await Promise.race([catalog.pendingRead, pause(catalogWaitMaxMs, undefined, { ref: false })]);
+    return catalog.pendingRead === null;
   }
 
   async #prove(): Promise<"proven" | "not-permitted" | "failed"> {
     const { query } = this.#session;
     for (let retries = 0; retries <= retriesMax; ) {
-      const [proof] = this.#proofs;
+      const [proof] = this.#proofTransactions;
       if (proof === undefined) return "not-permitted";
       const { error, messages } = await query.run(proof, 0);
       if (error === null) return "proven";
       const isIdle = messages.at(-1)?.body.toString() === "I";
       if (!isIdle && (await query.run(rollback)).error !== null) break;
-      if (notPermitted.includes(error)) this.#proofs = this.#proofs.slice(1);
+      if (notPermitted.includes(error)) this.#proofTransactions = this.#proofTransactions.slice(1);
       else if (error === queryCancelled) retries++;
       else break;
     }

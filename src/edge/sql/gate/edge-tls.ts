@@ -5,7 +5,7 @@ import { TlsAcceptor } from "../../../host/trust/accept-tls.ts";
 import type { LiveTrust } from "../../../host/trust/live-trust.ts";
 import { identityMismatch, peerOf } from "../../../host/trust/peer.ts";
 import { reset } from "../../clients/reset.ts";
-import { handshakeIn, retiredForMs } from "../gate-dialer.ts";
+import { handshakeIn, retiredCaGraceMs } from "../gate-dialer.ts";
 import { closeGracefully, fatal } from "../session-end.ts";
 
 /** Limit on concurrent handshakes, each of up to 10 s. Further connections are reset and retried, so a lower limit slows down bursts. */
@@ -14,23 +14,23 @@ const handshakesMax = 1000;
 export class EdgeTls {
   readonly #trust: LiveTrust;
   readonly #onEdge: (client: TLSSocket, tcpSocket: Socket) => void;
-  readonly #onRetired: (clients: ReadonlySet<Socket>) => void;
+  readonly #onCaRetired: (clients: ReadonlySet<Socket>) => void;
   readonly #handshakesMax: number;
   /** The TCP connections whose handshake is in progress, by peer address. */
   readonly #handshakes = new Map<string, Socket>();
   readonly #unsubscribe: () => void;
   #acceptor: TlsAcceptor | null = null;
 
-  /** `onRetired`: these connections will be closed soon, because their CA was retired (GATETLS-4). */
+  /** `onCaRetired`: these connections will be closed soon, because their CA was retired (GATETLS-4). */
   constructor(
     trust: LiveTrust,
     onEdge: (client: TLSSocket, tcpSocket: Socket) => void,
-    onRetired: (clients: ReadonlySet<Socket>) => void = () => undefined,
+    onCaRetired: (clients: ReadonlySet<Socket>) => void = () => undefined,
     concurrentMax = handshakesMax,
   ) {
     this.#trust = trust;
     this.#onEdge = onEdge;
-    this.#onRetired = onRetired;
+    this.#onCaRetired = onCaRetired;
     this.#handshakesMax = concurrentMax;
     this.#updateAcceptor();
     this.#unsubscribe = trust.onChange(() => this.#updateAcceptor());
@@ -68,17 +68,17 @@ export class EdgeTls {
     if (credentials === null) this.#acceptor = null;
     else if (this.#acceptor === null)
       this.#acceptor = new TlsAcceptor(credentials, (client) => this.#verify(client));
-    else this.#retire(this.#acceptor.replace(credentials));
+    else this.#closeAfterGracePeriod(this.#acceptor.replace(credentials));
   }
 
   /** GATETLS-4 */
-  #retire(clients: readonly TLSSocket[]): void {
+  #closeAfterGracePeriod(clients: readonly TLSSocket[]): void {
     if (clients.length === 0) return;
-    this.#onRetired(new Set(clients));
+    this.#onCaRetired(new Set(clients));
     const end = () => {
       for (const client of clients) client.destroy();
     };
-    setTimeout(end, retiredForMs).unref();
+    setTimeout(end, retiredCaGraceMs).unref();
   }
 
   #verify(client: TLSSocket): void {

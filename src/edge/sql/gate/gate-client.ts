@@ -1,8 +1,8 @@
 /** A client's connection to a gate: its TLS negotiation, its first packet, and whether a write to it is blocked. */
 import type { Socket } from "node:net";
-import { ClientOpening, type OpeningStep } from "../protocol/client-opening.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
 import { encryptionDeclined, type SqlTls, tlsAccepted } from "../protocol/sql-tls.ts";
+import { StartupParser, type StartupStep } from "../protocol/startup-parser.ts";
 import { send } from "../send.ts";
 
 /** The timeout for the startup packet. PostgreSQL's `authentication_timeout` is 60 s. */
@@ -24,7 +24,7 @@ export class GateClient {
   readonly tcpSocket: Socket;
   /** The socket that carries the protocol: the TCP connection itself, or TLS over it. */
   socket: Socket;
-  readonly opening: ClientOpening;
+  readonly startupParser: StartupParser;
   /** SESSION-2. The kernel has not accepted the last write yet. */
   isBlocked = false;
   readonly #tls: SqlTls | null;
@@ -34,7 +34,7 @@ export class GateClient {
   constructor(socket: Socket, tcpSocket: Socket, tls: SqlTls | null, events: ClientEvents) {
     this.socket = socket;
     this.tcpSocket = tcpSocket;
-    this.opening = new ClientOpening(tls !== null);
+    this.startupParser = new StartupParser(tls !== null);
     this.#tls = tls;
     this.#events = events;
     this.#timer = setTimeout(events.failed, firstPacketMs);
@@ -45,13 +45,13 @@ export class GateClient {
 
   /** Whether the first bytes can be from a PostgreSQL client. The length of its first packet begins with a zero. */
   get speaksPostgres(): boolean {
-    const { bytes, isSecure, packet } = this.opening;
+    const { bytes, isSecure, packet } = this.startupParser;
     return bytes[0] === 0 || (this.#tls !== null && !isSecure && packet.kind === "handshake");
   }
 
   /** Responds to encryption requests. Returns the startup packet or cancel request once it is complete. */
-  negotiate(): Extract<OpeningStep, { readonly packet: Buffer }> | null {
-    const step = this.opening.next();
+  negotiate(): Extract<StartupStep, { readonly packet: Buffer }> | null {
+    const step = this.startupParser.next();
     switch (step.kind) {
       case "incomplete":
         if (this.socket.readableEnded) this.#events.failed();

@@ -5,6 +5,15 @@ import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import type { GateCommand, GateState, GateVerdict } from "../../../core/sql/gate.ts";
 
+/** What a gate forwards at an instant. The values appear in the edge's admin API. */
+export const forwarding = {
+  everything: "pass",
+  /** The gate is draining. */
+  inProgressOnly: "finish",
+  paused: "hold",
+  closed: "cut",
+} as const satisfies Record<string, GateVerdict>;
+
 export interface GateConfig {
   readonly member: string;
   /** The member's data store. A routing table with a higher epoch for it closes the gate (SAFE-5). */

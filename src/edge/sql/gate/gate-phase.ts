@@ -1,6 +1,6 @@
 /** The phases of a session at a gate, and the error that its client may get in each. These functions do no I/O. */
 import type { ProtocolState } from "../protocol/postgres-wire.ts";
-import { noSession, notExecuted, rolledBack } from "../session-end.ts";
+import { notExecuted, rolledBack, sessionNotStarted } from "../session-end.ts";
 
 export type GatePhase =
   /** The startup packet has not been forwarded yet. */
@@ -21,21 +21,21 @@ export function isLoggedIn(phase: GatePhase): boolean {
 }
 
 /** An early login that holds the login permit, or waits for it (`login-queue.ts`). */
-export function isQueuedEarlyLogin(phase: GatePhase): boolean {
+export function isQueuedPrePromotionLogin(phase: GatePhase): boolean {
   return phase === "awaiting-permit" || phase === "restoring";
 }
 
 /** The phase after a response was forwarded. */
 export function phaseAfterResponse(
   phase: GatePhase,
-  { hasStarted, isBusy }: Pick<ProtocolState, "hasStarted" | "isBusy">,
+  { isLoginComplete, isBusy }: Pick<ProtocolState, "isLoginComplete" | "isBusy">,
 ): GatePhase {
   switch (phase) {
     case "startup-sent":
     case "logging-in":
-      return hasStarted ? "active" : "logging-in";
+      return isLoginComplete ? "active" : "logging-in";
     case "awaiting-permit":
-      return hasStarted ? "restoring" : "awaiting-permit";
+      return isLoginComplete ? "restoring" : "awaiting-permit";
     case "restoring":
       return isBusy ? "restoring" : "active";
     case "opening":
@@ -64,5 +64,5 @@ export function finalErrorIn(
     if (!hasAllResponses) return null;
     return isInTransaction ? rolledBack : notExecuted;
   }
-  return phase === "logging-in" && isBetweenResponses && !mayBeClosing ? noSession : null;
+  return phase === "logging-in" && isBetweenResponses && !mayBeClosing ? sessionNotStarted : null;
 }

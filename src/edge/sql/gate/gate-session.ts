@@ -28,23 +28,24 @@ import { withLocalDelivery } from "../local-socket.ts";
 import { ClientMessageQueue } from "../protocol/client-messages.ts";
 import {
   backendKeyIn,
+  endsWithReadyForQuery,
   isAuthRequest,
   isPasswordMessage,
-  isReady,
   ProtocolState,
 } from "../protocol/postgres-wire.ts";
 import { bufferedMaxBytes } from "../protocol/resend-buffer.ts";
-import { originIn, startOf, withApplicationName } from "../protocol/startup-packet.ts";
+import { originIn, parseStartup, withApplicationName } from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
 import { backendExited, closeGracefully, lingerMs } from "../session-end.ts";
 import type { CatalogCache } from "./catalog-cache.ts";
 import { CommitProof } from "./commit-proof.ts";
 import { GateClient } from "./gate-client.ts";
+import { forwarding } from "./gate-control.ts";
 import {
   finalErrorIn,
   type GatePhase,
   isLoggedIn,
-  isQueuedEarlyLogin,
+  isQueuedPrePromotionLogin,
   phaseAfterResponse,
 } from "./gate-phase.ts";
 import { InternalQuery } from "./internal-query.ts";
@@ -78,7 +79,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   readonly identity: SessionIdentity;
   #reporter: StateReporter | null = null;
   /** This connection carries a cancel request, which waits until its session is found. */
-  #isRedirecting = false;
+  #isRoutingCancel = false;
 
   constructor(client: Socket, target: Address, owner: SessionOwner<GateSession>, tcpSocket = client) {
     this.isLocal = client.remoteAddress === client.localAddress;
@@ -131,11 +132,11 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   /** EARLY-3. This session logged in at a standby ahead of a switchover (an early login), and that member is primary now. */
-  join(owner: SessionOwner<GateSession>): void {
+  transferTo(owner: SessionOwner<GateSession>): void {
     this.#owner = owner;
-    this.#reporter?.join(owner);
+    this.#reporter?.transferTo(owner);
     if (!this.#responses.isEmpty) this.#phase = "awaiting-permit";
-    this.release();
+    this.resumeForwarding();
   }
 
   get summary(): SessionInfo {
@@ -151,7 +152,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     const withinMs = Math.min(lingerMs, deadline - monotonicNow());
     if (withinMs <= 0) return this.destroy();
     this.#client.socket.write(finalError);
-    this.#end();
+    this.#markClosed();
     closeGracefully(this.#client.socket, withinMs);
     if (this.#server !== null) reset(this.#server);
   }
@@ -172,8 +173,8 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   // --- for the state reporter, the commit proof and the response queue ---
 
-  get passedBytes(): number {
-    return this.#requests.passedBytes;
+  get forwardedBytes(): number {
+    return this.#requests.forwardedBytes;
   }
 
   get isIdle(): boolean {
@@ -189,7 +190,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   get hasMoved(): boolean {
-    return this.identity.originalKey !== null;
+    return this.identity.clientCancelKey !== null;
   }
 
   get isActive(): boolean {
@@ -215,10 +216,10 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.#server?.resume();
   }
 
-  /** Sends the edge a `MoveOffer`: the session's state, which it can restore at another member. */
-  offer(offer: Buffer): boolean {
+  /** Sends the edge a `StateReport`: the session's state, which it can restore at another member. */
+  sendStateReport(report: Buffer): boolean {
     // Notifications that arrived during the state query go first.
-    const messages = Buffer.concat([...this.#responses.unchecked, offer]);
+    const messages = Buffer.concat([...this.#responses.unchecked, report]);
     // SESSION-1: nothing may run between this check and the write.
     if (this.#owner.sendDeadline() <= monotonicNow()) return false;
     this.#client.send(messages);
@@ -240,17 +241,17 @@ export class GateSession implements ReportedSession, RespondingSession {
   /** Resets both connections, which discards what is buffered here and in the kernel (SAFE-4). */
   destroy(): void {
     if (this.isClosed) return;
-    this.#end();
+    this.#markClosed();
     reset(this.#client.tcpSocket);
     if (this.#server !== null) reset(this.#server);
   }
 
   /** Forwards held bytes as far as that is permitted now. */
-  release(): void {
+  resumeForwarding(): void {
     if (this.isClosed) return;
     if (
-      isQueuedEarlyLogin(this.#phase) &&
-      this.#owner.verdict() === "pass" &&
+      isQueuedPrePromotionLogin(this.#phase) &&
+      this.#owner.forwardingMode() === forwarding.everything &&
       !this.#owner.tryAcquireLoginPermit(this)
     )
       return;
@@ -258,7 +259,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.#flushToClient();
   }
 
-  #end(): void {
+  #markClosed(): void {
     this.#phase = "closed";
     this.#client.stopTimer();
     this.#reporter?.end();
@@ -267,27 +268,28 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   #mayForward(): boolean {
-    const verdict = this.#owner.verdict();
-    if (verdict === "cut") this.destroy();
+    const mode = this.#owner.forwardingMode();
+    if (mode === forwarding.closed) this.destroy();
     // SESSION-8.
     if (this.#isHeld) return false;
-    return verdict === "pass" || (verdict === "finish" && this.#hasWorkInProgress);
+    return mode === forwarding.everything || (mode === forwarding.inProgressOnly && this.#hasWorkInProgress);
   }
 
   /** A drain also lets notifications reach an idle session. With one held back, its state could never be queried. */
   #maySend(): boolean {
     return (
-      this.#mayForward() || (this.#protocol.isIdle && !this.#isHeld && this.#owner.verdict() === "finish")
+      this.#mayForward() ||
+      (this.#protocol.isIdle && !this.#isHeld && this.#owner.forwardingMode() === forwarding.inProgressOnly)
     );
   }
 
   /** SESSION-8. */
   get #isHeld(): boolean {
-    return this.#isQueried || this.#reporter?.mayBeMoving === true;
+    return this.#isInternalQueryRunning || this.#reporter?.mayBeMoving === true;
   }
 
   /** The gate is running a query of its own in the session. */
-  get #isQueried(): boolean {
+  get #isInternalQueryRunning(): boolean {
     return this.proof?.isInProgress || this.#reporter?.holdsRequests === true;
   }
 
@@ -300,24 +302,24 @@ export class GateSession implements ReportedSession, RespondingSession {
   /** SESSION-5. An encryption request gets a response only from a primary (SESSION-4). */
   #mayLogIn(): boolean {
     if (isLoggedIn(this.#phase) || !this.#owner.mayLogIn()) return false;
-    return this.#phase !== "opening" || this.#client.opening.packet.kind === "start";
+    return this.#phase !== "opening" || this.#client.startupParser.packet.kind === "start";
   }
 
   /** Statements keep running during a drain. A cancel request that waited for its end would hit a later one. */
   #mayCancel(): boolean {
-    const isCancel = this.#phase === "opening" && this.#client.opening.packet.kind === "cancel";
-    return isCancel && this.#owner.verdict() === "finish";
+    const isCancel = this.#phase === "opening" && this.#client.startupParser.packet.kind === "cancel";
+    return isCancel && this.#owner.forwardingMode() === forwarding.inProgressOnly;
   }
 
   #fromClient(chunk: Buffer): void {
     if (this.isClosed) return;
     if (this.#phase !== "opening") this.#requests.add(chunk);
     else {
-      this.#client.opening.append(chunk);
-      const { bytes } = this.#client.opening;
+      this.#client.startupParser.append(chunk);
+      const { bytes } = this.#client.startupParser;
       // Only a PostgreSQL client gets a connection to PostgreSQL. This may be the greeting of an edge.
       if (!this.#client.speaksPostgres) {
-        if (this.#owner.tryAccept(this.#client.socket, bytes, this.#client.tcpSocket)) this.#end();
+        if (this.#owner.tryAccept(this.#client.socket, bytes, this.#client.tcpSocket)) this.#markClosed();
         else this.destroy();
         return;
       }
@@ -334,13 +336,13 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   #flushToServer(): void {
     if (this.isClosed) return;
-    if (this.#isRedirecting) return void this.#client.socket.pause();
+    if (this.#isRoutingCancel) return void this.#client.socket.pause();
     const isReady = this.#server !== null && !this.#server.connecting && !this.#server.writableNeedDrain;
     const mayForward = this.#mayForward();
     if (this.isClosed) return;
     const mayContinue = mayForward || this.#mayLogIn() || this.#mayCancel();
     if (!mayContinue || !isReady) {
-      if (this.#client.opening.bytes.length + this.#requests.bufferedBytes > 0) this.#pauseClient();
+      if (this.#client.startupParser.bytes.length + this.#requests.bufferedBytes > 0) this.#pauseClient();
       if (mayContinue && this.#server === null && this.#owner.tryAcquireLoginPermit(this))
         this.#server = this.#connect();
       return;
@@ -352,7 +354,7 @@ export class GateSession implements ReportedSession, RespondingSession {
       return;
     }
     for (let next = this.#requests.next; next !== null; next = this.#requests.next) {
-      const isPassword = !this.#protocol.hasStarted && next[0] === passwordMessage;
+      const isPassword = !this.#protocol.isLoginComplete && next[0] === passwordMessage;
       if ((!mayForward && !isPasswordMessage(next)) || (!isPassword && this.#mustWait())) {
         this.#client.socket.pause();
         return;
@@ -369,11 +371,11 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   /** Whether the next message of the client must wait for a response. */
-  readonly #mustWait = (): boolean => this.#mustCatchUp || this.#mustAwaitCommitProof;
+  readonly #mustWait = (): boolean => this.#mustAwaitWalReplay || this.#mustAwaitCommitProof;
 
   /** STATEQUERY-2. The gate cannot query inside a transaction, and PostgreSQL does not respond to an incomplete request. */
-  get #mustCatchUp(): boolean {
-    if (!this.#reporter?.isBehind || !this.#protocol.isBetweenRequests) return false;
+  get #mustAwaitWalReplay(): boolean {
+    if (!this.#reporter?.needsReplayCheck || !this.#protocol.isBetweenRequests) return false;
     return !this.#protocol.hasAllResponses || !this.#protocol.isInTransaction;
   }
 
@@ -381,7 +383,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   get #mustAwaitCommitProof(): boolean {
     const protocol = this.#protocol;
     if (!protocol.isBetweenRequests || protocol.hasAllResponses || protocol.isCopying) return false;
-    return !isQueuedEarlyLogin(this.#phase) && this.proof?.forbidsPipelining === true;
+    return !isQueuedPrePromotionLogin(this.#phase) && this.proof?.forbidsPipelining === true;
   }
 
   #connect(): Socket {
@@ -403,7 +405,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     if (this.query.isPending) return this.query.receive(chunk);
     this.#responses.add(chunk);
     this.#flushToClient();
-    if (!this.#owner.isEarly || !isReady(chunk)) return;
+    if (!this.#owner.isBeforePromotion || !endsWithReadyForQuery(chunk)) return;
     this.#reporter?.warmUp();
     this.#server?.resume();
   }
@@ -413,15 +415,15 @@ export class GateSession implements ReportedSession, RespondingSession {
     const first = this.#client.negotiate();
     if (first === null) return false;
     this.#phase = "startup-sent";
-    if (first.kind === "cancel") void this.#cancel(first.packet);
-    else this.#start(first.packet, first.rest);
+    if (first.kind === "cancel") void this.#forwardCancel(first.packet);
+    else this.#forwardStartup(first.packet, first.rest);
     return first.kind === "start" && !this.isClosed;
   }
 
-  async #cancel(packet: Buffer): Promise<void> {
-    this.#isRedirecting = true;
+  async #forwardCancel(packet: Buffer): Promise<void> {
+    this.#isRoutingCancel = true;
     const request = await this.#owner.redirectCancel(packet);
-    this.#isRedirecting = false;
+    this.#isRoutingCancel = false;
     if (request === null || this.isClosed) return this.destroy();
     this.#server?.write(request);
     this.#owner.awaitsServer(this);
@@ -429,31 +431,31 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   /** `rest`: what the client has sent after the startup packet. */
-  #start(packet: Buffer, rest: Buffer): void {
+  #forwardStartup(packet: Buffer, rest: Buffer): void {
     this.identity.origin = originIn(packet) ?? this.identity.origin;
-    const start = startOf(packet);
+    const startup = parseStartup(packet);
     // Any other client would mistake the standby for the primary.
-    if (this.#owner.isForReaders && !start.onlyReads) return this.destroy();
-    this.identity.originalKey = start.originalKey;
-    this.#database = start.database;
-    if (!this.#owner.isForReaders) this.proof = new CommitProof(this, start);
-    if (start.canMove) this.#reporter = new StateReporter(this, this.#owner, start);
+    if (this.#owner.isForReaders && !startup.onlyReads) return this.destroy();
+    this.identity.clientCancelKey = startup.clientCancelKey;
+    this.#database = startup.database;
+    if (!this.#owner.isForReaders) this.proof = new CommitProof(this, startup);
+    if (startup.canMove) this.#reporter = new StateReporter(this, this.#owner, startup);
     if (this.identity.hostName !== null) this.#owner.edgeConnected(this.identity.hostName);
-    this.#server?.write(withApplicationName(start.rest, this.identity.origin));
+    this.#server?.write(withApplicationName(startup.serverPacket, this.identity.origin));
     this.#owner.awaitsServer(this);
     if (rest.length > 0) this.#requests.add(rest);
   }
 
   #flushToClient(): void {
     let hasSent = false;
-    let hasChanged = false;
+    let hasBecomeIdle = false;
     while (!this.isClosed && !this.#responses.isEmpty) {
       const chunk = this.#responses.peek();
       if (chunk === null) return;
       // SESSION-1: nothing may run between this check and the write.
       if (this.#client.isBlocked || !(this.#maySend() || (this.#mayLogIn() && isAuthRequest(chunk)))) {
         // STATEQUERY-1, PROOFSQL-1: the response to the gate's own query must still be read.
-        if (!this.#isQueried) this.#server?.pause();
+        if (!this.#isInternalQueryRunning) this.#server?.pause();
         // A login that is held must not keep other sessions waiting for the login permit.
         if (!isLoggedIn(this.#phase)) this.#owner.releaseLoginPermit(this);
         return;
@@ -466,11 +468,11 @@ export class GateSession implements ReportedSession, RespondingSession {
       const wasBusy = this.#hasWorkInProgress;
       this.#protocol.fromServer(chunk);
       if (this.#phase !== "active") this.#advanceLogin(chunk);
-      hasChanged ||= wasBusy && !this.#hasWorkInProgress;
+      hasBecomeIdle ||= wasBusy && !this.#hasWorkInProgress;
     }
     if (this.isClosed || this.#client.isBlocked) return;
     if (hasSent) this.#reporter?.responseSent();
-    if (hasChanged) this.#owner.changed();
+    if (hasBecomeIdle) this.#owner.activityChanged();
     // STATEQUERY-2, PROOFSQL-2: the next request may have waited for this response.
     if (hasSent && this.#requests.bufferedBytes > 0) this.#flushToServer();
     if (this.#server?.readableEnded || this.#server?.destroyed) this.#finish();
@@ -490,14 +492,14 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.#flushToClient();
     this.#reporter?.responseSent();
     this.#flushToServer();
-    this.#owner.changed();
+    this.#owner.activityChanged();
   }
 
   /** PostgreSQL has closed the connection, and all its messages were forwarded. `hasMoved`: the edge has accepted an offer instead. */
   #finish(hasMoved = false): void {
     const finalError = this.#finalError() ?? this.#exitNotice();
     if (finalError !== null) return this.close(finalError);
-    this.#end();
+    this.#markClosed();
     this.#client.socket.destroySoon();
     if (hasMoved && this.#server !== null) this.#owner.moved(this.#server);
     else this.#server?.destroy();

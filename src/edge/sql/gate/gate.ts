@@ -19,16 +19,17 @@ import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import { EdgeLiveness } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
-import { EarlyLogins } from "./early-logins.ts";
 import { EdgeTls } from "./edge-tls.ts";
-import type {
-  GateConfig,
-  GateControl,
-  GateCounts,
-  GateSiblings,
-  GateUpdate,
-  ReadersOrder,
+import {
+  forwarding,
+  type GateConfig,
+  type GateControl,
+  type GateCounts,
+  type GateSiblings,
+  type GateUpdate,
+  type ReadersOrder,
 } from "./gate-control.ts";
+import { PrePromotionLogins } from "./pre-promotion-logins.ts";
 import { SessionGroup } from "./session-group.ts";
 
 /** A session's state is reported after this idle time. A shorter time lets more sessions survive a failover, but adds load. */
@@ -37,7 +38,7 @@ const reportEveryMs = 2000;
 const reportsAtOnceMax = 20;
 
 /** How long read-only sessions have to leave a member that is being promoted. Writes wait meanwhile. */
-const leaveWithinMs: SpanMs = 400;
+const readerDrainTimeoutMs: SpanMs = 400;
 
 export interface GateOrders {
   readonly writers: GateState;
@@ -47,11 +48,11 @@ export interface GateOrders {
 export class MemberGate implements GateControl {
   readonly config: GateConfig;
   readonly #server: Server;
-  readonly #edges: EdgeLiveness;
+  readonly #edgeLiveness: EdgeLiveness;
   /** The sessions that use the member as a primary. */
   readonly writers: SessionGroup;
   readonly #readers: SessionGroup;
-  readonly #earlyLogins: EarlyLogins;
+  readonly #prePromotionLogins: PrePromotionLogins;
   readonly #edgeTls: EdgeTls;
   readonly #metrics: Metrics;
   readonly #removeGauges: () => void;
@@ -71,7 +72,7 @@ export class MemberGate implements GateControl {
     trust = new LiveTrust(null),
     siblings?: GateSiblings,
   ) {
-    this.#edges = new EdgeLiveness((region) => siblings?.share({ kind: "edge-heard", region }));
+    this.#edgeLiveness = new EdgeLiveness((region) => siblings?.share({ kind: "edge-heard", region }));
     this.config = config;
     this.#metrics = metrics;
     const edgeTls = new EdgeTls(
@@ -82,16 +83,16 @@ export class MemberGate implements GateControl {
       },
     );
     const edges = {
-      recordHeartbeat: (region: RegionName) => this.#edges.recordHeartbeat(region),
+      recordHeartbeat: (region: RegionName) => this.#edgeLiveness.recordHeartbeat(region),
       tryAccept: (socket: Socket, firstBytes: Buffer, tcpSocket: Socket) =>
         edgeTls.tryAccept(socket, firstBytes) ||
-        this.#edges.tryAccept(socket, firstBytes) ||
-        (!this.#isPrimary && this.#earlyLogins.tryAccept(socket, firstBytes, tcpSocket)),
+        this.#edgeLiveness.tryAccept(socket, firstBytes) ||
+        (!this.#isPrimary && this.#prePromotionLogins.tryAccept(socket, firstBytes, tcpSocket)),
     };
     this.#edgeTls = edgeTls;
     const common = { member: config.member, target: config.target, tls, edges, metrics, siblings };
-    this.#earlyLogins = new EarlyLogins(
-      { ...common, isForReaders: false, isEarly: true },
+    this.#prePromotionLogins = new PrePromotionLogins(
+      { ...common, isForReaders: false, isBeforePromotion: true },
       (socket, firstBytes) => edgeTls.tryAccept(socket, firstBytes),
     );
     this.writers = new SessionGroup({
@@ -114,7 +115,7 @@ export class MemberGate implements GateControl {
   }
 
   get state(): GateControl["state"] {
-    return { ...this.writers.state, verdict: this.writers.verdict() };
+    return { ...this.writers.state, verdict: this.writers.forwardingMode() };
   }
 
   counts(): GateCounts {
@@ -171,38 +172,44 @@ export class MemberGate implements GateControl {
   }
 
   learn(update: GateUpdate): void {
-    if (update.kind === "edge-heard") this.#edges.recordLocally(update.region);
+    if (update.kind === "edge-heard") this.#edgeLiveness.recordLocally(update.region);
     else for (const group of [this.writers, this.#readers]) group.catalogOf(update.database).invalidate();
   }
 
   order(command: GateCommand, lostRegions: readonly RegionName[] = []): string {
     if (this.writers.state.epoch <= command.epoch) this.#closeReaders();
-    const outcome = this.writers.order(command);
+    const outcome = this.writers.applyCommand(command);
     if (outcome.kind === "refused") return outcome.because;
-    if (this.#isPrimary) this.#earlyLogins.transferTo(this.writers);
+    if (this.#isPrimary) this.#prePromotionLogins.transferTo(this.writers);
     this.#closeSessionsOfLostRegions(lostRegions);
     return "";
   }
 
-  async orderReaders({ epoch, until, leave }: ReadersOrder): Promise<string> {
+  async orderReaders({ epoch, until, leave: shouldDrain }: ReadersOrder): Promise<string> {
     if (until <= monotonicNow()) {
-      if (leave && this.#readers.sessions.size > 0) await this.#readers.untilEmpty(leaveWithinMs);
+      if (shouldDrain && this.#readers.sessions.size > 0)
+        await this.#readers.untilEmpty(readerDrainTimeoutMs);
       this.#closeReaders();
       return "";
     }
     const { state } = this.writers;
     if (epoch < state.epoch)
       return `epoch ${epoch} is below ${state.epoch}, which this gate has already seen`;
-    if (this.writers.verdict() !== "cut")
+    if (this.writers.forwardingMode() !== forwarding.closed)
       return "clients write through this gate, because its member is the primary";
-    this.#readers.order({ epoch: 0, mode: leave ? "hold" : "open", holdAt: until, cutAt: until });
-    if (leave) void this.#readers.drain(0);
+    this.#readers.applyCommand({
+      epoch: 0,
+      mode: shouldDrain ? "hold" : "open",
+      holdAt: until,
+      cutAt: until,
+    });
+    if (shouldDrain) void this.#readers.drain(0);
     return "";
   }
 
   #closeReaders(): void {
-    if (this.#readers.verdict() === "cut") return;
-    this.#readers.order({ epoch: 0, mode: "closed", holdAt: 0, cutAt: 0 });
+    if (this.#readers.forwardingMode() === forwarding.closed) return;
+    this.#readers.applyCommand({ epoch: 0, mode: "closed", holdAt: 0, cutAt: 0 });
   }
 
   /**
@@ -210,7 +217,7 @@ export class MemberGate implements GateControl {
    * keeps its sessions, even if its agent is down.
    */
   #closeSessionsOfLostRegions(regions: readonly RegionName[]): void {
-    const lost = regions.filter((region) => this.#edges.isSilent(region));
+    const lost = regions.filter((region) => this.#edgeLiveness.isSilent(region));
     if (lost.length === 0) return;
     for (const session of this.writers.sessions)
       if (session.identity.hostName !== null && lost.includes(session.identity.hostName)) {
@@ -228,22 +235,22 @@ export class MemberGate implements GateControl {
       else resolve();
       this.writers.close();
       this.#readers.close();
-      this.#earlyLogins.close();
+      this.#prePromotionLogins.close();
       this.#edgeTls.close();
-      this.#edges.close();
+      this.#edgeLiveness.close();
     });
   }
 
   /** A standby that is draining accepts no new readers. `tcpSocket` is the TCP connection below a TLS client. */
   admit(client: Socket, tcpSocket = client): void {
     const group = this.#isPrimary ? this.writers : this.#readers;
-    if (!this.#isPrimary && group.verdict() !== "pass")
-      return this.#earlyLogins.awaitGreeting(client, tcpSocket);
+    if (!this.#isPrimary && group.forwardingMode() !== forwarding.everything)
+      return this.#prePromotionLogins.awaitGreeting(client, tcpSocket);
     group.admit(client, tcpSocket);
   }
 
   get #isPrimary(): boolean {
-    return this.writers.verdict() !== "cut";
+    return this.writers.forwardingMode() !== forwarding.closed;
   }
 
   #updateLoginEpoch(): void {

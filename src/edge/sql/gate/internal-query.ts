@@ -1,6 +1,6 @@
 /** Runs the gate's own requests in a client's idle session, one at a time, and hides their responses from the client. */
 import { errorIn, type Message, MessageReader } from "../../../host/postgres-messages.ts";
-import { isUnconfirmed } from "../protocol/server-messages.ts";
+import { isSyncRepWaitCancelled } from "../protocol/server-messages.ts";
 
 export interface QueriedSession {
   sendToServer(request: Buffer): void;
@@ -68,7 +68,7 @@ export class InternalQuery {
       if (type === "A" || type === "S") this.#session.queueForClient(bytes);
       else if (type === "E") pending.error ??= errorIn(body).code;
       else if (type !== "N") pending.messages.push(message);
-      else if (isUnconfirmed(body)) pending.error ??= queryCancelled;
+      else if (isSyncRepWaitCancelled(body)) pending.error ??= queryCancelled;
     }
     // A notification may follow at once, and arrive in two parts.
     if (pending.messages.at(-1)?.type !== "Z" || this.#reader.isInMessage) return;

@@ -20,14 +20,14 @@ export interface QueuedLogin {
   /** The client is on the gate's host, and shares its processors with PostgreSQL. */
   readonly isLocal: boolean;
   /** The session should call `tryAcquireLoginPermit` again if it is still waiting. */
-  release(): void;
+  resumeForwarding(): void;
 }
 
 export class LoginQueue {
   readonly #local = new Set<QueuedLogin>();
   readonly #remote = new Set<QueuedLogin>();
   #openedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #current: QueuedLogin | null = null;
+  #permitHolder: QueuedLogin | null = null;
   #permitEndsAt: InstantMs = Number.NEGATIVE_INFINITY;
   #permitTimer: NodeJS.Timeout | null = null;
 
@@ -37,12 +37,12 @@ export class LoginQueue {
 
   /** Returns false if the session must wait, and is released when the permit is free. */
   tryAcquireLoginPermit(login: QueuedLogin, now: InstantMs): boolean {
-    if (this.#openedAt + queueingForMs <= now || this.#current === login) return true;
-    if (this.#current !== null) {
+    if (this.#openedAt + queueingForMs <= now || this.#permitHolder === login) return true;
+    if (this.#permitHolder !== null) {
       (login.isLocal ? this.#local : this.#remote).add(login);
       return false;
     }
-    this.#current = login;
+    this.#permitHolder = login;
     this.#permitEndsAt = now + permitMs;
     this.#expirePermitIn(login, permitMs);
     return true;
@@ -50,32 +50,33 @@ export class LoginQueue {
 
   /** PostgreSQL has responded, and waits for the client. */
   awaitsClient(login: QueuedLogin): void {
-    if (this.#current === login) this.#expirePermitIn(login, login.isLocal ? localClientMs : remoteClientMs);
+    if (this.#permitHolder === login)
+      this.#expirePermitIn(login, login.isLocal ? localClientMs : remoteClientMs);
   }
 
   /** The client has responded in time, and keeps the permit until it expires. */
   awaitsServer(login: QueuedLogin, now: InstantMs): void {
-    if (this.#current === login) this.#expirePermitIn(login, Math.max(0, this.#permitEndsAt - now));
+    if (this.#permitHolder === login) this.#expirePermitIn(login, Math.max(0, this.#permitEndsAt - now));
   }
 
   /** The session has logged in or closed, or its permit has expired. */
-  leave(login: QueuedLogin): void {
+  remove(login: QueuedLogin): void {
     this.#local.delete(login);
     this.#remote.delete(login);
-    if (this.#current !== login) return;
+    if (this.#permitHolder !== login) return;
     this.#stopTimer();
-    this.#current = null;
+    this.#permitHolder = null;
     for (const waiting of [this.#local, this.#remote])
       for (const next of waiting) {
-        if (this.#current !== null) return;
+        if (this.#permitHolder !== null) return;
         waiting.delete(next);
-        next.release();
+        next.resumeForwarding();
       }
   }
 
   #expirePermitIn(login: QueuedLogin, ms: number): void {
     this.#stopTimer();
-    this.#permitTimer = setTimeout(() => this.leave(login), ms);
+    this.#permitTimer = setTimeout(() => this.remove(login), ms);
   }
 
   #stopTimer(): void {

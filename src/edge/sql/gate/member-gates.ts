@@ -6,7 +6,7 @@
 import type { MemberName } from "../../../core/model/id.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { MemberGate } from "./gate.ts";
-import type { GateConfig, GateControl } from "./gate-control.ts";
+import { forwarding, type GateConfig, type GateControl } from "./gate-control.ts";
 
 /** The gate that listens at this address in this process. */
 export function localGateAt(
@@ -44,9 +44,10 @@ export class MemberGates {
     for (const [member, gate] of this.#open) {
       const wanted = configs.find((config) => config.member === member);
       if (wanted && JSON.stringify(wanted) === JSON.stringify(gate.config)) continue;
-      if (gate.state.verdict === "cut") await gate.orderReaders({ epoch: 0, until: 0, leave: true });
+      if (gate.state.verdict === forwarding.closed)
+        await gate.orderReaders({ epoch: 0, until: 0, leave: true });
       // Its member may have been promoted meanwhile.
-      if (gate.state.verdict !== "cut") {
+      if (gate.state.verdict !== forwarding.closed) {
         problems.push(`the gate of ${member} stays as it is while clients write through it`);
         continue;
       }

@@ -8,7 +8,7 @@
 
 import { type ScanResult, ServerMessageScanner } from "../protocol/server-messages.ts";
 import { withStaleErrors } from "../protocol/stale-statement.ts";
-import { noSequence } from "../session-end.ts";
+import { sequenceValueLost } from "../session-end.ts";
 import type { CommitProof } from "./commit-proof.ts";
 import type { StatementHistory } from "./statement-history.ts";
 
@@ -73,8 +73,10 @@ export class ResponseQueue {
     const session = this.#session;
     const found = this.#scanner.scan(chunk);
     if (found.hasUnconfirmedCommit) return this.#reject();
-    if (session.hasMoved && found.noSequenceAt !== null) return this.#closeAt(chunk, found.noSequenceAt);
-    if (session.hasMoved && found.staleAt !== null) this.#chunks[0] = withStaleErrors(chunk, found.staleAt);
+    if (session.hasMoved && found.sequenceErrorOffset !== null)
+      return this.#closeAt(chunk, found.sequenceErrorOffset);
+    if (session.hasMoved && found.staleErrorOffsets !== null)
+      this.#chunks[0] = withStaleErrors(chunk, found.staleErrorOffsets);
     if (found.hasCancelledStatement) session.proof?.statementCancelled();
     return !found.endsTransaction || !session.isActive || this.#checkTransactionEnd(found);
   }
@@ -92,7 +94,7 @@ export class ResponseQueue {
   /** SESSION-9. Replaces the error at `at` by a fatal one, unless the client already has its beginning. */
   #closeAt(chunk: Buffer, at: number): boolean {
     if (at < 0) return this.#reject();
-    this.#chunks = [Buffer.concat([chunk.subarray(0, at), noSequence])];
+    this.#chunks = [Buffer.concat([chunk.subarray(0, at), sequenceValueLost])];
     this.#session.disconnectServer();
     return true;
   }

@@ -27,16 +27,16 @@ import type { EdgeLiveness } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { AbandonedBackends } from "./abandoned-backends.ts";
 import { CatalogCache } from "./catalog-cache.ts";
-import type { GateSiblings } from "./gate-control.ts";
+import { forwarding, type GateSiblings } from "./gate-control.ts";
 import { GateSession } from "./gate-session.ts";
 import { LoginQueue } from "./login-queue.ts";
 import type { SessionOwner } from "./session-owner.ts";
 
 /** This limit exceeds PostgreSQL's usual `max_connections`. Further connections are reset. */
 const defaultSessionsMax = 5000;
-const reasonsMax = 20;
+const loggedMoveRefusalsMax = 20;
 /** The pause between early logins: twice the time of a state report, a login and its first query, so that clients get CPU time too. */
-const earlyLoginEveryMs: SpanMs = 50;
+const prePromotionLoginEveryMs: SpanMs = 50;
 /** The pause between sessions that reconnect to this gate. A login takes 15 ms of a core. */
 const reconnectEveryMs: SpanMs = 20;
 /**
@@ -56,8 +56,8 @@ export interface SessionGroupOptions {
   readonly metrics: Metrics;
   /** Whether this group's clients only read, from a standby. */
   readonly isForReaders: boolean;
-  /** Whether the member is not primary yet (`early-logins.ts`). */
-  readonly isEarly?: boolean;
+  /** Whether the member is not primary yet (`pre-promotion-logins.ts`). */
+  readonly isBeforePromotion?: boolean;
   readonly sessionsMax?: number;
   readonly siblings?: GateSiblings | undefined;
   /** Called after each change of this group's orders. */
@@ -67,7 +67,7 @@ export interface SessionGroupOptions {
 export class SessionGroup implements SessionOwner<GateSession> {
   readonly tls: SqlTls | null;
   readonly isForReaders: boolean;
-  readonly isEarly: boolean;
+  readonly isBeforePromotion: boolean;
   readonly #catalogs = new Map<string, CatalogCache>();
   readonly #options: SessionGroupOptions;
   readonly #sessions = new Set<GateSession>();
@@ -75,7 +75,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
   readonly #abandoned = new AbandonedBackends();
   readonly #waiters = new Waiters();
   /** Why sessions cannot move in this drain. Each reason is logged once. */
-  readonly #reasons = new Set<string>();
+  readonly #loggedMoveRefusals = new Set<string>();
   #state: GateState = closedGate;
   /** Closes idle sessions at the deadline. Busy ones are stopped by the check before each write. */
   #deadlineTimer: NodeJS.Timeout | null = null;
@@ -84,7 +84,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
     this.#options = options;
     this.tls = options.tls;
     this.isForReaders = options.isForReaders;
-    this.isEarly = options.isEarly ?? false;
+    this.isBeforePromotion = options.isBeforePromotion ?? false;
   }
 
   get state(): GateState {
@@ -121,17 +121,17 @@ export class SessionGroup implements SessionOwner<GateSession> {
     for (const session of other.#sessions) {
       other.#sessions.delete(session);
       this.#sessions.add(session);
-      session.join(this);
+      session.transferTo(this);
     }
   }
 
-  order(command: GateCommand): GateOutcome {
-    const wasOpen = this.verdict() === "pass";
+  applyCommand(command: GateCommand): GateOutcome {
+    const wasOpen = this.forwardingMode() === forwarding.everything;
     const sendUntil = this.sendDeadline();
     const outcome = applyCommand(this.#state, command);
     if (outcome.kind === "refused") return outcome;
     this.#state = outcome.state;
-    if (!wasOpen && this.verdict() === "pass") this.#loginQueue.open(monotonicNow());
+    if (!wasOpen && this.forwardingMode() === forwarding.everything) this.#loginQueue.open(monotonicNow());
     if (outcome.cutSessions) this.#closeAll(sendUntil);
     this.#applyState();
     return outcome;
@@ -158,7 +158,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
 
   /** The first state query of a session takes five times as long as later ones, so it runs before the drain. */
   warmUpAll(): void {
-    if (this.verdict() !== "pass") return;
+    if (this.forwardingMode() !== forwarding.everything) return;
     for (const session of this.#sessions) if (!session.reporter?.isWarm) session.reporter?.report();
   }
 
@@ -169,10 +169,10 @@ export class SessionGroup implements SessionOwner<GateSession> {
   async prepareMoves(next: NextPrimary): Promise<number> {
     const sessions = [...this.#sessions].filter((session) => session.reporter !== null);
     for (const catalog of this.#catalogs.values()) catalog.expire();
-    const pauseMs = Math.min(earlyLoginEveryMs, prepareWithinMs / sessions.length);
+    const pauseMs = Math.min(prePromotionLoginEveryMs, prepareWithinMs / sessions.length);
     for (const session of sessions) {
-      if (this.verdict() !== "pass") break;
-      session.reporter?.announceNext(next);
+      if (this.forwardingMode() !== forwarding.everything) break;
+      session.reporter?.announceNextPrimary(next);
       await pause(pauseMs);
     }
     return sessions.length;
@@ -182,21 +182,21 @@ export class SessionGroup implements SessionOwner<GateSession> {
   async reconnect(clients: ReadonlySet<Socket>): Promise<void> {
     for (const session of [...this.#sessions]) {
       if (!session.usesAnyOf(clients)) continue;
-      session.reporter?.leave();
+      session.reporter?.forceMove();
       await pause(reconnectEveryMs);
     }
   }
 
   /** Reports the state of at most `count` idle sessions, so that their edges can restore them after a failover. */
   reportIdle(count: number): void {
-    if (this.verdict() !== "pass") return;
+    if (this.forwardingMode() !== forwarding.everything) return;
     let left = count;
     for (const session of this.#sessions) if (session.reporter?.reportIfIdle() && --left === 0) return;
   }
 
   /** Resolves with the number of busy sessions: 0, or those that are left after `waitMs`. */
   drain(waitMs: SpanMs): Promise<number> {
-    if (!this.#state.draining) this.#reasons.clear();
+    if (!this.#state.draining) this.#loggedMoveRefusals.clear();
     this.#state = startDrain(this.#state);
     this.#applyState();
     for (const session of this.#sessions) session.reporter?.report();
@@ -217,7 +217,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
 
   // --- SessionOwner ---
 
-  verdict(): GateVerdict {
+  forwardingMode(): GateVerdict {
     return verdictAt(this.#state, monotonicNow());
   }
 
@@ -251,10 +251,10 @@ export class SessionGroup implements SessionOwner<GateSession> {
   }
 
   releaseLoginPermit(session: GateSession): void {
-    this.#loginQueue.leave(session);
+    this.#loginQueue.remove(session);
   }
 
-  changed(): void {
+  activityChanged(): void {
     this.#waiters.notify();
   }
 
@@ -279,9 +279,10 @@ export class SessionGroup implements SessionOwner<GateSession> {
   recordDecision(decision: MoveDecision): void {
     const { member, metrics } = this.#options;
     metrics.count("holdfast_edge_gate_sessions_asked_total", { member, outcome: decision.kind });
-    if (decision.kind === "moves" || !this.isDraining || this.#reasons.has(decision.because)) return;
-    this.#reasons.add(decision.because);
-    if (this.#reasons.size <= reasonsMax)
+    if (decision.kind === "moves" || !this.isDraining || this.#loggedMoveRefusals.has(decision.because))
+      return;
+    this.#loggedMoveRefusals.add(decision.because);
+    if (this.#loggedMoveRefusals.size <= loggedMoveRefusalsMax)
       logEvent({ event: "session-ends", member, because: decision.because });
   }
 
@@ -311,22 +312,22 @@ export class SessionGroup implements SessionOwner<GateSession> {
 
   ended(session: GateSession): void {
     this.#sessions.delete(session);
-    this.#loginQueue.leave(session);
-    this.changed();
+    this.#loginQueue.remove(session);
+    this.activityChanged();
   }
 
   /** `sendUntil`: when the lease of these sessions expires. After that they are reset without an error message. */
   #closeAll(sendUntil = Number.NEGATIVE_INFINITY): void {
     for (const session of this.#sessions) session.closeBy(sendUntil);
-    this.changed();
+    this.activityChanged();
   }
 
   #applyState(): void {
     this.#options.onState?.();
     if (this.#deadlineTimer) clearTimeout(this.#deadlineTimer);
     this.#deadlineTimer = null;
-    const verdict = this.verdict();
-    if (verdict === "cut") {
+    const mode = this.forwardingMode();
+    if (mode === forwarding.closed) {
       this.#closeAll();
       return;
     }
@@ -335,7 +336,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
     if (inMs < 2 ** 31)
       this.#deadlineTimer = setTimeout(() => this.#applyState(), Math.max(1, Math.ceil(inMs)));
     if (this.mayLogIn()) this.#abandoned.close();
-    else if (verdict === "hold") return;
-    for (const session of this.#sessions) session.release();
+    else if (mode === forwarding.paused) return;
+    for (const session of this.#sessions) session.resumeForwarding();
   }
 }

@@ -11,7 +11,7 @@ export class SessionIdentity {
   /** The body of the backend's BackendKeyData, or null before the login. */
   backendKey: Buffer | null = null;
   /** The cancel key that the client has, in hexadecimal, if this session replaces another one; otherwise null. */
-  originalKey: string | null = null;
+  clientCancelKey: string | null = null;
 
   constructor(client: Socket) {
     this.origin = { address: addressOf(client), region: null };
@@ -30,8 +30,8 @@ export class SessionIdentity {
 
   /** Returns the CancelRequest with the current backend's key, or null if its hexadecimal `requestedKey` names another session. */
   redirectCancel(request: Buffer, requestedKey: string): Buffer | null {
-    const { backendKey, originalKey } = this;
-    if (backendKey === null || (originalKey ?? backendKey.toString("hex")) !== requestedKey) return null;
+    const { backendKey, clientCancelKey } = this;
+    if (backendKey === null || (clientCancelKey ?? backendKey.toString("hex")) !== requestedKey) return null;
     const redirected = Buffer.concat([request.subarray(0, 8), backendKey]);
     redirected.writeUInt32BE(redirected.length, 0);
     return redirected;

@@ -9,11 +9,11 @@ import type { ReporterOwner } from "./state-reporter.ts";
 
 export interface SessionOwner<Session> extends ReporterOwner {
   /** Only authentication is forwarded until the member is primary (EARLY-3). */
-  readonly isEarly: boolean;
+  readonly isBeforePromotion: boolean;
   /** The TLS settings, or null if clients are served in plain text. */
   readonly tls: SqlTls | null;
   /** What may be forwarded at this instant. It reads the clock. */
-  verdict(): GateVerdict;
+  forwardingMode(): GateVerdict;
   mayLogIn(): boolean;
   catalogOf(database: string): CatalogCache;
   /** Invalidates the database's cached catalog in all processes of the gate. */

@@ -1,5 +1,5 @@
 /**
- * Queries the state of an idle session, and sends its edge an offer (`move-offer.ts`) with the state to restore in a new session
+ * Queries the state of an idle session, and sends its edge an offer (`state-report.ts`) with the state to restore in a new session
  * (SESSION-8).
  *
  * - STATEQUERY-1. While a query of the gate is in flight, no client message is forwarded: the responses would be mixed up.
@@ -13,9 +13,8 @@ import type { NextPrimary } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { decideMove, type MoveDecision, type StateItem } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
-import { offerMessage } from "../move-offer.ts";
-import type { SessionStart } from "../protocol/startup-packet.ts";
-import { noPosition } from "../session-end.ts";
+import type { StartupInfo } from "../protocol/startup-packet.ts";
+import { invalidWalPosition } from "../session-end.ts";
 import {
   replayQuery,
   sessionStateQuery,
@@ -23,6 +22,7 @@ import {
   temporaryObjectsQuery,
   temporarySchema,
 } from "../state-query.ts";
+import { encodeStateReport } from "../state-report.ts";
 import { tokenize } from "../text/tokens.ts";
 import type { Catalog } from "./catalog.ts";
 import type { CatalogCache } from "./catalog-cache.ts";
@@ -38,11 +38,11 @@ const forcedMoveTimeoutMs: SpanMs = 3000;
  * How long an edge has to accept an offer in a switchover. After a cancelled switchover, sessions that did not move wait
  * up to this long.
  */
-const offerTimeoutMs: SpanMs = 1000;
+const moveRequestTimeoutMs: SpanMs = 1000;
 
 export interface ReportedSession {
   /** Bytes of the client that were forwarded to PostgreSQL (OFFER-2). */
-  readonly passedBytes: number;
+  readonly forwardedBytes: number;
   /** The session is idle, and all responses were sent to the client. */
   readonly isIdle: boolean;
   readonly isClosed: boolean;
@@ -50,9 +50,9 @@ export interface ReportedSession {
   readonly query: InternalQuery;
   readonly catalog: CatalogCache;
   /** Forwards the messages that were held during a query. */
-  release(): void;
+  resumeForwarding(): void;
   /** Sends the offer to the edge. Returns false if the lease does not permit that now. */
-  offer(offer: Buffer): boolean;
+  sendStateReport(report: Buffer): boolean;
   /** Closes a session that can neither stay nor move. `finalError`: the cause, if that is not a change of primary. */
   close(finalError?: Buffer): void;
 }
@@ -62,7 +62,7 @@ export interface ReporterOwner {
   readonly isForReaders: boolean;
   readonly isDraining: boolean;
   /** A session may no longer be busy. */
-  changed(): void;
+  activityChanged(): void;
   /** Records whether a session can move. */
   recordDecision(decision: MoveDecision): void;
 }
@@ -72,9 +72,9 @@ const queryFailed: MoveDecision = { kind: "stays", because: "its state query fai
 export class StateReporter {
   readonly #session: ReportedSession;
   #owner: ReporterOwner;
-  readonly #start: Pick<SessionStart, "user" | "database" | "isAsynchronous">;
+  readonly #startup: Pick<StartupInfo, "user" | "database" | "isAsynchronous">;
   readonly #startedAt = monotonicNow();
-  /** The last result, and `passedBytes` at that time, or null if the session was not queried yet. */
+  /** The last result, and `forwardedBytes` at that time, or null if the session was not queried yet. */
   #lastResult: { readonly atBytes: number; readonly decision: MoveDecision } | null = null;
   #isQuerying = false;
   #isReadingCatalog = false;
@@ -85,7 +85,7 @@ export class StateReporter {
   #replayTimer: NodeJS.Timeout | null = null;
   #mustMove = false;
   /** STATEQUERY-3. This timer runs while the edge may still accept a planned offer. */
-  #leaveTimer: NodeJS.Timeout | null = null;
+  #moveRequestTimer: NodeJS.Timeout | null = null;
   /** EARLY-1. The next primary to announce with the next offer, or null if no switchover is being prepared. */
   #nextPrimary: NextPrimary | null = null;
   #isWarm = false;
@@ -93,11 +93,11 @@ export class StateReporter {
   constructor(
     session: ReportedSession,
     owner: ReporterOwner,
-    start: Pick<SessionStart, "user" | "database" | "isAsynchronous">,
+    startup: Pick<StartupInfo, "user" | "database" | "isAsynchronous">,
   ) {
     this.#session = session;
     this.#owner = owner;
-    this.#start = start;
+    this.#startup = startup;
   }
 
   /** STATEQUERY-1. Whether client messages are held. A session that must move is also held while it waits for the catalog. */
@@ -111,7 +111,7 @@ export class StateReporter {
 
   /** The session's commits do not wait for a standby. */
   get isAsynchronous(): boolean {
-    return this.#session.history.isAsynchronous ?? this.#start.isAsynchronous;
+    return this.#session.history.isAsynchronous ?? this.#startup.isAsynchronous;
   }
 
   get waitsForCatalog(): boolean {
@@ -120,7 +120,7 @@ export class StateReporter {
 
   /** The session is to be queried as soon as it is idle. */
   get isQueryDue(): boolean {
-    return this.#isReportDue || this.isBehind;
+    return this.#isReportDue || this.needsReplayCheck;
   }
 
   get #isReportDue(): boolean {
@@ -134,7 +134,7 @@ export class StateReporter {
 
   /** No client message was forwarded since the last state query. */
   get isReportCurrent(): boolean {
-    return this.#lastResult?.atBytes === this.#session.passedBytes;
+    return this.#lastResult?.atBytes === this.#session.forwardedBytes;
   }
 
   /** The edge is to move the session at once. */
@@ -144,25 +144,25 @@ export class StateReporter {
 
   /** STATEQUERY-3. */
   get mayBeMoving(): boolean {
-    return this.#leaveTimer !== null;
+    return this.#moveRequestTimer !== null;
   }
 
   /** STATEQUERY-2. The client has set a WAL position that the standby may not have replayed. */
-  get isBehind(): boolean {
-    return this.#owner.isForReaders && this.#session.history.hasNewPosition;
+  get needsReplayCheck(): boolean {
+    return this.#owner.isForReaders && this.#session.history.hasUncheckedLsn;
   }
 
   /** Called periodically. Reports a session that has been idle since the last call, and returns whether it did. */
   reportIfIdle(): boolean {
-    const { passedBytes } = this.#session;
-    const isIdle = this.#checkedAtBytes === passedBytes && !this.isReportCurrent;
-    this.#checkedAtBytes = passedBytes;
+    const { forwardedBytes } = this.#session;
+    const isIdle = this.#checkedAtBytes === forwardedBytes && !this.isReportCurrent;
+    this.#checkedAtBytes = forwardedBytes;
     if (isIdle) this.report();
     return isIdle;
   }
 
   /** The session follows the orders of another group from now on. */
-  join(owner: ReporterOwner): void {
+  transferTo(owner: ReporterOwner): void {
     this.#owner = owner;
   }
 
@@ -174,8 +174,8 @@ export class StateReporter {
   }
 
   /** EARLY-1. Announces the next primary to the edge as soon as the session is idle. */
-  announceNext(next: NextPrimary): void {
-    this.#nextPrimary = next;
+  announceNextPrimary(nextPrimary: NextPrimary): void {
+    this.#nextPrimary = nextPrimary;
     // The session's database or role may have got new defaults since it was last queried.
     this.#isWarm = this.isWarm;
     this.#lastResult = null;
@@ -183,14 +183,14 @@ export class StateReporter {
   }
 
   /** Makes the edge move the session as soon as it is idle. */
-  leave(): void {
+  forceMove(): void {
     this.#mustMove = true;
     this.report();
   }
 
   /** A response was sent to the client, so the session may be idle. */
   responseSent(): void {
-    if (this.#owner.isForReaders) this.#catchUp();
+    if (this.#owner.isForReaders) this.#awaitWalReplay();
     if (this.#isReportDue) this.report();
   }
 
@@ -204,22 +204,22 @@ export class StateReporter {
     if (this.#session.isClosed || this.#isBusy) return;
     this.#waitsForCatalog = false;
     if (!this.#session.isIdle) return;
-    if (this.#lastResult !== null && this.isReportCurrent) return this.#offer(this.#lastResult.decision);
+    if (this.#lastResult !== null && this.isReportCurrent) return this.#sendReport(this.#lastResult.decision);
     const { history, catalog } = this.#session;
-    if (history.hidesState)
+    if (history.mayHaveHiddenState)
       return this.#decide({
         kind: "stays",
         because: "one of its statements may have set state that cannot be read",
       });
     const fresh = catalog.fresh(monotonicNow());
     if (fresh !== null) return this.#queryState(fresh);
-    void (catalog.reading === null ? this.#readCatalog() : this.#awaitCatalog());
+    void (catalog.pendingRead === null ? this.#readCatalog() : this.#awaitCatalog());
   }
 
   async #readCatalog(): Promise<void> {
     const { catalog, query } = this.#session;
     this.#isReadingCatalog = true;
-    const read = await catalog.read(query, this.#start.user);
+    const read = await catalog.read(query, this.#startup.user);
     this.#isReadingCatalog = false;
     if (read === null) this.#decide(queryFailed);
     else this.#queryState(read);
@@ -228,7 +228,7 @@ export class StateReporter {
 
   async #awaitCatalog(): Promise<void> {
     this.#waitsForCatalog = true;
-    await this.#session.catalog.reading;
+    await this.#session.catalog.pendingRead;
     if (!this.#waitsForCatalog) return;
     this.#waitsForCatalog = false;
     this.report();
@@ -237,9 +237,11 @@ export class StateReporter {
 
   #queryState({ settingNames, defaults }: Catalog): void {
     const { history, catalog } = this.#session;
-    const hiding = catalog.hidingStateSince(this.#startedAt).find((word) => history.hasEverUsed(word));
-    if (hiding !== undefined)
-      return this.#evaluate([], [{ what: "function", name: hiding, value: null, types: [] }]);
+    const hiddenStateSetter = catalog
+      .hiddenStateSettersSince(this.#startedAt)
+      .find((identifier) => history.hasEverUsed(identifier));
+    if (hiddenStateSetter !== undefined)
+      return this.#evaluate([], [{ what: "function", name: hiddenStateSetter, value: null, types: [] }]);
     this.#query(sessionStateQuery({ names: [...history.settingNames, ...settingNames], defaults }), (rows) =>
       this.#evaluate(rows?.map(markBatch) ?? null, history.unnamed),
     );
@@ -247,15 +249,15 @@ export class StateReporter {
 
   #resumeIfDone(): void {
     if (this.holdsRequests) return;
-    this.#owner.changed();
-    this.#session.release();
+    this.#owner.activityChanged();
+    this.#session.resumeForwarding();
   }
 
   /** STATEQUERY-2. */
-  #catchUp(): void {
+  #awaitWalReplay(): void {
     // Over TLS, a write completes a moment later, and this is then called again.
-    if (!this.#session.isIdle || this.holdsRequests || !this.#session.history.hasNewPosition) return;
-    this.#session.history.hasNewPosition = false;
+    if (!this.#session.isIdle || this.holdsRequests || !this.#session.history.hasUncheckedLsn) return;
+    this.#session.history.hasUncheckedLsn = false;
     this.#queryReplay(monotonicNow() + replayWithinMs);
   }
 
@@ -264,7 +266,7 @@ export class StateReporter {
       if (this.#session.isClosed) return;
       const replayed = rows?.[0]?.value;
       if (replayed === "true") return this.#owner.isDraining ? this.report() : undefined;
-      if (replayed !== "false") return this.#session.close(noPosition);
+      if (replayed !== "false") return this.#session.close(invalidWalPosition);
       if (until <= monotonicNow()) {
         this.#mustMove = true;
         return this.report();
@@ -278,8 +280,8 @@ export class StateReporter {
 
   end(): void {
     if (this.#replayTimer) clearTimeout(this.#replayTimer);
-    if (this.#leaveTimer) clearTimeout(this.#leaveTimer);
-    this.#replayTimer = this.#leaveTimer = null;
+    if (this.#moveRequestTimer) clearTimeout(this.#moveRequestTimer);
+    this.#replayTimer = this.#moveRequestTimer = null;
   }
 
   /** `unlisted`: state that PostgreSQL does not list. */
@@ -287,7 +289,7 @@ export class StateReporter {
     if (rows === null) return this.#decide(queryFailed);
     const rest = rows.filter(({ what }) => what !== temporarySchema);
     if (rest.length === rows.length)
-      return this.#decide(decideMove([...rows, ...unlisted], this.#start.user));
+      return this.#decide(decideMove([...rows, ...unlisted], this.#startup.user));
     this.#query(temporaryObjectsQuery(), (temporary) =>
       this.#evaluate(temporary === null ? null : [...rest, ...temporary], unlisted),
     );
@@ -304,34 +306,40 @@ export class StateReporter {
 
   #decide(decision: MoveDecision): void {
     if (this.#session.isClosed) return;
-    this.#lastResult = { atBytes: this.#session.passedBytes, decision };
+    this.#lastResult = { atBytes: this.#session.forwardedBytes, decision };
     this.#owner.recordDecision(decision);
-    this.#offer(decision);
+    this.#sendReport(decision);
   }
 
-  #offer(decision: MoveDecision): void {
+  #sendReport(decision: MoveDecision): void {
     this.#session.history.wantsReport = false;
     if (this.mayBeMoving) return;
-    const next = this.#nextPrimary;
+    const nextPrimary = this.#nextPrimary;
     this.#nextPrimary = null;
     if (decision.kind !== "moves") {
       if (this.#mustMove) this.#session.close();
       return;
     }
-    const { shouldMoveNow: isPlanned } = this;
-    const { passedBytes } = this.#session;
+    const { shouldMoveNow: isMoveRequested } = this;
+    const { forwardedBytes } = this.#session;
     const { remake: restorable } = decision;
-    const offer = offerMessage({ isPlanned, passedBytes, remake: restorable, ...(next && { next }) });
-    const isSent = this.#session.offer(offer);
-    if (!isSent) this.#nextPrimary = next;
+    const report = encodeStateReport({
+      isMoveRequested,
+      forwardedBytes,
+      state: restorable,
+      ...(nextPrimary && { nextPrimary }),
+    });
+    const isSent = this.#session.sendStateReport(report);
+    if (!isSent) this.#nextPrimary = nextPrimary;
     // If the session stayed, it could read stale data.
     if (this.#mustMove) this.#replayTimer = setTimeout(() => this.#session.close(), forcedMoveTimeoutMs);
-    else if (isSent && isPlanned) this.#leaveTimer = setTimeout(() => this.#offerExpired(), offerTimeoutMs);
+    else if (isSent && isMoveRequested)
+      this.#moveRequestTimer = setTimeout(() => this.#moveRequestExpired(), moveRequestTimeoutMs);
   }
 
-  #offerExpired(): void {
-    this.#leaveTimer = null;
-    this.#session.release();
+  #moveRequestExpired(): void {
+    this.#moveRequestTimer = null;
+    this.#session.resumeForwarding();
   }
 }
 

@@ -13,18 +13,18 @@ import {
   cstringAt,
   internalName,
   isInternalNameAt,
-  type MessageTap,
+  type MessageObserver,
   typeSet,
 } from "../protocol/message-splitter.ts";
 import { isAsynchronousLevel } from "../protocol/startup-packet.ts";
-import { detached } from "../text/cache.ts";
+import { copyString } from "../text/cache.ts";
 import {
-  afterSetting,
   cachedEffects,
   marker,
+  messageLevelSetting,
+  minLsnSetting,
   type TextEffects,
   unknownEffects,
-  warningsSetting,
 } from "../text/effects.ts";
 
 /** A word that every request uses. It stands for operators, policies and other objects that a statement need not name. */
@@ -32,42 +32,42 @@ export const anyStatement = "(any statement)";
 
 const [query, parse, bind] = [..."QPB"].map(code);
 const reportComment = `-- ${reportRequest}`;
-const namesMax = 50;
+const settingNamesMax = 50;
 /** This many words take about 300 KB. */
-const wordsMax = 5000;
+const identifiersMax = 5000;
 /** The round number of words that count as used in every round, such as those of a named prepared statement. */
-const everyRound = 2 ** 30 - 1;
+const everyPeriod = 2 ** 30 - 1;
 /** The OIDs of `setseed` and `set_config`, and the first OID that is not PostgreSQL's own. */
 const settingFunctions = [1599, 2078];
 const firstUserOid = 16_384;
-const warningsName = Buffer.from(warningsSetting).map((byte) => byte | 0x20);
+const messageLevelName = Buffer.from(messageLevelSetting).map((byte) => byte | 0x20);
 
-export class StatementHistory implements MessageTap {
+export class StatementHistory implements MessageObserver {
   readonly types = typeSet("QPBF");
   /** The edge has requested a state report, and has not received it. */
   wantsReport = false;
   /** STATEQUERY-2. The client may have set a WAL position that the gate has not checked. */
-  hasNewPosition = false;
+  hasUncheckedLsn = false;
   /** A statement may have changed the catalog, and the gate has not announced that. */
   hasChangedCatalog = false;
   /** Whether the client has set `synchronous_commit` below `on`, or null if it has not set it. */
   isAsynchronous: boolean | null = null;
-  readonly #names = new Set<string>();
+  readonly #settingNames = new Set<string>();
   /** The last round in which each word was used. A round lasts until the session is idle. */
-  readonly #words = new Map<string, number>([[anyStatement, everyRound]]);
-  #round = 0;
-  #isRoundOver = false;
+  readonly #lastUsedIn = new Map<string, number>([[anyStatement, everyPeriod]]);
+  #busyPeriod = 0;
+  #isBusyPeriodOver = false;
   /** Old words were dropped to bound the memory. */
-  #hasEvictedWords = false;
+  #hasEvicted = false;
   /** The body of the Parse message that created the unnamed statement. */
   #unnamed: string | null = null;
   #unnamedEffects: TextEffects | null = null;
   /** Prepared statements that set `holdfast.after`, or a setting whose name is a parameter. */
-  readonly #positionSetters = new Map<string, "always" | "by-parameter">();
+  readonly #lsnSetters = new Map<string, "always" | "by-parameter">();
 
   /** The names of the custom settings that the statements have set. */
   get settingNames(): readonly string[] {
-    return [...this.#names];
+    return [...this.#settingNames];
   }
 
   /** The unnamed prepared statement as a state item, or an empty list if there is none. */
@@ -77,31 +77,31 @@ export class StatementHistory implements MessageTap {
     return [{ what: "unnamed", name: "", value: text, types }];
   }
 
-  get hidesState(): boolean {
-    return this.#words.has(marker.hidesState);
+  get mayHaveHiddenState(): boolean {
+    return this.#lastUsedIn.has(marker.setsHiddenState);
   }
 
   /** Whether any statement since the login may have used the word. */
-  hasEverUsed(word: string): boolean {
-    return this.#hasEvictedWords || this.#words.has(word);
+  hasEverUsed(identifier: string): boolean {
+    return this.#hasEvicted || this.#lastUsedIn.has(identifier);
   }
 
   /** Whether a statement of this round, or a prepared statement, uses one of the words. */
-  uses(words: ReadonlySet<string>): boolean {
-    const round = this.#isRoundOver ? everyRound : this.#round;
-    for (const word of words.size < this.#words.size ? words : this.#words.keys())
-      if (round <= (this.#words.get(word) ?? -1) && words.has(word)) return true;
+  uses(identifiers: ReadonlySet<string>): boolean {
+    const period = this.#isBusyPeriodOver ? everyPeriod : this.#busyPeriod;
+    for (const identifier of identifiers.size < this.#lastUsedIn.size ? identifiers : this.#lastUsedIn.keys())
+      if (period <= (this.#lastUsedIn.get(identifier) ?? -1) && identifiers.has(identifier)) return true;
     return false;
   }
 
   /** The session is idle, and its last response is safe to forward. */
-  endRound(): void {
-    this.#isRoundOver = true;
+  endBusyPeriod(): void {
+    this.#isBusyPeriodOver = true;
   }
 
   message(type: number, bytes: Buffer, from: number, to: number, isWhole: boolean): void {
-    if (this.#isRoundOver) this.#round = (this.#round + 1) % everyRound;
-    this.#isRoundOver = false;
+    if (this.#isBusyPeriodOver) this.#busyPeriod = (this.#busyPeriod + 1) % everyPeriod;
+    this.#isBusyPeriodOver = false;
     // Of the edge's own statements only the report request matters, which is a comment.
     if (
       type === parse &&
@@ -117,7 +117,7 @@ export class StatementHistory implements MessageTap {
       );
     } else if (type === parse) this.#parse(bytes.toString("latin1", from, to), isWhole);
     else {
-      if (mentionsWarnings(bytes, from, to)) this.#use(marker.hidesWarnings, this.#round);
+      if (mentionsMessageLevel(bytes, from, to)) this.#recordUse(marker.hidesWarnings, this.#busyPeriod);
       if (type === bind) this.#bind(bytes, from, to);
       else if (from + 4 <= to) this.#call(bytes.readUInt32BE(from));
     }
@@ -132,7 +132,7 @@ export class StatementHistory implements MessageTap {
       this.#unnamed = isWhole ? body : null;
       this.#unnamedEffects = effects;
     }
-    if (this.#positionSetters.size > 0) this.#positionSetters.delete(name);
+    if (this.#lsnSetters.size > 0) this.#lsnSetters.delete(name);
     this.#add(effects, name);
   }
 
@@ -141,72 +141,78 @@ export class StatementHistory implements MessageTap {
     // The unnamed statement may be from an earlier round.
     const unnamed = bytes[nameAt] === 0 ? this.#unnamedEffects : null;
     if (unnamed !== null) {
-      for (const word of unnamed.words) this.#use(word, this.#round);
+      for (const identifier of unnamed.identifiers) this.#recordUse(identifier, this.#busyPeriod);
       this.hasChangedCatalog ||= unnamed.changesCatalog;
     }
-    if (this.#positionSetters.size === 0) return;
-    const sets = this.#positionSetters.get(cstringAt(bytes, nameAt, to));
-    this.hasNewPosition ||=
+    if (this.#lsnSetters.size === 0) return;
+    const sets = this.#lsnSetters.get(cstringAt(bytes, nameAt, to));
+    this.hasUncheckedLsn ||=
       sets === "by-parameter"
-        ? bytes.toString("latin1", from, to).toLowerCase().includes(afterSetting)
+        ? bytes.toString("latin1", from, to).toLowerCase().includes(minLsnSetting)
         : sets === "always";
   }
 
   /** Records a FunctionCall message. */
   #call(oid: number): void {
-    if (firstUserOid <= oid || settingFunctions.includes(oid)) this.#use(marker.hidesState, this.#round);
+    if (firstUserOid <= oid || settingFunctions.includes(oid))
+      this.#recordUse(marker.setsHiddenState, this.#busyPeriod);
   }
 
   /** `statement` is the statement name in a Parse message, or null for a simple query. */
-  #add({ words, assignments, isStored, changesCatalog }: TextEffects, statement: string | null): void {
-    if (statement || isStored) for (const word of words) this.#use(word, everyRound);
-    else if (statement === null || words === unknownEffects.words)
-      for (const word of words) this.#use(word, this.#round);
+  #add(
+    { identifiers, assignments, hasPrepare, changesCatalog }: TextEffects,
+    statement: string | null,
+  ): void {
+    if (statement || hasPrepare)
+      for (const identifier of identifiers) this.#recordUse(identifier, everyPeriod);
+    else if (statement === null || identifiers === unknownEffects.identifiers)
+      for (const identifier of identifiers) this.#recordUse(identifier, this.#busyPeriod);
     this.hasChangedCatalog ||= changesCatalog;
     for (const { name, value } of assignments) {
       if (name === "synchronous_commit" && value !== null) this.isAsynchronous = isAsynchronousLevel(value);
-      if (name === afterSetting) this.hasNewPosition = true;
-      if (statement !== null && (name ?? afterSetting) === afterSetting)
-        this.#addPositionSetter(statement, name !== null);
-      if (name?.includes(".") && !this.#names.has(name)) this.#addName(name);
+      if (name === minLsnSetting) this.hasUncheckedLsn = true;
+      if (statement !== null && (name ?? minLsnSetting) === minLsnSetting)
+        this.#addLsnSetter(statement, name !== null);
+      if (name?.includes(".") && !this.#settingNames.has(name)) this.#addSettingName(name);
     }
   }
 
-  #addPositionSetter(statement: string, isCertain: boolean): void {
-    const setters = this.#positionSetters;
+  #addLsnSetter(statement: string, isCertain: boolean): void {
+    const setters = this.#lsnSetters;
     // Some drivers use a new name for each execution.
-    if (wordsMax <= setters.size) setters.delete(setters.keys().next().value ?? "");
+    if (identifiersMax <= setters.size) setters.delete(setters.keys().next().value ?? "");
     if (isCertain || !setters.has(statement))
-      setters.set(detached(statement), isCertain ? "always" : "by-parameter");
+      setters.set(copyString(statement), isCertain ? "always" : "by-parameter");
   }
 
-  #addName(name: string): void {
-    if (this.#names.size < namesMax) this.#names.add(detached(name));
-    else this.#use(marker.hidesState, this.#round);
+  #addSettingName(name: string): void {
+    if (this.#settingNames.size < settingNamesMax) this.#settingNames.add(copyString(name));
+    else this.#recordUse(marker.setsHiddenState, this.#busyPeriod);
   }
 
-  #use(word: string, round: number): void {
-    const last = this.#words.get(word);
+  #recordUse(identifier: string, period: number): void {
+    const last = this.#lastUsedIn.get(identifier);
     if (last === undefined) {
-      if (wordsMax <= this.#words.size) this.#evictOldWords();
-      this.#words.set(detached(word), round);
-    } else if (last !== everyRound) this.#words.set(word, round);
+      if (identifiersMax <= this.#lastUsedIn.size) this.#evictOldIdentifiers();
+      this.#lastUsedIn.set(copyString(identifier), period);
+    } else if (last !== everyPeriod) this.#lastUsedIn.set(identifier, period);
   }
 
   /** Evicts words to bound memory. If words that are still in use are evicted too, the session is treated as if they had every effect. */
-  #evictOldWords(): void {
-    const words = this.#words;
-    const dropBefore = (round: number) => {
-      for (const [word, last] of words)
-        if (last < round && word !== anyStatement && !unknownEffects.words.has(word)) words.delete(word);
+  #evictOldIdentifiers(): void {
+    const lastUsedIn = this.#lastUsedIn;
+    const dropBefore = (period: number) => {
+      for (const [identifier, last] of lastUsedIn)
+        if (last < period && identifier !== anyStatement && !unknownEffects.identifiers.has(identifier))
+          lastUsedIn.delete(identifier);
     };
-    this.#hasEvictedWords = true;
-    dropBefore(this.#round);
-    for (const round of [this.#round, everyRound]) {
-      if (words.size < 0.8 * wordsMax) return;
-      dropBefore(round + 1);
-      for (const word of [marker.hidesWarnings, marker.writes])
-        words.set(word, Math.max(round, words.get(word) ?? 0));
+    this.#hasEvicted = true;
+    dropBefore(this.#busyPeriod);
+    for (const period of [this.#busyPeriod, everyPeriod]) {
+      if (lastUsedIn.size < 0.8 * identifiersMax) return;
+      dropBefore(period + 1);
+      for (const identifier of [marker.hidesWarnings, marker.writes])
+        lastUsedIn.set(identifier, Math.max(period, lastUsedIn.get(identifier) ?? 0));
     }
   }
 }
@@ -215,11 +221,11 @@ export class StatementHistory implements MessageTap {
  * Searches for `client_min_messages`, ignoring case. The first letter of the name occurs in it only once, so the search never has to go
  * back.
  */
-function mentionsWarnings(bytes: Buffer, from: number, to: number): boolean {
+function mentionsMessageLevel(bytes: Buffer, from: number, to: number): boolean {
   let matched = 0;
-  for (let at = from; at < to && matched < warningsName.length; at++) {
+  for (let at = from; at < to && matched < messageLevelName.length; at++) {
     const byte = (bytes[at] as number) | 0x20;
-    matched = byte === warningsName[matched] ? matched + 1 : Number(byte === warningsName[0]);
+    matched = byte === messageLevelName[matched] ? matched + 1 : Number(byte === messageLevelName[0]);
   }
-  return matched === warningsName.length;
+  return matched === messageLevelName.length;
 }

@@ -32,7 +32,7 @@ export interface RecordedLogin {
  * The stage of a SCRAM login (LOGIN-2). `offered`: the client has the mechanisms. `challenged`: it has the challenge, and has not
  * sent its proof.
  */
-export type LoginStage = "offered" | "challenged" | "proven";
+export type LoginStage = "mechanisms-sent" | "challenge-sent" | "proof-received";
 
 /** Reads both directions of a login, up to the first ReadyForQuery. */
 export class LoginRecorder {
@@ -51,9 +51,11 @@ export class LoginRecorder {
   /** The stage of the SCRAM exchange, or null if the login cannot continue at another PostgreSQL. */
   get stage(): LoginStage | null {
     if (!this.#isRepeatable || this.#hasSentOther || this.#server.rest.length > 0) return null;
-    if (this.#lastRequest === request.mechanisms) return "offered";
+    if (this.#lastRequest === request.mechanisms) return "mechanisms-sent";
     if (this.#lastRequest !== request.challenge) return null;
-    return this.#saslResponses.length < 2 || this.#client.rest.length > 0 ? "challenged" : "proven";
+    return this.#saslResponses.length < 2 || this.#client.rest.length > 0
+      ? "challenge-sent"
+      : "proof-received";
   }
 
   fromClient(bytes: Buffer): void {
@@ -121,7 +123,7 @@ export function clientKeyOf(scram: NonNullable<RecordedLogin["scram"]>, storedKe
 }
 
 /** LOGIN-2. The messages that confirm to a client that its proof was accepted. */
-export function acceptanceOf(
+export function authSuccessMessages(
   { authMessage }: NonNullable<RecordedLogin["scram"]>,
   serverKey: Buffer,
 ): Buffer {

@@ -1,6 +1,6 @@
 /** Records when a session changed the settings that PostgreSQL applies while it parses a statement, such as the time zone of a constant. */
 import type { Assignment } from "../text/assignment.ts";
-import { detached } from "../text/cache.ts";
+import { copyString } from "../text/cache.ts";
 import { isAscii, isDigit, tokenize } from "../text/tokens.ts";
 
 /** The part of a statement that a setting affects. */
@@ -44,7 +44,7 @@ export class ParseSettings {
   readonly #assigned = new Set<Aspect>();
 
   /** A ParameterStatus has arrived. */
-  reported(name: string): void {
+  recordParameterStatus(name: string): void {
     const aspect = reported.get(name.toLowerCase());
     if (aspect === undefined) return;
     this.#change(aspect);
@@ -52,7 +52,7 @@ export class ParseSettings {
   }
 
   /** A statement with this assignment may have run. */
-  assigned({ name, isLocal }: Assignment): void {
+  recordAssignment({ name, isLocal }: Assignment): void {
     if (name === "all") for (const aspect of this.#assigned) this.#change(aspect);
     const aspect = unreported.get(name ?? "role") ?? (isLocal ? reported.get(name ?? "") : undefined);
     if (aspect === undefined) return;
@@ -61,9 +61,9 @@ export class ParseSettings {
   }
 
   /** Records a custom setting that a statement has certainly set. */
-  defined(name: string): void {
+  recordCustomSetting(name: string): void {
     if (!this.customNames.has(name) && this.customNames.size + this.#newNames.size < customNamesMax)
-      this.#newNames.add(detached(name));
+      this.#newNames.add(copyString(name));
   }
 
   /** `isLost` is true if a failover has interrupted the transaction. */

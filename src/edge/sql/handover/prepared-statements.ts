@@ -10,7 +10,7 @@ import {
   cstringAt,
   internalName,
   isInternalNameAt,
-  type MessageTap,
+  type MessageObserver,
   typeSet,
 } from "../protocol/message-splitter.ts";
 import { cachedEffects, type TextEffects, unknownEffects } from "../text/effects.ts";
@@ -26,7 +26,7 @@ export interface Expectation {
   /** The statement's text may mean something else under the session's current settings. */
   readonly mayChangeMeaning: boolean;
   /** The statement was prepared under another search path or role, so it may be valid there even if it is not now. */
-  readonly hadOtherPath: boolean;
+  readonly hadOtherSearchPath: boolean;
 }
 
 export interface Expectations {
@@ -75,12 +75,12 @@ const requestTypes: Readonly<Record<string, string>> = {
 };
 
 export class PreparedStatements {
-  readonly fromClient: MessageTap = {
+  readonly fromClient: MessageObserver = {
     types: typeSet("PBDECSQF"),
     message: (type, bytes, from, to, isWhole) =>
       void this.#pending.push(pendingOf(String.fromCharCode(type), bytes, from, to, isWhole)),
   };
-  readonly fromServer: MessageTap = {
+  readonly fromServer: MessageObserver = {
     types: typeSet("123tnTCIsEZS"),
     message: (type, bytes, from, to) => this.#receive(String.fromCharCode(type), bytes, from, to),
   };
@@ -141,12 +141,12 @@ export class PreparedStatements {
       // The columns of a FETCH are those of whichever cursor is open.
       columns: tokenize(text)?.[0]?.tokens[0] === "fetch" ? null : columns,
       mayChangeMeaning: !this.#isReliable || this.#settings.changesMeaning(text, settingsVersion),
-      hadOtherPath: this.#settings.hasChanged("names", settingsVersion),
+      hadOtherSearchPath: this.#settings.hasChanged("names", settingsVersion),
     };
   }
 
   #receive(type: string, bytes: Buffer, from: number, to: number): void {
-    if (type === "S") return this.#settings.reported(cstringAt(bytes, from, to));
+    if (type === "S") return this.#settings.recordParameterStatus(cstringAt(bytes, from, to));
     if (type === "Z") return this.#ready(bytes[from] === 0x49);
     if (type === "E") {
       this.#isSkipping = !"SQF".includes(this.#pending[this.#next]?.type ?? "S");
@@ -192,15 +192,16 @@ export class PreparedStatements {
     if (executed !== undefined) executed.columns = columns;
   }
 
-  #executed({ assignments, commands, isStored, words }: TextEffects, tag: string): void {
-    if (this.#completed === 0) for (const assignment of assignments) this.#settings.assigned(assignment);
+  #executed({ assignments, commands, hasPrepare, identifiers }: TextEffects, tag: string): void {
+    if (this.#completed === 0)
+      for (const assignment of assignments) this.#settings.recordAssignment(assignment);
     const command = commands[this.#completed];
     if (
       this.#completed === commands.length - 1 &&
-      !isStored &&
-      !conditionalWords.some((word) => words.has(word))
+      !hasPrepare &&
+      !conditionalWords.some((word) => identifiers.has(word))
     )
-      for (const { name } of assignments) if (name?.includes(".")) this.#settings.defined(name);
+      for (const { name } of assignments) if (name?.includes(".")) this.#settings.recordCustomSetting(name);
     if (command?.kind === "prepare" && tag === "PREPARE")
       this.#prepared(command.name, preparedOf(null, unknownEffects));
     else if (command?.kind === "deallocate" && (tag.startsWith("DEALLOCATE") || tag === "DISCARD ALL"))

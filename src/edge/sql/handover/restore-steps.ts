@@ -1,7 +1,7 @@
 /** The requests that give a new session the state of an old one, and the check of each response. */
 import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { errorIn, int32, type Message, message, sized } from "../../../host/postgres-messages.ts";
-import type { Restore } from "../continuity/session-state.ts";
+import type { StateToRestore } from "../continuity/session-state.ts";
 import { typesAt } from "../continuity/wire.ts";
 import { internalName } from "../protocol/message-splitter.ts";
 import { placeholderFor } from "../protocol/stale-statement.ts";
@@ -10,7 +10,7 @@ import { isPlainName } from "../text/tokens.ts";
 import type { Expectation, Expectations } from "./prepared-statements.ts";
 
 /** Without `expected`, nothing is known about the prepared statements but their texts. */
-export type ExpectedState = Restore & { readonly expected?: Expectations };
+export type ExpectedState = StateToRestore & { readonly expected?: Expectations };
 
 export interface RestoreStep {
   /** The messages of the request, without the final Sync. */
@@ -27,11 +27,11 @@ const done: StepResult = { kind: "done" };
 const textType = 25;
 const bind = message("B", "\0\0", 0, 0, 0);
 const execute = message("E", "\0", int32(0));
-const unknown: Expectation = {
+const noExpectation: Expectation = {
   parameters: null,
   columns: null,
   mayChangeMeaning: false,
-  hadOtherPath: false,
+  hadOtherSearchPath: false,
 };
 /** SQLSTATE classes with which PostgreSQL rejects a statement after a schema change. */
 const invalidStatement = ["42", "3F", "22", "0A"];
@@ -40,11 +40,11 @@ const tableWords = ["from", "table", "returning"];
 
 export function restoreSteps(state: ExpectedState): readonly RestoreStep[] {
   const { settings, defaults = [], statements, unnamed, commands = "", expected } = state;
-  const expectationOf = (name: string, text: string) => expected?.of(name, text) ?? unknown;
+  const expectationOf = (name: string, text: string) => expected?.of(name, text) ?? noExpectation;
   return [
     // A failure of this step is harmless: the role may not call `set_config`, and the setting then is as in any new session.
-    ...unreportedSettings(state).map((name) => ({ messages: define(name), check: () => done })),
-    required(
+    ...unreportedSettings(state).map((name) => ({ messages: defineCustomSetting(name), check: () => done })),
+    requiredStep(
       ...settings.flatMap((setting) => setConfig(setting, false)),
       ...defaults.flatMap((setting) => setConfig(setting, true)),
       Buffer.from(commands, "latin1"),
@@ -55,7 +55,7 @@ export function restoreSteps(state: ExpectedState): readonly RestoreStep[] {
     ...(expected?.interrupted ?? []).map(compareOnly),
     // The empty statement keeps `pg_stat_activity` from showing the last setting as the client's query.
     unnamed === null
-      ? required(parse({ name: "", text: "", types: [] }), close(""))
+      ? requiredStep(parse({ name: "", text: "", types: [] }), close(""))
       : prepare(unnamed, expectationOf("", unnamed.text)),
   ];
 }
@@ -65,7 +65,7 @@ export function unreportedSettings({ settings, expected }: ExpectedState): reado
   return expected?.customSettings.filter((name) => !settings.some(([reported]) => reported === name)) ?? [];
 }
 
-function define(name: string): readonly Buffer[] {
+function defineCustomSetting(name: string): readonly Buffer[] {
   return [
     parse({ name: "", text: `select pg_catalog.set_config('${name}', null, true)`, types: [] }),
     bind,
@@ -73,7 +73,7 @@ function define(name: string): readonly Buffer[] {
   ];
 }
 
-function required(...messages: readonly Buffer[]): RestoreStep {
+function requiredStep(...messages: readonly Buffer[]): RestoreStep {
   return {
     messages,
     check: (response) => {
@@ -86,19 +86,19 @@ function required(...messages: readonly Buffer[]): RestoreStep {
 /** Parameter types that PostgreSQL has inferred stay fixed, so they are declared this time. */
 function prepare(statement: PreparedStatement, expectation: Expectation): RestoreStep {
   const typed = { ...statement, types: expectation.parameters ?? statement.types };
-  return verified([parse(typed)], typed, expectation);
+  return verifiedStep([parse(typed)], typed, expectation);
 }
 
 /** Builds the step that repeats a PREPARE or LISTEN command. */
 function runCommand(command: PreparedStatement, expectationOf: Expectations["of"]): RestoreStep {
   const { text, parameterTypes: parameters } = command;
   const messages = [parse(command), bind, execute];
-  const { commands, words } = effectsOf(text);
+  const { commands, identifiers } = effectsOf(text);
   const name = commands[0]?.name;
-  if (name === undefined) return required(...messages);
+  if (name === undefined) return requiredStep(...messages);
   const expectation = { ...expectationOf(name, text), parameters: parameters ?? null };
-  const step = verified(messages, { name, text, types: parameters ?? [] }, expectation);
-  if (expectation.columns !== null || !tableWords.some((word) => words.has(word))) return step;
+  const step = verifiedStep(messages, { name, text, types: parameters ?? [] }, expectation);
+  if (expectation.columns !== null || !tableWords.some((word) => identifiers.has(word))) return step;
   // PREPARED-1. Only an EXECUTE shows the columns that PREPARE has fixed, and a migration may have changed them since.
   return {
     messages: step.messages,
@@ -110,13 +110,13 @@ function runCommand(command: PreparedStatement, expectationOf: Expectations["of"
 }
 
 /** PREPARED-1. Drivers keep many statements that they never use again, so a stale one gets a placeholder, and the session continues. */
-function verified(
+function verifiedStep(
   messages: readonly Buffer[],
   statement: PreparedStatement,
   expectation: Expectation,
 ): RestoreStep {
   const { name } = statement;
-  const { mayChangeMeaning, hadOtherPath } = expectation;
+  const { mayChangeMeaning, hadOtherSearchPath } = expectation;
   return {
     messages: [...messages, describe(name)],
     check: (response) => {
@@ -124,9 +124,9 @@ function verified(
       if (error !== null && !invalidStatement.includes(error.code.slice(0, 2))) return failed(error.message);
       if (error === null && !mayChangeMeaning && hasSameShape(response, expectation)) return done;
       // The old session could still run the statement, and some drivers never prepare a named statement again.
-      if (name !== "" && (mayChangeMeaning || hadOtherPath))
+      if (name !== "" && (mayChangeMeaning || hadOtherSearchPath))
         return failed(`the statement "${name}" was prepared under other settings`);
-      return { kind: "follow-up", step: required(close(name), parse(placeholderFor(statement))) };
+      return { kind: "follow-up", step: requiredStep(close(name), parse(placeholderFor(statement))) };
     },
   };
 }

@@ -3,30 +3,30 @@ import type { Socket } from "node:net";
 import type { InstantMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { message } from "../../../host/postgres-messages.ts";
-import type { EarlyLogin } from "./early-login.ts";
 import { Login, type RecordedLogin } from "./login.ts";
+import type { PrePromotionLogin } from "./pre-promotion-login.ts";
 import type { ExpectedState } from "./restore-steps.ts";
-import { Successor, type SuccessorStep } from "./successor.ts";
+import { type RestoreProgress, SessionRestorer } from "./session-restorer.ts";
 
 export class SessionMove {
-  readonly since: InstantMs = monotonicNow();
+  readonly startedAt: InstantMs = monotonicNow();
   readonly login: RecordedLogin;
   /** LOGIN-2. The messages that complete the client's own login, or null if the client is already logged in. */
-  readonly acceptance: Buffer | null;
+  readonly authSuccess: Buffer | null;
   readonly #clientKey: Buffer | null;
   readonly #state: ExpectedState;
-  #successor: Successor | null = null;
+  #restorer: SessionRestorer | null = null;
   /** The number of bytes sent after the startup packet in the current attempt. */
   #sentBytes = 0;
-  #isEarly = false;
+  #usesPrePromotionLogin = false;
 
   constructor(
     login: RecordedLogin,
     clientKey: Buffer | null,
     state: ExpectedState,
-    acceptance: Buffer | null = null,
+    authSuccess: Buffer | null = null,
   ) {
-    this.acceptance = acceptance;
+    this.authSuccess = authSuccess;
     this.login = login;
     this.#clientKey = clientKey;
     this.#state = state;
@@ -37,30 +37,30 @@ export class SessionMove {
   }
 
   /** The current attempt uses an early login. */
-  get isEarly(): boolean {
-    return this.#isEarly;
+  get usesPrePromotionLogin(): boolean {
+    return this.#usesPrePromotionLogin;
   }
 
   /** Starts an attempt on a new connection. */
-  begin(upstream: Socket, start: Buffer): void {
-    this.#isEarly = false;
-    this.#successor = new Successor(new Login(this.#clientKey), this.#state);
+  begin(upstream: Socket, startup: Buffer): void {
+    this.#usesPrePromotionLogin = false;
+    this.#restorer = new SessionRestorer(new Login(this.#clientKey), this.#state);
     this.#sentBytes = 0;
-    upstream.write(start);
+    upstream.write(startup);
   }
 
   /** Starts an attempt with the login that was made before the switchover (EARLY-1). */
-  beginWithEarlyLogin(early: EarlyLogin): void {
-    const { successor, sentBytes } = early.restore(this.#state);
-    this.#successor = successor;
+  beginWithPrePromotionLogin(login: PrePromotionLogin): void {
+    const { restorer, sentBytes } = login.restore(this.#state);
+    this.#restorer = restorer;
     this.#sentBytes = sentBytes;
-    this.#isEarly = true;
+    this.#usesPrePromotionLogin = true;
   }
 
-  receive(upstream: Socket, chunk: Buffer): SuccessorStep {
-    const successor = this.#successor;
-    if (successor === null) throw new Error("received data before an attempt began");
-    const step = successor.receive(chunk);
+  receive(upstream: Socket, chunk: Buffer): RestoreProgress {
+    const restorer = this.#restorer;
+    if (restorer === null) throw new Error("received data before an attempt began");
+    const step = restorer.receive(chunk);
     if (step.kind === "continues" && step.send.length > 0) {
       this.#sentBytes += step.send.length;
       upstream.write(step.send);
@@ -73,8 +73,8 @@ export class SessionMove {
     const changed = [...settings]
       .filter(([name, value]) => this.login.settings.get(name) !== value)
       .map(([name, value]) => message("S", `${name}\0${value}\0`));
-    const { acceptance, login } = this;
-    if (acceptance === null || login.key === null) return changed;
-    return [acceptance, ...changed, message("K", login.key), message("Z", "I")];
+    const { authSuccess, login } = this;
+    if (authSuccess === null || login.key === null) return changed;
+    return [authSuccess, ...changed, message("K", login.key), message("Z", "I")];
   }
 }

@@ -5,7 +5,7 @@ export class ClientMessageQueue {
   readonly #protocol: ProtocolState;
   readonly #chunks: Buffer[] = [];
   #bufferedBytes = 0;
-  #passedBytes = 0;
+  #forwardedBytes = 0;
 
   /** `protocol`: sees each byte that leaves the queue. */
   constructor(protocol: ProtocolState) {
@@ -17,8 +17,8 @@ export class ClientMessageQueue {
   }
 
   /** OFFER-2. */
-  get passedBytes(): number {
-    return this.#passedBytes;
+  get forwardedBytes(): number {
+    return this.#forwardedBytes;
   }
 
   /** The next chunk, or null if the queue is empty. */
@@ -40,7 +40,7 @@ export class ClientMessageQueue {
     if (isPart) this.#chunks.unshift(chunk.subarray(bytes));
     const taken = isPart ? chunk.subarray(0, bytes) : chunk;
     this.#bufferedBytes -= taken.length;
-    this.#passedBytes += taken.length;
+    this.#forwardedBytes += taken.length;
     return taken;
   }
 }

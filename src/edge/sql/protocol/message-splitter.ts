@@ -2,7 +2,7 @@
 import { headerBytes, lengthAt } from "../../../host/postgres-messages.ts";
 
 /** A longer message is forwarded in pieces, and its SQL is not analyzed. */
-export const wholeMaxBytes = 256 * 1024;
+export const analyzedMaxBytes = 256 * 1024;
 
 /** The name of the edge's own prepared statement and portal. The unnamed ones belong to the client. */
 export const internalName = "holdfast.own";
@@ -20,12 +20,12 @@ export function typeSet(letters: string): Uint8Array {
 
 const typeSets = new Map<string, Uint8Array>();
 /** DataRow, CopyData, and the gate's message to an edge (OFFER-1). */
-const [dataRow, copyData, offer] = [..."Dd~"].map(code);
+const [dataRow, copyData, stateReport] = [..."Dd~"].map(code);
 
 /** Receives the bodies of some types of message. */
-export interface MessageTap {
+export interface MessageObserver {
   readonly types: Uint8Array;
-  /** The body is `bytes[from..to)`, and valid only during the call. A body longer than `wholeMaxBytes` is truncated. */
+  /** The body is `bytes[from..to)`, and valid only during the call. A body longer than `analyzedMaxBytes` is truncated. */
   message(type: number, bytes: Buffer, from: number, to: number, isWhole: boolean): void;
 }
 
@@ -33,7 +33,7 @@ type OnMessage = (type: number, firstByte: number) => void;
 
 export class MessageSplitter {
   readonly #onMessage: OnMessage;
-  readonly #tap: MessageTap | null;
+  readonly #observer: MessageObserver | null;
   #type = 0;
   #beganAt = 0;
   /** These describe a message that spans chunks. */
@@ -44,9 +44,9 @@ export class MessageSplitter {
   #body: Buffer | null = null;
 
   /** `onMessage` is called when a body begins. Of consecutive rows it may get only the first. */
-  constructor(onMessage: OnMessage, tap: MessageTap | null = null) {
+  constructor(onMessage: OnMessage, observer: MessageObserver | null = null) {
     this.#onMessage = onMessage;
-    this.#tap = tap;
+    this.#observer = observer;
   }
 
   /** Where the current message begins in the current chunk. The offset is negative if it began in an earlier one. */
@@ -65,7 +65,7 @@ export class MessageSplitter {
     while (at < chunk.length) {
       if (this.#headerRead === headerBytes) at = this.#takeBody(chunk, at);
       else if (this.#headerRead > 0) this.#takeLengthByte(chunk[at++] as number);
-      else if (chunk[at] === offer) return at;
+      else if (chunk[at] === stateReport) return at;
       else at = this.#takeMessage(chunk, at);
       if (this.#headerRead === 0 && at < chunk.length && mustStop?.()) return at;
     }
@@ -77,7 +77,7 @@ export class MessageSplitter {
     const type = chunk[at] as number;
     this.#type = type;
     this.#beganAt = at;
-    let end = endOfWhole(chunk, at);
+    let end = endOfCompleteMessage(chunk, at);
     if (end === at) {
       this.#headerRead = 1;
       this.#length = this.#bodyRead = 0;
@@ -85,10 +85,20 @@ export class MessageSplitter {
     }
     const from = at + headerBytes;
     this.#onMessage(type, from < end ? (chunk[from] as number) : 0);
-    if (this.#tap?.types[type] === 1)
-      this.#tap.message(type, chunk, from, Math.min(end, from + wholeMaxBytes), end - from <= wholeMaxBytes);
+    if (this.#observer?.types[type] === 1)
+      this.#observer.message(
+        type,
+        chunk,
+        from,
+        Math.min(end, from + analyzedMaxBytes),
+        end - from <= analyzedMaxBytes,
+      );
     else if (type === dataRow || type === copyData)
-      for (let row = at; row < end && end < chunk.length && chunk[end] === type; end = endOfWhole(chunk, row))
+      for (
+        let row = at;
+        row < end && end < chunk.length && chunk[end] === type;
+        end = endOfCompleteMessage(chunk, row)
+      )
         row = end;
     return end;
   }
@@ -98,8 +108,8 @@ export class MessageSplitter {
     if (++this.#headerRead < headerBytes) return;
     // A length below 4 is invalid. It counts as an empty message, so that it cannot stall the loop.
     this.#length = Math.max(0, this.#length - 4);
-    if (this.#tap?.types[this.#type] === 1)
-      this.#body = Buffer.allocUnsafe(Math.min(this.#length, wholeMaxBytes));
+    if (this.#observer?.types[this.#type] === 1)
+      this.#body = Buffer.allocUnsafe(Math.min(this.#length, analyzedMaxBytes));
     if (this.#length === 0) this.#takeBody(Buffer.alloc(0), 0);
   }
 
@@ -112,13 +122,13 @@ export class MessageSplitter {
     if (this.#bodyRead === this.#length) this.#headerRead = 0;
     if (body === null || this.#bodyRead < body.length) return end;
     this.#body = null;
-    this.#tap?.message(this.#type, body, 0, body.length, body.length === this.#length);
+    this.#observer?.message(this.#type, body, 0, body.length, body.length === this.#length);
     return end;
   }
 }
 
 /** Returns the end of the message that begins at `at`, or `at` itself if that message is incomplete. */
-function endOfWhole(chunk: Buffer, at: number): number {
+function endOfCompleteMessage(chunk: Buffer, at: number): number {
   if (chunk.length < at + headerBytes) return at;
   const end = at + 1 + Math.max(4, lengthAt(chunk, at + 1));
   return end <= chunk.length ? end : at;

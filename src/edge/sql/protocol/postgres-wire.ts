@@ -3,8 +3,8 @@
  *
  * Source: PostgreSQL 18, "Frontend/Backend Protocol". ReadyForQuery (Z) carries the transaction status: I idle, T in a block, E failed.
  */
-import { code, MessageSplitter, type MessageTap } from "./message-splitter.ts";
-import { startMaxBytes } from "./startup-packet.ts";
+import { code, type MessageObserver, MessageSplitter } from "./message-splitter.ts";
+import { startupMaxBytes } from "./startup-packet.ts";
 
 /** The first byte of a TLS handshake. No packet of PostgreSQL's begins with it: their lengths begin with zeros. */
 const tlsHandshake = 22;
@@ -25,7 +25,7 @@ const [COPY_DATA, COPY_DONE, COPY_FAIL] = [..."dcf"].map(code);
 export class ProtocolState {
   readonly #fromServer: MessageSplitter;
   readonly #fromClient: MessageSplitter;
-  #started = false;
+  #isLoginComplete = false;
   #inTransaction = false;
   /** Messages in flight that each produce one ReadyForQuery. */
   #queries = 0;
@@ -35,7 +35,7 @@ export class ProtocolState {
   /** Like `#unsynced`, but also set if the messages follow a Query that is still in flight. */
   #isInRequest = false;
   /** The queries that follow such messages. If the messages fail, the server skips everything up to the Sync. */
-  #queriesBehind = 0;
+  #queriesBeforeSync = 0;
   #hasFailed = false;
   #isCopying = false;
   /** Syncs since CopyDone or CopyFail, which a client may send before the server has begun the COPY, or null if it has sent neither. */
@@ -45,19 +45,24 @@ export class ProtocolState {
   /** The server may still respond to what the client sent before its Terminate. */
   #hasTerminated = false;
 
-  constructor(taps: { readonly fromClient?: MessageTap; readonly fromServer?: MessageTap } = {}) {
-    this.#fromServer = new MessageSplitter((type, first) => this.#onServer(type, first), taps.fromServer);
-    this.#fromClient = new MessageSplitter((type) => this.#onClient(type), taps.fromClient);
+  constructor(
+    observers: { readonly fromClient?: MessageObserver; readonly fromServer?: MessageObserver } = {},
+  ) {
+    this.#fromServer = new MessageSplitter(
+      (type, first) => this.#onServer(type, first),
+      observers.fromServer,
+    );
+    this.#fromClient = new MessageSplitter((type) => this.#onClient(type), observers.fromClient);
   }
 
   /** The login is complete. */
-  get hasStarted(): boolean {
-    return this.#started;
+  get isLoginComplete(): boolean {
+    return this.#isLoginComplete;
   }
 
   /** A transaction is open, or a request is in flight. */
   get isBusy(): boolean {
-    return this.#started && (this.#inTransaction || this.#isInFlight);
+    return this.#isLoginComplete && (this.#inTransaction || this.#isInFlight);
   }
 
   get isInTransaction(): boolean {
@@ -66,7 +71,7 @@ export class ProtocolState {
 
   /** Every request has its complete response, and neither side is closing the session. */
   get hasAllResponses(): boolean {
-    return this.#started && !this.#isInFlight && !this.#mayBeClosing;
+    return this.#isLoginComplete && !this.#isInFlight && !this.#mayBeClosing;
   }
 
   /** The last message was an error that may be fatal, or the client has sent Terminate. */
@@ -90,12 +95,12 @@ export class ProtocolState {
 
   /** Whether `readyCount` more ReadyForQuery messages complete all requests. */
   isCompletedBy(readyCount: number): boolean {
-    return this.#started && this.isBetweenRequests && this.#queries + this.#syncs === readyCount;
+    return this.#isLoginComplete && this.isBetweenRequests && this.#queries + this.#syncs === readyCount;
   }
 
   /** Exactly one complete request is in flight, so an error and one ReadyForQuery would be a valid response. */
   get awaitsOneRequest(): boolean {
-    const skipped = 0 < this.#syncs ? this.#queriesBehind : 0;
+    const skipped = 0 < this.#syncs ? this.#queriesBeforeSync : 0;
     return this.isCompletedBy(1 + skipped);
   }
 
@@ -134,13 +139,13 @@ export class ProtocolState {
 
   #onServer(type: number, first: number): void {
     if (type === READY) {
-      if (this.#hasFailed && 0 < this.#syncs) this.#queries -= this.#queriesBehind;
-      this.#queriesBehind = 0;
+      if (this.#hasFailed && 0 < this.#syncs) this.#queries -= this.#queriesBeforeSync;
+      this.#queriesBeforeSync = 0;
       this.#hasFailed = false;
       // The first ReadyForQuery ends the login, and belongs to no request.
-      if (this.#started && 0 < this.#syncs) this.#syncs--;
-      else if (this.#started && 0 < this.#queries) this.#queries--;
-      this.#started = true;
+      if (this.#isLoginComplete && 0 < this.#syncs) this.#syncs--;
+      else if (this.#isLoginComplete && 0 < this.#queries) this.#queries--;
+      this.#isLoginComplete = true;
       this.#mayBeClosing = this.#hasTerminated;
       this.#isCopying = false;
       this.#syncsAfterCopy = null;
@@ -157,12 +162,12 @@ export class ProtocolState {
 
   #onClient(type: number): void {
     // Some clients send requests before their login is complete. Those count like any other.
-    if (!this.#started && type === PASSWORD) return;
+    if (!this.#isLoginComplete && type === PASSWORD) return;
     switch (type) {
       case QUERY:
       case FUNCTION_CALL:
         this.#queries++;
-        if (this.#unsynced) this.#queriesBehind++;
+        if (this.#unsynced) this.#queriesBeforeSync++;
         this.#isInRequest = false;
         return;
       case SYNC:
@@ -223,7 +228,7 @@ export function isPasswordMessage(chunk: Buffer): boolean {
 }
 
 /** Whether the chunk ends with ReadyForQuery. */
-export function isReady(chunk: Buffer): boolean {
+export function endsWithReadyForQuery(chunk: Buffer): boolean {
   return chunk.length >= 6 && chunk[chunk.length - 6] === READY && chunk.readUInt32BE(chunk.length - 5) === 5;
 }
 
@@ -259,7 +264,7 @@ export function readFirstPacket(bytes: Buffer): FirstPacket {
   if (bytes[0] === tlsHandshake) return { kind: "handshake" };
   if (bytes.length < 8) return { kind: "incomplete" };
   const length = bytes.readUInt32BE(0);
-  if (length < 8 || startMaxBytes < length) return { kind: "invalid" };
+  if (length < 8 || startupMaxBytes < length) return { kind: "invalid" };
   if (bytes.length < length) return { kind: "incomplete" };
   const request = bytes.readUInt32BE(4);
   if (length === 8 && (request === SSL_REQUEST || request === GSS_REQUEST))

@@ -5,21 +5,21 @@ import type { Chunk } from "../../clients/slab.ts";
 export const bufferedMaxBytes = 1024 * 1024;
 
 export class ResendBuffer {
-  #pieces: Chunk[] = [];
+  #chunks: Chunk[] = [];
   #bufferedBytes = 0;
   /** The number of bytes sent to the current session after the startup packet. */
   #sentBytes = 0;
 
-  add(piece: Chunk): void {
-    this.#sentBytes += piece.length;
-    this.#bufferedBytes += piece.length;
-    if (this.#bufferedBytes <= bufferedMaxBytes) this.#pieces.push(piece);
-    else this.#pieces = [];
+  add(chunk: Chunk): void {
+    this.#sentBytes += chunk.length;
+    this.#bufferedBytes += chunk.length;
+    if (this.#bufferedBytes <= bufferedMaxBytes) this.#chunks.push(chunk);
+    else this.#chunks = [];
   }
 
   clear(): void {
     if (this.#bufferedBytes === 0) return;
-    this.#pieces = [];
+    this.#chunks = [];
     this.#bufferedBytes = 0;
   }
 
@@ -28,29 +28,29 @@ export class ResendBuffer {
     this.#sentBytes = sentBytes + this.#bufferedBytes;
   }
 
-  /** Drops the first `passedBytes` of the session. Returns false if the bytes after them are no longer buffered. */
-  keepAfter(passedBytes: number): boolean {
-    const from = passedBytes - (this.#sentBytes - this.#bufferedBytes);
+  /** Drops the first `forwardedBytes` of the session. Returns false if the bytes after them are no longer buffered. */
+  keepAfter(forwardedBytes: number): boolean {
+    const from = forwardedBytes - (this.#sentBytes - this.#bufferedBytes);
     if (from < 0 || this.#bufferedBytes < from || bufferedMaxBytes < this.#bufferedBytes) return false;
-    const all = this.#pieces.map((piece) =>
-      typeof piece === "string" ? Buffer.from(piece, "latin1") : piece,
+    const all = this.#chunks.map((chunk) =>
+      typeof chunk === "string" ? Buffer.from(chunk, "latin1") : chunk,
     );
     const rest = Buffer.concat(all).subarray(from);
-    this.#pieces = rest.length === 0 ? [] : [rest];
+    this.#chunks = rest.length === 0 ? [] : [rest];
     this.#bufferedBytes = rest.length;
     return true;
   }
 
-  /** Nothing is in flight, and nothing was sent after the first `passedBytes`. */
-  isIdleAfter(passedBytes: number): boolean {
-    return this.#bufferedBytes === 0 && this.#sentBytes === passedBytes;
+  /** Nothing is in flight, and nothing was sent after the first `forwardedBytes`. */
+  isIdleAfter(forwardedBytes: number): boolean {
+    return this.#bufferedBytes === 0 && this.#sentBytes === forwardedBytes;
   }
 
   get bufferedBytes(): number {
     return this.#bufferedBytes;
   }
 
-  get pieces(): readonly Chunk[] {
-    return this.#pieces;
+  get chunks(): readonly Chunk[] {
+    return this.#chunks;
   }
 }

@@ -3,7 +3,7 @@
  * recognized by SQLSTATE and routine, because their texts follow `lc_messages`.
  */
 
-import { code, MessageSplitter, type MessageTap, typeSet } from "./message-splitter.ts";
+import { code, type MessageObserver, MessageSplitter, typeSet } from "./message-splitter.ts";
 import { staleMark } from "./stale-statement.ts";
 
 /** What one chunk contains. A position is where an error begins in the chunk, and is negative if it began in an earlier one. */
@@ -16,9 +16,9 @@ export interface ScanResult {
   endsTransaction: boolean;
   readyCount: number;
   /** The position of the first error that says that `currval` or `lastval` has no value. */
-  noSequenceAt: number | null;
+  sequenceErrorOffset: number | null;
   /** The positions of the errors from placeholders for stale prepared statements. */
-  staleAt: number[] | null;
+  staleErrorOffsets: number[] | null;
 }
 
 const [notice, error, ready, complete, functionResult, idle] = [..."NEZCVI"].map(code);
@@ -33,7 +33,7 @@ const otherReadTags = ["RESET", "RELEASE", "ROLLBACK", "DISCARD", "DEALLOCATE", 
 );
 
 /** Whether the body of a NoticeResponse reports a cancelled wait for synchronous replication. */
-export function isUnconfirmed(body: Buffer): boolean {
+export function isSyncRepWaitCancelled(body: Buffer): boolean {
   return hasField(body, "RSyncRepWaitForLSN");
 }
 
@@ -41,7 +41,7 @@ function hasField(body: Buffer, field: string): boolean {
   return body.includes(`\0${field}\0`, 0, "latin1");
 }
 
-export class ServerMessageScanner implements MessageTap {
+export class ServerMessageScanner implements MessageObserver {
   readonly types = typeSet("NECZ");
   readonly #splitter = new MessageSplitter((type) => this.#begin(type), this);
   #result = emptyResult();
@@ -82,7 +82,8 @@ export class ServerMessageScanner implements MessageTap {
       const tag = from + 4 <= to ? bytes.readUInt32BE(from) : 0;
       this.#hasWriteTag ||= !otherReadTags.includes(tag);
       result.endsTransaction ||= tag === commitTag;
-    } else if (type === notice) result.hasUnconfirmedCommit ||= isUnconfirmed(bytes.subarray(from, to));
+    } else if (type === notice)
+      result.hasUnconfirmedCommit ||= isSyncRepWaitCancelled(bytes.subarray(from, to));
     else if (type === error) this.#error(bytes.subarray(from, to));
   }
 
@@ -90,9 +91,9 @@ export class ServerMessageScanner implements MessageTap {
     const result = this.#result;
     if (hasField(body, "C57014")) result.hasCancelledStatement = true;
     else if (hasField(body, "C55000") && (hasField(body, "Rcurrval_oid") || hasField(body, "Rlastval")))
-      result.noSequenceAt ??= this.#splitter.beganAt;
+      result.sequenceErrorOffset ??= this.#splitter.beganAt;
     else if (hasField(body, "C22P02") && body.includes(staleMark))
-      result.staleAt = [...(result.staleAt ?? []), this.#splitter.beganAt];
+      result.staleErrorOffsets = [...(result.staleErrorOffsets ?? []), this.#splitter.beganAt];
   }
 }
 
@@ -102,7 +103,7 @@ function emptyResult(): ScanResult {
     hasCancelledStatement: false,
     endsTransaction: false,
     readyCount: 0,
-    noSequenceAt: null,
-    staleAt: null,
+    sequenceErrorOffset: null,
+    staleErrorOffsets: null,
   };
 }

@@ -57,24 +57,25 @@ export class SilentPeers {
     const silent = new Set(texts.flatMap((text) => silentPeersIn(text, this.#unacknowledgedMax)));
     if (silent.size > 0)
       for (const socket of this.#sockets)
-        if (silent.has(nameOf(socket.localPort, socket.remoteAddress, socket.remotePort))) reset(socket);
+        if (silent.has(connectionKey(socket.localPort, socket.remoteAddress, socket.remotePort)))
+          reset(socket);
     this.#timer = null;
     this.#checkLater();
   }
 }
 
-/** The connections (`nameOf`) with at least `least` consecutive unacknowledged retransmissions or probes. */
-export function silentPeersIn(table: string, least: number): readonly string[] {
+/** The connections (`connectionKey`) with at least `threshold` consecutive unacknowledged retransmissions or probes. */
+export function silentPeersIn(table: string, threshold: number): readonly string[] {
   return [...table.matchAll(retrying)].flatMap(
     ([, , localPort = "", host = "", port = "", kind, retransmits = "", probes]) => {
       const unacknowledged = kind === "1" ? Number.parseInt(retransmits, 16) : Number(probes);
-      if (unacknowledged < least) return [];
-      return [nameOf(Number.parseInt(localPort, 16), hostOf(host), Number.parseInt(port, 16))];
+      if (unacknowledged < threshold) return [];
+      return [connectionKey(Number.parseInt(localPort, 16), hostOf(host), Number.parseInt(port, 16))];
     },
   );
 }
 
-function nameOf(localPort = 0, remoteHost = "", remotePort = 0): string {
+function connectionKey(localPort = 0, remoteHost = "", remotePort = 0): string {
   return `${localPort} ${remoteHost.replace(/^::ffff:/, "")} ${remotePort}`;
 }
 

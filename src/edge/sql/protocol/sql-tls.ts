@@ -21,7 +21,7 @@ export const tlsAccepted = Buffer.from("S");
 /** Declines an SSLRequest or GSSENCRequest. */
 export const encryptionDeclined = Buffer.from("N");
 /** Declines a direct handshake with the fatal alert handshake_failure (RFC 8446, 6.2). */
-export const noTls = Buffer.from([21, 3, 1, 0, 2, 2, 40]);
+export const handshakeFailureAlert = Buffer.from([21, 3, 1, 0, 2, 2, 40]);
 
 export class SqlTls {
   /** Whether an edge refuses plain-text clients. Gates never do, because edges connect to them in plain text. */
@@ -36,22 +36,22 @@ export class SqlTls {
     metrics.counter("holdfast_edge_sql_tls_failed_total");
   }
 
-  /** `first`: the bytes of a direct handshake that were already read. The caller must not read from `socket` any more. */
-  begin(socket: Socket, first: Buffer | null = null): TLSSocket {
+  /** `handshakeBytes`: the bytes of a direct handshake that were already read. The caller must not read from `socket` any more. */
+  begin(socket: Socket, handshakeBytes: Buffer | null = null): TLSSocket {
     socket.pause().removeAllListeners("data");
-    if (first !== null) socket.unshift(first);
+    if (handshakeBytes !== null) socket.unshift(handshakeBytes);
     const certificates = this.#certificates;
     const secure = new TLSSocket(socket, {
       isServer: true,
       secureContext: certificates.contextFor("") ?? createSecureContext(),
-      SNICallback: (name, take) => take(null, certificates.contextFor(name)),
+      SNICallback: (name, callback) => callback(null, certificates.contextFor(name)),
       ALPNProtocols: [protocol],
     });
     secure.setMaxSendFragment(recordMaxBytes);
     let isSecure = false;
     secure
       .on("secure", () => {
-        isSecure = first === null || secure.alpnProtocol === protocol;
+        isSecure = handshakeBytes === null || secure.alpnProtocol === protocol;
         if (!isSecure) secure.destroy();
       })
       .on("close", () => {

@@ -15,11 +15,15 @@ const regionParameter = "holdfast.client_region";
 /** The gate removes these three. */
 const hostParameter = "holdfast.client_host";
 const movesParameter = "holdfast.moves";
-const originalKeyParameter = "holdfast.first_key";
+const clientCancelKeyParameter = "holdfast.first_key";
 /** PostgreSQL receives this one, because the state query reads it (`state-query.ts`). */
 const readsParameter = "holdfast.reads";
 
-const forGate = { [hostParameter]: null, [movesParameter]: null, [originalKeyParameter]: null };
+const withoutGateParameters = {
+  [hostParameter]: null,
+  [movesParameter]: null,
+  [clientCancelKeyParameter]: null,
+};
 
 export interface ClientOrigin {
   /** `host:port`. */
@@ -31,7 +35,7 @@ export interface ClientOrigin {
 }
 
 /** PostgreSQL's own limit (MAX_STARTUP_PACKET_LENGTH). */
-export const startMaxBytes = 10_000;
+export const startupMaxBytes = 10_000;
 
 type Parameters = ReadonlyMap<string, string>;
 
@@ -57,7 +61,7 @@ function withParameters(packet: Buffer, changes: Readonly<Record<string, string 
     else all.set(name, value.replace(/[^ -~]/g, "?"));
   const text = [...all].map(([name, value]) => `${name}\0${value}\0`).join("");
   const next = Buffer.concat([packet.subarray(0, 8), Buffer.from(`${text}\0`, "latin1")]);
-  if (startMaxBytes < next.length) return packet;
+  if (startupMaxBytes < next.length) return packet;
   next.writeUInt32BE(next.length, 0);
   return next;
 }
@@ -68,33 +72,33 @@ export function addressOf({ remoteAddress = "unknown", remotePort = 0 }: Socket)
 }
 
 /**
- * Adds the client's origin, and that its edge can move the session. `originalKey`: the cancel key that the client has, if this session
+ * Adds the client's origin, and that its edge can move the session. `clientCancelKey`: the cancel key that the client has, if this session
  * replaces another. `onlyReads`: a standby may serve the session, and it is read-only on a primary too.
  */
 export function withOrigin(
   packet: Buffer,
   { address, region, hostName }: ClientOrigin,
   {
-    originalKey = null,
+    clientCancelKey = null,
     onlyReads = false,
-  }: { readonly originalKey?: Buffer | null; readonly onlyReads?: boolean },
+  }: { readonly clientCancelKey?: Buffer | null; readonly onlyReads?: boolean },
 ): Buffer {
   return withParameters(packet, {
     [addressParameter]: address,
     [hostParameter]: hostName ?? null,
     ...(region !== null && { [regionParameter]: region }),
     ...(isReplication(readParameters(packet)) ? {} : { [movesParameter]: "on" }),
-    [originalKeyParameter]: originalKey && originalKey.toString("hex"),
+    [clientCancelKeyParameter]: clientCancelKey && clientCancelKey.toString("hex"),
     ...(onlyReads && { [readsParameter]: "on", default_transaction_read_only: "on" }),
   });
 }
 
-export interface SessionStart {
+export interface StartupInfo {
   readonly user: string;
   readonly database: string;
   /** The client's edge accepts offers (OFFER-1). */
   readonly canMove: boolean;
-  readonly originalKey: string | null;
+  readonly clientCancelKey: string | null;
   /** Whether commits are asynchronous: the startup options set `synchronous_commit` below `on`. */
   readonly isAsynchronous: boolean;
   /** A standby may serve the session. */
@@ -102,10 +106,10 @@ export interface SessionStart {
   /** The client uses the replication protocol, as `pg_basebackup` and consumers of logical slots do. */
   readonly isReplication: boolean;
   /** The packet for PostgreSQL, without the gate's parameters. */
-  readonly rest: Buffer;
+  readonly serverPacket: Buffer;
 }
 
-export function startOf(packet: Buffer): SessionStart {
+export function parseStartup(packet: Buffer): StartupInfo {
   const parameters = readParameters(packet);
   const canMove = parameters?.get(movesParameter) === "on";
   const user = parameters?.get("user") ?? "";
@@ -113,11 +117,11 @@ export function startOf(packet: Buffer): SessionStart {
     user,
     database: parameters?.get("database") ?? user,
     canMove,
-    originalKey: parameters?.get(originalKeyParameter) ?? null,
+    clientCancelKey: parameters?.get(clientCancelKeyParameter) ?? null,
     isAsynchronous: isAsynchronousLevel(synchronousCommitIn(parameters)),
     onlyReads: parameters?.get(readsParameter) === "on",
     isReplication: isReplication(parameters),
-    rest: canMove ? withParameters(packet, forGate) : packet,
+    serverPacket: canMove ? withParameters(packet, withoutGateParameters) : packet,
   };
 }
 

@@ -7,7 +7,7 @@ import { logEvent } from "../../telemetry/process-log.ts";
 import { Continuity } from "../continuity/continuity.ts";
 import { type CrashRole, crashWarning, type SessionLoss } from "../continuity/crash-evidence.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
-import type { Restore } from "../continuity/session-state.ts";
+import type { StateToRestore } from "../continuity/session-state.ts";
 import { backendExited, notExecuted, rolledBack } from "../session-end.ts";
 import type { SessionListener } from "./session-listener.ts";
 
@@ -19,7 +19,7 @@ export interface LinkedSession {
   canRepeatLogin(): boolean;
   /** `bytes` and `text` hold the same data. */
   toServer(bytes: Buffer, text: string): void;
-  toClient(piece: string | Buffer): void;
+  toClient(data: string | Buffer): void;
   pauseClient(): void;
   resumeClient(): void;
   /** Closes the sending side of the connection to the gate. */
@@ -29,7 +29,7 @@ export interface LinkedSession {
 }
 
 /** The state of a recovery, from the loss of a session until its client is served again. */
-interface Loss {
+interface PendingRecovery {
   /** The epoch of the lost primary. */
   readonly epoch: Epoch;
   /** The error that the client receives if the recovery fails. */
@@ -48,7 +48,7 @@ export class ContinuityLink {
   readonly #session: LinkedSession;
   readonly #listener: SessionListener<unknown>;
   readonly #continuity: Continuity;
-  #loss: Loss | null = null;
+  #recovery: PendingRecovery | null = null;
   #isClientPaused = false;
   /** The client has closed its side. The edge passes that on after the last request. */
   #hasPendingEnd = false;
@@ -59,19 +59,19 @@ export class ContinuityLink {
     this.#session = session;
     this.#listener = listener;
     this.#continuity = new Continuity({
-      budget: listener.journals,
+      budget: listener.journalBudget,
       sequenceUse: session.sequenceUse,
-      isProtected: () => listener.hasContinuity && listener.isSynchronous && session.canRepeatLogin(),
+      canFailOver: () => listener.hasContinuity && listener.isSynchronous && session.canRepeatLogin(),
       now: monotonicNow,
     });
   }
 
   get isRecovering(): boolean {
-    return this.#loss !== null;
+    return this.#recovery !== null;
   }
 
-  get hasExpired(): boolean {
-    return this.#continuity.hasExpired;
+  get hasCommitTimedOut(): boolean {
+    return this.#continuity.hasCommitTimedOut;
   }
 
   get isTracking(): boolean {
@@ -81,33 +81,33 @@ export class ContinuityLink {
   /** Abandons a recovery if the current primary may lack an acknowledged write. Returns true if the recovery was abandoned. */
   endIfWritesAreLost(): boolean {
     const history = this.#listener.route?.history;
-    if (this.#loss === null || (history !== undefined && history.intactSince <= this.#loss.epoch))
+    if (this.#recovery === null || (history !== undefined && history.intactSince <= this.#recovery.epoch))
       return false;
-    this.giveUp("the next primary may lack acknowledged writes");
+    this.abortRecovery("the next primary may lack acknowledged writes");
     return true;
   }
 
   fromClient(bytes: Buffer): void {
     const text = bytes.toString("latin1");
-    if (this.#continuity.beginRead(text)) return this.#session.toServer(bytes, text);
+    if (this.#continuity.tryFastPathRequest(text)) return this.#session.toServer(bytes, text);
     this.#continuity.fromClient(text);
     this.#flush({ bytes, text });
   }
 
   fromServer(bytes: Buffer): void {
-    const passed = this.#continuity.passRead(bytes);
-    if (passed === null) this.#continuity.fromServer(bytes.toString("latin1"));
-    else if (passed.length > 0) this.#session.toClient(passed);
+    const forwarded = this.#continuity.tryFastPathResponse(bytes);
+    if (forwarded === null) this.#continuity.fromServer(bytes.toString("latin1"));
+    else if (forwarded.length > 0) this.#session.toClient(forwarded);
     this.#flush();
   }
 
   clientEnded(): void {
     this.#hasPendingEnd = true;
-    this.#continuity.sendPartial();
+    this.#continuity.sendPartialRequest();
     this.#flush();
   }
 
-  report(reported: RestorableState): void {
+  applyStateReport(reported: RestorableState): void {
     this.#continuity.report(reported);
   }
 
@@ -118,8 +118,9 @@ export class ContinuityLink {
 
   /** Handles a cancel request that arrives while the session has no server connection. */
   cancelWaiting(): void {
-    if (this.#loss === null) this.#continuity.completeRequest();
-    else if (!this.#continuity.cancelQueued()) return this.giveUp("its client has cancelled a statement");
+    if (this.#recovery === null) this.#continuity.completeRequest();
+    else if (!this.#continuity.cancelQueued())
+      return this.abortRecovery("its client has cancelled a statement");
     this.#flush();
   }
 
@@ -127,26 +128,26 @@ export class ContinuityLink {
    * Handles the loss of the session at the primary of `epoch`, whose gate sent `finalMessage`. Returns the state that a new
    * session needs, or null if recovery is impossible.
    */
-  interrupt(epoch: Epoch, finalMessage: Buffer | null): Restore | null {
+  interrupt(epoch: Epoch, finalMessage: Buffer | null): StateToRestore | null {
     const continuity = this.#continuity;
     const restore = continuity.interrupt();
-    const crashRole = this.#listener.crashes.record(this.#lossAfter(finalMessage), monotonicNow());
+    const crashRole = this.#listener.crashes.record(this.#classifyLoss(finalMessage), monotonicNow());
     if ("because" in restore) {
       this.#logClosed(restore.because);
       return null;
     }
-    const isProven = finalMessage?.equals(notExecuted) || !continuity.mayHaveCommitted;
+    const isKnownUncommitted = finalMessage?.equals(notExecuted) || !continuity.mayHaveCommitted;
     const outcomeError = continuity.hasOpenBlock ? rolledBack : notExecuted;
-    this.#loss ??= {
+    this.#recovery ??= {
       epoch,
       crashRole,
-      finalMessage: isProven ? outcomeError : null,
-      timer: setTimeout(() => this.giveUp("its recovery took too long"), this.#listener.holdMaxMs),
+      finalMessage: isKnownUncommitted ? outcomeError : null,
+      timer: setTimeout(() => this.abortRecovery("its recovery took too long"), this.#listener.holdMaxMs),
     };
     return restore;
   }
 
-  #lossAfter(finalMessage: Buffer | null): SessionLoss {
+  #classifyLoss(finalMessage: Buffer | null): SessionLoss {
     const { loss } = this.#continuity;
     if (loss === "warned" || finalMessage?.includes(crashWarning)) return "warned";
     return finalMessage?.equals(backendExited) ? "exited" : loss;
@@ -155,22 +156,22 @@ export class ContinuityLink {
   /** A new session has replaced the old one. `parameters`: its ParameterStatus values. */
   resume(parameters: ReadonlyMap<string, string>): void {
     const failover = {
-      forks: this.#loss && this.#listener.forksSince(this.#loss.epoch),
+      forks: this.#recovery && this.#listener.forksSince(this.#recovery.epoch),
       replayAfterLocks: this.#listener.route?.replayAfterLocks === true,
-      crash: this.#loss?.crashRole() ?? "none",
+      crash: this.#recovery?.crashRole() ?? "none",
     };
     this.#continuity.resume(failover, parameters);
-    if (this.#loss !== null) this.#flush();
+    if (this.#recovery !== null) this.#flush();
   }
 
-  giveUp(because: string): void {
+  abortRecovery(because: string): void {
     this.#logClosed(because);
-    this.#session.close(this.#loss?.finalMessage ?? null);
+    this.#session.close(this.#recovery?.finalMessage ?? null);
   }
 
   /** Releases the timers and memory of a closed session. */
   end(): void {
-    clearTimeout(this.#loss?.timer);
+    clearTimeout(this.#recovery?.timer);
     clearTimeout(this.#partialRequestTimer);
     this.#continuity.close();
   }
@@ -179,17 +180,18 @@ export class ContinuityLink {
   #flush(received?: { readonly bytes: Buffer; readonly text: string }): void {
     const continuity = this.#continuity;
     const session = this.#session;
-    const end = continuity.takeEnd();
-    if (end?.kind === "closed") return this.giveUp(end.because);
-    if (end !== null) {
-      clearTimeout(this.#loss?.timer);
-      this.#loss = null;
-      this.#listener.recovered(end.kind);
-      if (end.kind === "committed")
+    const outcome = continuity.takeRecoveryOutcome();
+    if (outcome?.kind === "closed") return this.abortRecovery(outcome.because);
+    if (outcome !== null) {
+      clearTimeout(this.#recovery?.timer);
+      this.#recovery = null;
+      this.#listener.recordRecovery(outcome.kind);
+      if (outcome.kind === "committed")
         logEvent({ event: "commit-recovered", client: session.address, monotonicMs: monotonicNow() });
-      if (end.cause) logEvent({ event: "transaction-rolled-back", client: session.address, ...end.cause });
+      if (outcome.cause)
+        logEvent({ event: "transaction-rolled-back", client: session.address, ...outcome.cause });
     }
-    if (received !== undefined || end !== null) this.#awaitRest();
+    if (received !== undefined || outcome !== null) this.#restartPartialRequestTimer();
     if (this.#isClientPaused && !continuity.isFull) session.resumeClient();
     const forServer = continuity.takeForServer();
     const forClient = continuity.takeForClient();
@@ -206,11 +208,11 @@ export class ContinuityLink {
     session.endServer();
   }
 
-  #awaitRest(): void {
+  #restartPartialRequestTimer(): void {
     clearTimeout(this.#partialRequestTimer);
-    if (!this.#continuity.hasPartial) return;
+    if (!this.#continuity.hasPartialRequest) return;
     this.#partialRequestTimer = setTimeout(() => {
-      this.#continuity.sendPartial();
+      this.#continuity.sendPartialRequest();
       this.#flush();
     }, partialRequestTimeoutMs);
   }
@@ -220,6 +222,6 @@ export class ContinuityLink {
     if (this.#hasLoggedClose) return;
     this.#hasLoggedClose = true;
     logEvent({ event: "session-not-moved", client: this.#session.address, because });
-    this.#listener.recovered("closed");
+    this.#listener.recordRecovery("closed");
   }
 }

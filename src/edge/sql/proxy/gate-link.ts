@@ -15,8 +15,8 @@ import type { NextPrimary } from "../../../core/model/session.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { reset } from "../../clients/reset.ts";
-import { EarlyLogin } from "../handover/early-login.ts";
 import type { Login } from "../handover/login.ts";
+import { PrePromotionLogin } from "../handover/pre-promotion-login.ts";
 import type { SessionMove } from "../handover/session-move.ts";
 import { closeGracefully, isResponse } from "../session-end.ts";
 import type { Attempt, GateTarget, LinkPhase, RetryLoop } from "./link-phase.ts";
@@ -27,7 +27,7 @@ const connectTimeoutMs = 500;
 /** A new routing table ends the backoff. This limit is for a primary that returns without one. */
 const backoffMaxMs = 200;
 /** The time from the promotion until an early login must respond. A hundred sessions that resume at once share the primary's CPU. */
-const earlyLoginTimeoutMs = 3000;
+const prePromotionLoginTimeoutMs = 3000;
 
 /** The session that a link connects. */
 export interface GateLinkOwner {
@@ -59,7 +59,7 @@ export class GateLink {
   /** The replica that runs the statement to cancel. It is null for the primary, and undefined if the member is unknown. */
   #cancelReplica: Replica | null | undefined;
   /** A login at the next primary, before a switchover. */
-  #earlyLogin: EarlyLogin | null = null;
+  #prePromotionLogin: PrePromotionLogin | null = null;
   /** LEFTGATE-1. The connection to the previous gate, or null if no earlier gate can still execute a request. */
   #previousGate: Socket | null = null;
 
@@ -102,9 +102,9 @@ export class GateLink {
   }
 
   /** Disconnects from the current gate, if any, and starts connection attempts. See `RetryLoop` for the arguments. */
-  connect(move: SessionMove | null, avoided: Replica | null): void {
-    const retryLoop = this.#beginRetryLoop(move, avoided);
-    this.#dropEarlyLogin();
+  connect(move: SessionMove | null, excludedReplica: Replica | null): void {
+    const retryLoop = this.#beginRetryLoop(move, excludedReplica);
+    this.#closePrePromotionLogin();
     this.#attempt(retryLoop);
   }
 
@@ -119,26 +119,26 @@ export class GateLink {
     if (hasRequestInTransit) this.#previousGate = socket;
     const withinMs = hasRequestInTransit ? this.#listener.holdMaxMs : undefined;
     const retryLoop = this.#beginRetryLoop(move, replica, (previous) => closeGracefully(previous, withinMs));
-    const early = this.#earlyLogin;
+    const pendingLogin = this.#prePromotionLogin;
     // An edge whose table does not show the switchover would not learn of its cancellation either.
-    if (!early?.isBegun || !this.#listener.route?.changing) {
-      this.#dropEarlyLogin();
+    if (!pendingLogin?.isBegun || !this.#listener.route?.changing) {
+      this.#closePrePromotionLogin();
       return this.#attempt(retryLoop);
     }
-    this.#earlyLogin = null;
-    const expected = { ...early.next, epoch: this.#listener.route.epoch + 1 };
+    this.#prePromotionLogin = null;
+    const expected = { ...pendingLogin.nextPrimary, epoch: this.#listener.route.epoch + 1 };
     const { gate, region, epoch } = expected;
-    const target = { socket: early.upstream, gate, region, replica: null, expected, epoch };
-    this.#enter({ kind: "starting", retryLoop, target });
-    move.beginWithEarlyLogin(early);
+    const target = { socket: pendingLogin.upstream, gate, region, replica: null, expected, epoch };
+    this.#setPhase({ kind: "starting", retryLoop, target });
+    move.beginWithPrePromotionLogin(pendingLogin);
   }
 
   /** EARLY-1. */
-  logInEarly(next: NextPrimary, login: Login, startup: Buffer): void {
-    this.#dropEarlyLogin();
-    const socket = this.#dial(next.gate, next.region, () => early.begin(startup));
-    const early = new EarlyLogin(next, socket, login);
-    this.#earlyLogin = early;
+  logInBeforePromotion(next: NextPrimary, login: Login, startup: Buffer): void {
+    this.#closePrePromotionLogin();
+    const socket = this.#dial(next.gate, next.region, () => pendingLogin.begin(startup));
+    const pendingLogin = new PrePromotionLogin(next, socket, login);
+    this.#prePromotionLogin = pendingLogin;
   }
 
   /**
@@ -162,8 +162,11 @@ export class GateLink {
     if (target?.expected && route !== null && isPrimaryOf(target.expected, route)) {
       target.expected = null;
       if (phase.kind === "restored") phase.resume();
-      else if (phase.kind === "starting" && phase.retryLoop.move?.isEarly)
-        this.#enter({ ...phase, timer: setTimeout(() => this.#lost(target.socket), earlyLoginTimeoutMs) });
+      else if (phase.kind === "starting" && phase.retryLoop.move?.usesPrePromotionLogin)
+        this.#setPhase({
+          ...phase,
+          timer: setTimeout(() => this.#connectionLost(target.socket), prePromotionLoginTimeoutMs),
+        });
       return null;
     }
     if ("retryLoop" in phase) this.#restart(phase.retryLoop);
@@ -171,13 +174,13 @@ export class GateLink {
   }
 
   switchoverCancelled(): void {
-    this.#dropEarlyLogin();
+    this.#closePrePromotionLogin();
     if (this.#retryLoop !== null && this.target?.expected !== null) this.#restart(this.#retryLoop);
   }
 
   close(): void {
-    this.#enter({ kind: "closed" });
-    this.#dropEarlyLogin();
+    this.#setPhase({ kind: "closed" });
+    this.#closePrePromotionLogin();
     if (this.#previousGate !== null) reset(this.#previousGate);
   }
 
@@ -190,16 +193,16 @@ export class GateLink {
       clearTimeout(phase.timer);
       const { move } = phase.retryLoop;
       if (move !== null) return this.#restore(phase, move, chunk);
-      this.#enter({ kind: "established", target: phase.target });
+      this.#setPhase({ kind: "established", target: phase.target });
       this.#owner.writable();
       this.receive(socket, chunk);
     } else if (socket === this.#previousGate && isResponse(chunk)) this.#owner.destroy();
-    else if (socket === this.#earlyLogin?.upstream && !this.#earlyLogin.receive(chunk))
-      this.#dropEarlyLogin();
+    else if (socket === this.#prePromotionLogin?.upstream && !this.#prePromotionLogin.receive(chunk))
+      this.#closePrePromotionLogin();
   }
 
   /** Releases the timers and the socket that the next phase does not keep. */
-  #enter(next: LinkPhase, close: (socket: Socket) => void = reset): void {
+  #setPhase(next: LinkPhase, close: (socket: Socket) => void = reset): void {
     const last = this.#phase;
     this.#phase = next;
     if ("timer" in last) clearTimeout(last.timer);
@@ -209,12 +212,12 @@ export class GateLink {
 
   #beginRetryLoop(
     move: SessionMove | null,
-    avoided: Replica | null,
+    excludedReplica: Replica | null,
     close?: (socket: Socket) => void,
   ): RetryLoop {
     const timer = setTimeout(() => this.#owner.connectFailed(retryLoop), this.#listener.holdMaxMs);
-    const retryLoop: RetryLoop = { move, avoided, timer, retries: 0 };
-    this.#enter({ kind: "backoff", retryLoop }, close);
+    const retryLoop: RetryLoop = { move, excludedReplica, timer, retries: 0 };
+    this.#setPhase({ kind: "backoff", retryLoop }, close);
     return retryLoop;
   }
 
@@ -237,7 +240,7 @@ export class GateLink {
     const region = replica?.region ?? primaryRegion;
     const socket = this.#dial(gate, region, () => {
       if (target !== this.target) return;
-      this.#enter({ kind: "starting", retryLoop, target });
+      this.#setPhase({ kind: "starting", retryLoop, target });
       this.#owner.sendStartup(socket, retryLoop.move);
     });
     const epoch = (expected ?? route)?.epoch ?? 0;
@@ -245,19 +248,19 @@ export class GateLink {
     // A TLS handshake takes another round trip, and some CPU time.
     const withinMs =
       (socket instanceof TLSSocket ? 2 : 1) * connectTimeoutMs + config.gates.extraConnectMs(gate);
-    this.#enter({
+    this.#setPhase({
       kind: "dialing",
       retryLoop,
       target,
-      timer: setTimeout(() => this.#lost(socket), withinMs),
+      timer: setTimeout(() => this.#connectionLost(socket), withinMs),
     });
   }
 
-  #chooseReplica({ avoided }: RetryLoop): Replica | null {
+  #chooseReplica({ excludedReplica }: RetryLoop): Replica | null {
     const { replicaRouter } = this.#listener;
     if (replicaRouter === null) return null;
     return this.#cancelReplica === undefined
-      ? replicaRouter.choose(avoided, monotonicNow())
+      ? replicaRouter.choose(excludedReplica, monotonicNow())
       : this.#cancelReplica;
   }
 
@@ -265,7 +268,7 @@ export class GateLink {
     // During a switchover no gate accepts sessions, and the next routing table ends the backoff.
     const delayMs = this.#listener.route?.changing ? backoffMaxMs : 5 * 2 ** retryLoop.retries++;
     const timer = setTimeout(() => this.#attempt(retryLoop), Math.min(backoffMaxMs, delayMs));
-    this.#enter({ kind: "backoff", retryLoop, timer });
+    this.#setPhase({ kind: "backoff", retryLoop, timer });
   }
 
   #dial(gate: Address, region: RegionName, onConnected: () => void): Socket {
@@ -281,19 +284,19 @@ export class GateLink {
     return socket
       .on("drain", () => this.#owner.writable())
       .on("end", () => {
-        if (socket !== this.#previousGate) return this.#lost(socket, true);
+        if (socket !== this.#previousGate) return this.#connectionLost(socket, true);
         this.#previousGate = null;
         if (this.#phase.kind === "restored") this.#phase.resume();
       })
-      .on("error", () => this.#lost(socket))
-      .on("close", () => this.#lost(socket));
+      .on("error", () => this.#connectionLost(socket))
+      .on("close", () => this.#connectionLost(socket));
   }
 
   /** An unused early login would occupy a connection of the next primary for as long as the client stays. */
-  #dropEarlyLogin(): void {
-    const early = this.#earlyLogin;
-    this.#earlyLogin = null;
-    if (early !== null) reset(early.upstream);
+  #closePrePromotionLogin(): void {
+    const pendingLogin = this.#prePromotionLogin;
+    this.#prePromotionLogin = null;
+    if (pendingLogin !== null) reset(pendingLogin.upstream);
   }
 
   #restore({ retryLoop, target }: Attempt, move: SessionMove, chunk: Buffer): void {
@@ -304,11 +307,11 @@ export class GateLink {
         return;
       case "failed":
         // EARLY-2: a primary may accept what it refused as a standby.
-        if (step.isRetryable || move.isEarly) return this.#lost(socket);
+        if (step.isRetryable || move.usesPrePromotionLogin) return this.#connectionLost(socket);
         return this.#owner.connectFailed(retryLoop, step.because);
       case "ready": {
         const resume = () => {
-          this.#enter({ kind: "established", target });
+          this.#setPhase({ kind: "established", target });
           this.#owner.moved(socket, move, step.settings);
           if (step.rest.length > 0) this.receive(socket, step.rest);
         };
@@ -316,15 +319,15 @@ export class GateLink {
         const awaitsTable = this.#owner.isRecovering && target.expected !== null;
         if (this.#previousGate === null && !awaitsTable) return resume();
         socket.pause();
-        return this.#enter({ kind: "restored", retryLoop, target, resume });
+        return this.#setPhase({ kind: "restored", retryLoop, target, resume });
       }
       default:
         return step satisfies never;
     }
   }
 
-  #lost(socket: Socket, isOrderly = false): void {
-    if (socket === this.#earlyLogin?.upstream) this.#dropEarlyLogin();
+  #connectionLost(socket: Socket, isOrderly = false): void {
+    if (socket === this.#prePromotionLogin?.upstream) this.#closePrePromotionLogin();
     const phase = this.#phase;
     if (!("target" in phase) || socket !== phase.target.socket) return;
     if (phase.kind === "established") return this.#owner.gateLost(phase.target, isOrderly);
@@ -332,7 +335,7 @@ export class GateLink {
     if (this.#isCancel && (phase.kind === "starting" || replica !== null)) return this.#owner.finish();
     if (replica === null) return this.#backOff(phase.retryLoop);
     // Another replica, or the primary, can be tried at once.
-    this.#listener.replicaRouter?.refused(replica, monotonicNow());
+    this.#listener.replicaRouter?.recordRefusal(replica, monotonicNow());
     this.#attempt(phase.retryLoop);
   }
 }

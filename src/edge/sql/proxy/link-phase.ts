@@ -24,7 +24,7 @@ export interface RetryLoop {
   /** The session to restore, or null if the client is still logging in. */
   readonly move: SessionMove | null;
   /** The replica that the session has left, and does not return to. */
-  readonly avoided: Replica | null;
+  readonly excludedReplica: Replica | null;
   /** The deadline for all attempts. */
   readonly timer: NodeJS.Timeout;
   retries: number;

@@ -36,7 +36,7 @@ export class ReplicaRouter {
   }
 
   /** Updates the eligible standbys from a routing table. */
-  follow({ regions }: RoutingTable, primary: MemberName | undefined): void {
+  applyRoutingTable({ regions }: RoutingTable, primary: MemberName | undefined): void {
     const isPrimaryLocal = this.#replicas.some(
       ({ member, region }) => member === primary && region === this.#region,
     );
@@ -56,7 +56,7 @@ export class ReplicaRouter {
     );
   }
 
-  refused(replica: Replica, now: InstantMs): void {
+  recordRefusal(replica: Replica, now: InstantMs): void {
     this.#refusedUntil.set(replica, now + refusedForMs);
   }
 }

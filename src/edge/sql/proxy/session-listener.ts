@@ -5,7 +5,7 @@ import type { StoreRoute } from "../../../core/model/routing.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import type { CrashEvidence } from "../continuity/crash-evidence.ts";
-import type { RecoveryEnd } from "../continuity/recovery.ts";
+import type { RecoveryOutcome } from "../continuity/recovery.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { JournalBudget } from "../continuity/transaction.ts";
 import type { GateDialer } from "../gate-dialer.ts";
@@ -46,19 +46,19 @@ export interface SessionListener<Session> {
   readonly isSynchronous: boolean;
   /** Whether sessions are tracked, so that busy ones continue after a failover (ADR 0055). */
   readonly hasContinuity: boolean;
-  readonly journals: JournalBudget;
+  readonly journalBudget: JournalBudget;
   readonly crashes: CrashEvidence;
   /** Shared by the sessions of a role and database that have logged in. */
   sequenceUseOf(role: string, database: string): SequenceUse;
   /** The promotions after `epoch` up to the route's, in order, or null if not all are known. */
   forksSince(epoch: Epoch): readonly TimelineFork[] | null;
-  recovered(outcome: RecoveryEnd["kind"]): void;
+  recordRecovery(outcome: RecoveryOutcome["kind"]): void;
   /** The role's SCRAM StoredKey (RFC 5802), or null if unknown. */
   storedKeyOf(role: string): Buffer | null;
   /** The role's SCRAM ServerKey, or null if unknown. */
   serverKeyOf(role: string): Buffer | null;
   /** Records the outcome and duration of a session's move. */
-  moved(outcome: "moved" | "failed", tookMs: SpanMs): void;
+  recordMove(outcome: "moved" | "failed", tookMs: SpanMs): void;
   readonly expected: ExpectedPrimary | null;
   /** The primary has closed a session unexpectedly. */
   primaryClosedSession(): void;

@@ -11,14 +11,14 @@ import type { Epoch } from "../../../core/model/id.ts";
 import type { NextPrimary } from "../../../core/model/session.ts";
 import { logEvent } from "../../telemetry/process-log.ts";
 import { Login } from "../handover/login.ts";
-import type { MoveOffer } from "../move-offer.ts";
 import { type ClientOrigin, withOrigin } from "../protocol/startup-packet.ts";
+import type { StateReport } from "../state-report.ts";
 import type { ContinuityLink } from "./continuity-link.ts";
 import type { GateLink } from "./gate-link.ts";
 import type { GateTarget } from "./link-phase.ts";
 import type { Replica } from "./read-routing.ts";
 import type { SessionListener } from "./session-listener.ts";
-import type { SessionMemory } from "./session-memory.ts";
+import type { SessionRecorder } from "./session-recorder.ts";
 
 export interface MovableSession {
   /** The client's startup packet. */
@@ -32,45 +32,45 @@ export class SessionMover {
   readonly #session: MovableSession;
   readonly #listener: SessionListener<unknown>;
   readonly #link: GateLink;
-  readonly #memory: SessionMemory;
+  readonly #recorder: SessionRecorder;
   readonly #storedKeyOf = (role: string): Buffer | null => this.#listener.storedKeyOf(role);
 
   constructor(
     session: MovableSession,
     listener: SessionListener<unknown>,
     link: GateLink,
-    memory: SessionMemory,
+    recorder: SessionRecorder,
   ) {
     this.#session = session;
     this.#listener = listener;
     this.#link = link;
-    this.#memory = memory;
+    this.#recorder = recorder;
   }
 
   /** Handles an offer of the gate (SESSIONMOVE-1). Returns true if the session is now moving. */
-  handleOffer(target: GateTarget, offer: MoveOffer): boolean {
+  handleStateReport(target: GateTarget, report: StateReport): boolean {
     // A recovery begins again when the gate closes this session.
-    const mayMove = offer.isPlanned && !this.#session.isRecovering;
-    const move = mayMove ? this.#memory.move(offer, this.#session.startup, this.#storedKeyOf) : null;
+    const mayMove = report.isMoveRequested && !this.#session.isRecovering;
+    const move = mayMove ? this.#recorder.move(report, this.#session.startup, this.#storedKeyOf) : null;
     if (move !== null) {
       // The request of a read-only client may run twice.
       const hasRequestInTransit =
-        this.#listener.replicaRouter === null && this.#memory.resendBuffer.bufferedBytes > 0;
+        this.#listener.replicaRouter === null && this.#recorder.resendBuffer.bufferedBytes > 0;
       this.#link.switchOver(target, move, hasRequestInTransit);
       return true;
     }
-    if (!offer.isPlanned && offer.next) this.#logInEarly(offer.next);
+    if (!report.isMoveRequested && report.nextPrimary) this.#logInBeforePromotion(report.nextPrimary);
     return false;
   }
 
   /** EARLY-1. A read-only client gets no early login, because it may continue at a replica. */
-  #logInEarly(next: NextPrimary): void {
-    const credentials = this.#memory.loginCredentials(this.#session.startup, this.#storedKeyOf);
+  #logInBeforePromotion(next: NextPrimary): void {
+    const credentials = this.#recorder.loginCredentials(this.#session.startup, this.#storedKeyOf);
     if (credentials === null || this.#listener.replicaRouter !== null) return;
     const startup = withOrigin(this.#session.startup, this.#session.origin, {
-      originalKey: credentials.login.key,
+      clientCancelKey: credentials.login.key,
     });
-    this.#link.logInEarly(next, new Login(credentials.clientKey), startup);
+    this.#link.logInBeforePromotion(next, new Login(credentials.clientKey), startup);
   }
 
   /**
@@ -78,7 +78,7 @@ export class SessionMover {
    * gate's last message (SESSIONMOVE-2).
    */
   failOver({ replica, epoch }: GateTarget, finalMessage: Buffer | null = null): boolean {
-    if (this.#memory.restartLogin()) {
+    if (this.#recorder.restartLogin()) {
       this.#link.connect(null, replica);
       return true;
     }
@@ -92,21 +92,22 @@ export class SessionMover {
   /** Starts a recovery. Returns false, and changes nothing, if `Continuity` cannot recover the session. */
   #recover(continuity: ContinuityLink, epoch: Epoch, finalMessage: Buffer | null): boolean {
     // A fatal error of PostgreSQL is not a failover.
-    if (this.#memory.mayBeClosing && !this.#session.isRecovering && !continuity.hasExpired) return false;
-    const credentials = this.#memory.loginCredentials(this.#session.startup, this.#storedKeyOf);
-    if (credentials === null && !this.#memory.isClientClosing)
+    if (this.#recorder.mayBeClosing && !this.#session.isRecovering && !continuity.hasCommitTimedOut)
+      return false;
+    const credentials = this.#recorder.loginCredentials(this.#session.startup, this.#storedKeyOf);
+    if (credentials === null && !this.#recorder.isClientClosing)
       this.logNotMoved("the edge cannot log in for its client");
     const restore = credentials && continuity.interrupt(epoch, finalMessage);
     if (credentials === null || restore === null) return false;
-    this.#link.connect(this.#memory.moveWith(restore, credentials), null);
+    this.#link.connect(this.#recorder.moveForRecovery(restore, credentials), null);
     return true;
   }
 
   /** Moves a session that was idle since its gate's report. Returns false, and changes nothing, if it cannot move. */
-  moveIdle(avoided: Replica | null): boolean {
+  moveIdle(excludedReplica: Replica | null): boolean {
     if (this.#session.isRecovering) return false;
-    const move = this.#memory.moveIdle(this.#session.startup, this.#storedKeyOf);
-    if (move !== null) this.#link.connect(move, avoided);
+    const move = this.#recorder.moveIdle(this.#session.startup, this.#storedKeyOf);
+    if (move !== null) this.#link.connect(move, excludedReplica);
     return move !== null;
   }
 

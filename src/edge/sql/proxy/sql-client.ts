@@ -5,11 +5,11 @@ import type { SpanMs } from "../../../core/model/time.ts";
 import { reset } from "../../clients/reset.ts";
 import { acceptWithSharedBuffer, type Chunk, copyIfShared } from "../../clients/slab.ts";
 import { withLocalDelivery } from "../local-socket.ts";
-import { ClientOpening } from "../protocol/client-opening.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
-import { encryptionDeclined, noTls, type SqlTls, tlsAccepted } from "../protocol/sql-tls.ts";
+import { encryptionDeclined, handshakeFailureAlert, type SqlTls, tlsAccepted } from "../protocol/sql-tls.ts";
+import { StartupParser } from "../protocol/startup-parser.ts";
 import { send } from "../send.ts";
-import { closeGracefully, plainRefused } from "../session-end.ts";
+import { closeGracefully, tlsRequired } from "../session-end.ts";
 
 /** The timeout for TLS and the startup packet. PostgreSQL gives a client 60 s for these and its password. */
 const startupTimeoutMs: SpanMs = 10_000;
@@ -30,11 +30,11 @@ export class SqlClient {
   readonly #tcp: Socket;
   readonly #owner: SqlClientOwner;
   readonly #tls: SqlTls | null;
-  readonly #opening: ClientOpening;
-  readonly #openingTimer: NodeJS.Timeout;
+  readonly #startupParser: StartupParser;
+  readonly #startupTimer: NodeJS.Timeout;
   /** The TCP socket, or the TLS socket on top of it. */
   #socket: Socket;
-  #isOpen = false;
+  #hasStartupPacket = false;
   /** Further input is discarded. */
   #isClosing = false;
   readonly #onBytes = withLocalDelivery((bytes) => this.#receive(bytes));
@@ -42,18 +42,18 @@ export class SqlClient {
   constructor(accepted: Socket, owner: SqlClientOwner, tls: SqlTls | null) {
     this.#owner = owner;
     this.#tls = tls;
-    this.#opening = new ClientOpening(tls !== null);
+    this.#startupParser = new StartupParser(tls !== null);
     this.#tcp = acceptWithSharedBuffer(accepted, true, this.#onBytes);
     this.#socket = this.#tcp;
     this.#tcp.setKeepAlive(true, 10_000);
     silentPeers.watch(this.#tcp);
     this.#listenTo(this.#tcp);
-    this.#openingTimer = setTimeout(() => this.destroy(), startupTimeoutMs);
+    this.#startupTimer = setTimeout(() => this.destroy(), startupTimeoutMs);
   }
 
   /** Returns false if the caller must wait for `drained`. */
-  write(piece: Chunk): boolean {
-    return send(this.#socket, piece);
+  write(data: Chunk): boolean {
+    return send(this.#socket, data);
   }
 
   pause(): void {
@@ -66,7 +66,7 @@ export class SqlClient {
 
   /** Resets the connection, which discards unsent output. */
   destroy(): void {
-    clearTimeout(this.#openingTimer);
+    clearTimeout(this.#startupTimer);
     reset(this.#tcp);
   }
 
@@ -74,7 +74,7 @@ export class SqlClient {
   closeGracefully(): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
-    clearTimeout(this.#openingTimer);
+    clearTimeout(this.#startupTimer);
     closeGracefully(this.#socket);
   }
 
@@ -83,32 +83,32 @@ export class SqlClient {
       .on("drain", () => this.#owner.drained())
       .on("end", () => {
         if (this.#isClosing) return;
-        if (this.#isOpen) this.#owner.ended();
+        if (this.#hasStartupPacket) this.#owner.ended();
         else this.destroy();
       })
       .on("error", () => this.destroy())
       .on("close", () => {
-        clearTimeout(this.#openingTimer);
+        clearTimeout(this.#startupTimer);
         this.#owner.closed();
       });
   }
 
   #receive(bytes: Buffer): void {
     if (this.#isClosing) return;
-    if (this.#isOpen) return this.#owner.fromClient(bytes);
-    this.#opening.append(copyIfShared(bytes));
+    if (this.#hasStartupPacket) return this.#owner.fromClient(bytes);
+    this.#startupParser.append(copyIfShared(bytes));
     this.#negotiate();
   }
 
   #negotiate(): void {
-    const step = this.#opening.next();
+    const step = this.#startupParser.next();
     switch (step.kind) {
       case "incomplete":
         return;
       case "invalid":
         return this.closeGracefully();
       case "no-tls":
-        this.#socket.write(noTls);
+        this.#socket.write(handshakeFailureAlert);
         return this.closeGracefully();
       case "refused":
         this.#socket.write(encryptionDeclined);
@@ -133,12 +133,12 @@ export class SqlClient {
 
   #startSession(packet: Buffer, rest: Buffer, isCancel: boolean): void {
     // libpq before 17 sends cancel requests in plain text, even for a TLS session.
-    if (this.#tls?.isRequired && !this.#opening.isSecure && !isCancel) {
-      this.#socket.write(plainRefused);
+    if (this.#tls?.isRequired && !this.#startupParser.isSecure && !isCancel) {
+      this.#socket.write(tlsRequired);
       return this.closeGracefully();
     }
-    clearTimeout(this.#openingTimer);
-    this.#isOpen = true;
+    clearTimeout(this.#startupTimer);
+    this.#hasStartupPacket = true;
     this.#owner.opened(packet, isCancel);
     if (rest.length > 0) this.#owner.fromClient(rest);
   }

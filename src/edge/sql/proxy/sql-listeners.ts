@@ -26,10 +26,10 @@ type ListenerConfig = Pick<TcpProxyConfig, "store" | "listen" | "copies" | "or">
 export class SqlListeners {
   readonly #common: Omit<TcpProxyConfig, keyof ListenerConfig>;
   readonly #metrics: Metrics;
-  readonly #onLost: (store: StoreName) => void;
+  readonly #onSessionLost: (store: StoreName) => void;
   readonly #open = new Map<string, TcpProxy>();
   /** SQLPORT-2. Closed listeners that still have sessions. */
-  readonly #retired = new Set<TcpProxy>();
+  readonly #draining = new Set<TcpProxy>();
   readonly #roleKeys = new Map<StoreName, MoveTerms>();
   #table: RoutingTable | null = null;
   /** Why the last change could not open all listeners, or an empty string if it succeeded. */
@@ -39,11 +39,11 @@ export class SqlListeners {
     addresses: SqlAddresses,
     common: Omit<TcpProxyConfig, keyof ListenerConfig>,
     metrics: Metrics,
-    onLost: (store: StoreName) => void,
+    onSessionLost: (store: StoreName) => void,
   ) {
     this.#common = common;
     this.#metrics = metrics;
-    this.#onLost = onLost;
+    this.#onSessionLost = onSessionLost;
     for (const [key, desired] of configsOf(addresses)) this.#open.set(key, this.#createListener(desired));
   }
 
@@ -63,7 +63,7 @@ export class SqlListeners {
     for (const [key, { config }] of this.#open) {
       const desired = wanted.get(key);
       const isPortNeeded = [...wanted.values()].some(({ listen }) => overlaps(listen, config.listen));
-      if (!desired || (isPortNeeded && !isSame(desired.listen, config.listen))) this.#retire(key);
+      if (!desired || (isPortNeeded && !isSame(desired.listen, config.listen))) this.#drain(key);
     }
     const errors: string[] = [];
     for (const [key, desired] of wanted) {
@@ -81,7 +81,7 @@ export class SqlListeners {
         await listener.close();
         continue;
       }
-      this.#retire(key);
+      this.#drain(key);
       this.#open.set(key, listener);
     }
     this.listenError = errors.join("; ");
@@ -129,31 +129,33 @@ export class SqlListeners {
   }
 
   get #all(): readonly TcpProxy[] {
-    for (const listener of this.#retired)
+    for (const listener of this.#draining)
       if (listener.sessions === 0) {
-        this.#retired.delete(listener);
+        this.#draining.delete(listener);
         void listener.close();
       }
-    return [...this.#open.values(), ...this.#retired];
+    return [...this.#open.values(), ...this.#draining];
   }
 
   #createListener(desired: ListenerConfig): TcpProxy {
-    const { store, copies } = desired;
-    const listener = new TcpProxy({ ...desired, ...this.#common }, this.#metrics, () => this.#onLost(store));
+    const { store, copies: replicas } = desired;
+    const listener = new TcpProxy({ ...desired, ...this.#common }, this.#metrics, () =>
+      this.#onSessionLost(store),
+    );
     const roleKeys = this.#roleKeys.get(store);
     if (roleKeys) listener.setRoleKeys(roleKeys);
     if (this.#table) listener.follow(this.#table);
-    const name = copies ? "holdfast_edge_tcp_readers" : "holdfast_edge_tcp_sessions";
-    this.#metrics.gauge(name, { store }, () => this.#sessionsOf(store, copies !== undefined));
+    const name = replicas ? "holdfast_edge_tcp_readers" : "holdfast_edge_tcp_sessions";
+    this.#metrics.gauge(name, { store }, () => this.#sessionsOf(store, replicas !== undefined));
     return listener;
   }
 
-  #retire(key: string): void {
+  #drain(key: string): void {
     const listener = this.#open.get(key);
     if (!listener) return;
-    listener.retire();
+    listener.stopAccepting();
     this.#open.delete(key);
-    this.#retired.add(listener);
+    this.#draining.add(listener);
   }
 
   #sessionsOf(store: StoreName, onlyRead: boolean): number {

@@ -15,7 +15,7 @@ import { reset } from "../../clients/reset.ts";
 import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import { CrashEvidence } from "../continuity/crash-evidence.ts";
-import type { RecoveryEnd } from "../continuity/recovery.ts";
+import type { RecoveryOutcome } from "../continuity/recovery.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
 import { journalsMaxBytes } from "../continuity/transaction.ts";
 import { EdgeHeartbeat } from "../edge-heartbeat.ts";
@@ -36,7 +36,7 @@ export const tcpSessionsMax = 10_000;
 const refusedMax = 100;
 
 /** Sessions that reconnect at a time. Each login costs the primary some milliseconds. */
-const movesMax = 50;
+const concurrentMovesMax = 50;
 const movesEveryMs = 1000;
 /** The number of timeline forks to keep. It exceeds the number of failovers that can happen while a session waits. */
 const forksMax = 16;
@@ -65,7 +65,7 @@ export interface TcpProxyConfig {
 
 export class TcpProxy implements SessionListener<TcpSession> {
   readonly config: TcpProxyConfig;
-  readonly #onLost: () => void;
+  readonly #onSessionLost: () => void;
   readonly #server: Server;
   readonly #sessions = new Set<TcpSession>();
   readonly #heartbeat: EdgeHeartbeat;
@@ -78,7 +78,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
   #storedKeys: ReadonlyMap<string, Buffer> = new Map();
   #serverKeys: ReadonlyMap<string, Buffer> = new Map();
   isSynchronous = false;
-  readonly journals = { freeBytes: journalsMaxBytes };
+  readonly journalBudget = { freeBytes: journalsMaxBytes };
   readonly crashes = new CrashEvidence();
   readonly #sequenceUses = new Map<string, SequenceUse>();
   /** The timeline forks of the latest promotions. */
@@ -89,21 +89,21 @@ export class TcpProxy implements SessionListener<TcpSession> {
   #route: StoreRoute | null = null;
   #expected: ExpectedPrimary | null = null;
 
-  /** `onLost`: called when the primary closes a session unexpectedly. */
-  constructor(config: TcpProxyConfig, metrics: Metrics, onLost: () => void) {
+  /** `onSessionLost`: called when the primary closes a session unexpectedly. */
+  constructor(config: TcpProxyConfig, metrics: Metrics, onSessionLost: () => void) {
     this.config = config;
-    this.#onLost = onLost;
+    this.#onSessionLost = onSessionLost;
     this.#metrics = metrics;
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#admit(client));
     this.#heartbeat = new EdgeHeartbeat(config.hostName ?? config.region, config.gates, () => {
-      const writer = this.#route?.writer;
-      if (!writer || this.#sessions.size === 0) return null;
+      const primary = this.#route?.writer;
+      if (!primary || this.#sessions.size === 0) return null;
       // A gate on this host needs no heartbeat. In a lab, several hosts of a region share the loopback interface.
       const isRemote =
         config.hostName === undefined
-          ? config.gates.isRemote(writer.gate, writer.region)
-          : !config.gates.isInProcess(writer.gate);
-      return isRemote ? writer.gate : null;
+          ? config.gates.isRemote(primary.gate, primary.region)
+          : !config.gates.isInProcess(primary.gate);
+      return isRemote ? primary.gate : null;
     });
     this.#unsubscribe = config.gates.onChange(() => {
       this.#hasMoved = false;
@@ -135,11 +135,11 @@ export class TcpProxy implements SessionListener<TcpSession> {
     const fallbacks = this.fallbackStores.flatMap((store) => table.stores[store] ?? []);
     const next = preferred?.writer
       ? preferred
-      : (fallbacks.find(({ writer }) => writer !== null) ?? preferred);
+      : (fallbacks.find(({ writer: primary }) => primary !== null) ?? preferred);
     this.#route = next;
     if (next?.history?.fork) this.#forks.set(next.epoch, next.history.fork);
     for (const epoch of this.#forks.keys()) if (this.#forks.size > forksMax) this.#forks.delete(epoch);
-    this.replicaRouter?.follow(table, next?.writer?.member);
+    this.replicaRouter?.applyRoutingTable(table, next?.writer?.member);
     if (before && next && isSamePrimary(before, next)) {
       if (before.changing && !next.changing)
         for (const session of this.#sessions) session.switchoverCancelled();
@@ -172,11 +172,11 @@ export class TcpProxy implements SessionListener<TcpSession> {
   /** The members that may serve clients that only read, the nearest first. */
   replaceReplicas(replicas: readonly Replica[], table: RoutingTable | null): void {
     this.replicaRouter = new ReplicaRouter(this.config.region, replicas);
-    if (table) this.replicaRouter.follow(table, this.#route?.writer?.member);
+    if (table) this.replicaRouter.applyRoutingTable(table, this.#route?.writer?.member);
   }
 
   /** Stops accepting clients. Open sessions continue. */
-  retire(): void {
+  stopAccepting(): void {
     this.#server.close();
   }
 
@@ -220,14 +220,15 @@ export class TcpProxy implements SessionListener<TcpSession> {
     let [moving, busy] = [0, 0];
     for (const session of this.#sessions) if (session.isMoving) moving++;
     for (const session of this.#sessions) {
-      const outcome = moving < (this.#hasMoved ? movesMax : 1) ? session.reconnectIfOutdated() : "busy";
+      const outcome =
+        moving < (this.#hasMoved ? concurrentMovesMax : 1) ? session.reconnectIfOutdated() : "busy";
       if (outcome === "moved") moving++;
       if (outcome === "busy") busy++;
     }
     if (0 < busy) this.#reconnectTimer = setTimeout(() => this.#reconnectOutdated(), movesEveryMs).unref();
   }
 
-  moved(outcome: "moved" | "failed", tookMs: number): void {
+  recordMove(outcome: "moved" | "failed", tookMs: number): void {
     if (outcome === "moved") this.#hasMoved = true;
     const labels = { store: this.config.store, outcome };
     this.#metrics.count("holdfast_edge_tcp_sessions_moved_total", labels);
@@ -246,12 +247,12 @@ export class TcpProxy implements SessionListener<TcpSession> {
     return forks;
   }
 
-  recovered(outcome: RecoveryEnd["kind"]): void {
+  recordRecovery(outcome: RecoveryOutcome["kind"]): void {
     this.#metrics.count("holdfast_edge_tcp_sessions_recovered_total", { store: this.config.store, outcome });
   }
 
   primaryClosedSession(): void {
-    if (this.#route?.writer && !this.#route.changing) this.#onLost();
+    if (this.#route?.writer && !this.#route.changing) this.#onSessionLost();
   }
 
   removeSession(session: TcpSession): void {

@@ -9,25 +9,25 @@ import type { StoreRoute } from "../../../core/model/routing.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { type Chunk, copyIfShared, toChunk } from "../../clients/slab.ts";
 import type { SessionMove } from "../handover/session-move.ts";
-import { offerIn } from "../move-offer.ts";
-import { addressOf, type ClientOrigin, startOf, withOrigin } from "../protocol/startup-packet.ts";
+import { addressOf, type ClientOrigin, parseStartup, withOrigin } from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
 import {
   cancelled,
   edgeShuttingDown,
-  lossAt,
   noPrimary,
-  noSequence,
-  noSession,
   notExecuted,
-  withAdvice,
+  sequenceValueLost,
+  sessionLossOffset,
+  sessionNotStarted,
+  withHbaAdvice,
 } from "../session-end.ts";
+import { parseStateReport } from "../state-report.ts";
 import { ContinuityLink, type LinkedSession } from "./continuity-link.ts";
 import { GateLink, type GateLinkOwner } from "./gate-link.ts";
 import type { GateTarget, RetryLoop } from "./link-phase.ts";
 import type { CancelTarget, SessionListener } from "./session-listener.ts";
-import { SessionMemory } from "./session-memory.ts";
 import { type MovableSession, SessionMover } from "./session-mover.ts";
+import { SessionRecorder } from "./session-recorder.ts";
 import { SqlClient, type SqlClientOwner } from "./sql-client.ts";
 
 /** Limit on client bytes buffered while no gate is connected: six times PostgreSQL's longest startup packet. */
@@ -42,12 +42,12 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   readonly origin: ClientOrigin;
   /** The error that the client gets instead of a session, or null if the client is accepted. */
   readonly #refusal: Buffer | null;
-  readonly #memory = new SessionMemory();
+  readonly #recorder = new SessionRecorder();
   /** The client's startup packet or cancel request. */
   startup: Buffer = Buffer.alloc(0);
   #isCancel = false;
   /** The beginning of an offer whose rest has not arrived. */
-  #partialOffer: Buffer | null = null;
+  #partialStateReport: Buffer | null = null;
   /** Tracks the traffic in both directions for recovery after a failover. If null, bytes are relayed unchanged. */
   continuity: ContinuityLink | null = null;
 
@@ -57,7 +57,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     const { region, hostName } = listener.config;
     this.origin = { address: addressOf(accepted), region, hostName };
     this.#link = new GateLink(this, listener);
-    this.#mover = new SessionMover(this, listener, this.#link, this.#memory);
+    this.#mover = new SessionMover(this, listener, this.#link, this.#recorder);
     this.#client = new SqlClient(accepted, this, listener.config.tls);
   }
 
@@ -71,7 +71,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   /** The BackendKeyData that the client has received, or null if unknown. */
   get cancelKey(): Buffer | null {
-    return this.#memory.cancelKey;
+    return this.#recorder.cancelKey;
   }
 
   // --- Events of the listener ---
@@ -90,8 +90,8 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   #cancelWaiting(): void {
     if (this.#link.hasRequestInDoubt) return;
     this.continuity?.cancelWaiting();
-    if (!this.isRecovering && this.#memory.hasOneBufferedRequest)
-      this.#toClient(this.#memory.fromServer(cancelled));
+    if (!this.isRecovering && this.#recorder.hasOneBufferedRequest)
+      this.#toClient(this.#recorder.fromServer(cancelled));
   }
 
   primaryExpected(): void {
@@ -120,7 +120,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   /** Closes the session because the edge is shutting down. Only an idle client can be sent the error that nothing was executed. */
   shutDown(): void {
-    const isIdle = this.#link.established !== null && !this.isRecovering && this.#memory.isIdle;
+    const isIdle = this.#link.established !== null && !this.isRecovering && this.#recorder.isIdle;
     this.#closeWith(isIdle ? edgeShuttingDown : null);
   }
 
@@ -146,11 +146,11 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     else this.continuity.fromClient(bytes);
   }
 
-  #toServer(bytes: Buffer, piece: Chunk): void {
+  #toServer(bytes: Buffer, data: Chunk): void {
     const { isClosed, established, output } = this.#link;
     if (isClosed) return;
-    this.#memory.fromClient(bytes, piece, established !== null);
-    if (established === null && bufferedMaxBytes < this.#memory.resendBuffer.bufferedBytes)
+    this.#recorder.fromClient(bytes, data, established !== null);
+    if (established === null && bufferedMaxBytes < this.#recorder.resendBuffer.bufferedBytes)
       this.#client.pause();
     if (output !== null && !send(output, bytes)) this.#client.pause();
   }
@@ -160,7 +160,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   ended(): void {
-    this.#memory.clientClosed();
+    this.#recorder.clientClosed();
     const { established } = this.#link;
     if (established !== null && !this.isRecovering) {
       if (this.continuity === null) established.socket.end();
@@ -178,24 +178,27 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   beforeAttempt(retryLoop: RetryLoop): "dial" | "wait" | "abandon" {
     if (this.continuity?.endIfWritesAreLost()) return "abandon";
-    const { loginStage } = this.#memory;
-    if (loginStage === "challenged") return "wait";
-    if (loginStage !== "proven") return "dial";
+    const { loginStage } = this.#recorder;
+    if (loginStage === "challenge-sent") return "wait";
+    if (loginStage !== "proof-received") return "dial";
     // LOGIN-2.
-    const { user } = startOf(this.startup);
-    const move = this.#memory.moveFromProof(
+    const { user } = parseStartup(this.startup);
+    const move = this.#recorder.moveFromScramProof(
       this.#listener.storedKeyOf(user),
       this.#listener.serverKeyOf(user),
     );
     if (move === null) this.connectFailed(retryLoop);
-    else this.#link.connect(move, retryLoop.avoided);
+    else this.#link.connect(move, retryLoop.excludedReplica);
     return "abandon";
   }
 
   sendStartup(socket: Socket, move: SessionMove | null): void {
     const onlyReads = this.#listener.replicaRouter !== null;
     if (move !== null) {
-      move.begin(socket, withOrigin(this.startup, this.origin, { originalKey: move.login.key, onlyReads }));
+      move.begin(
+        socket,
+        withOrigin(this.startup, this.origin, { clientCancelKey: move.login.key, onlyReads }),
+      );
       return;
     }
     socket.write(this.#isCancel ? this.startup : withOrigin(this.startup, this.origin, { onlyReads }));
@@ -205,21 +208,21 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   moved(socket: Socket, move: SessionMove, settings: ReadonlyMap<string, string>): void {
     if (this.continuity?.endIfWritesAreLost()) return;
     for (const status of move.messagesForClient(settings)) this.#client.write(status);
-    this.#memory.moved(move, settings);
-    if (move.acceptance !== null) this.#startTracking();
+    this.#recorder.moved(move, settings);
+    if (move.authSuccess !== null) this.#startTracking();
     this.#sendBuffered(socket, move.sentBytes);
     socket.resume();
     this.#client.resume();
-    this.#listener.moved("moved", monotonicNow() - move.since);
+    this.#listener.recordMove("moved", monotonicNow() - move.startedAt);
     this.continuity?.resume(settings);
   }
 
   /** Begins the relay on a new connection. `sentBytes`: what the edge itself has sent on it. */
   #sendBuffered(socket: Socket, sentBytes: number): void {
-    const { resendBuffer } = this.#memory;
-    this.#partialOffer = null;
+    const { resendBuffer } = this.#recorder;
+    this.#partialStateReport = null;
     resendBuffer.restart(sentBytes);
-    for (const piece of resendBuffer.pieces) send(socket, piece);
+    for (const data of resendBuffer.chunks) send(socket, data);
   }
 
   writable(): void {
@@ -227,34 +230,34 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   fromGate(target: GateTarget, received: Buffer): void {
-    const chunk = this.#memory.withoutRepeated(received);
+    const chunk = this.#recorder.withoutDuplicateAuth(received);
     if (chunk.length === 0) return;
-    if (this.#partialOffer !== null)
-      return this.#receiveOffer(target, Buffer.concat([this.#partialOffer, chunk]));
-    const lostAt = lossAt(chunk);
-    if (lostAt > 0) {
-      this.fromGate(target, chunk.subarray(0, lostAt));
-      return this.#link.receive(target.socket, chunk.subarray(lostAt));
+    if (this.#partialStateReport !== null)
+      return this.#receiveStateReport(target, Buffer.concat([this.#partialStateReport, chunk]));
+    const lossOffset = sessionLossOffset(chunk);
+    if (lossOffset > 0) {
+      this.fromGate(target, chunk.subarray(0, lossOffset));
+      return this.#link.receive(target.socket, chunk.subarray(lossOffset));
     }
-    if (lostAt === 0 && this.#mover.failOver(target, chunk)) return this.#reportLoss(target);
-    if (chunk[chunk.length - 1] === 0 && noSequence.equals(chunk.subarray(-noSequence.length)))
+    if (lossOffset === 0 && this.#mover.failOver(target, chunk)) return this.#reportLoss(target);
+    if (chunk[chunk.length - 1] === 0 && sequenceValueLost.equals(chunk.subarray(-sequenceValueLost.length)))
       this.#mover.logNotMoved("it asked for lastval or currval, and the value is not known");
-    const { hasStarted } = this.#memory;
-    if (!hasStarted && chunk.equals(noSession) && this.#mover.failOver(target)) return;
-    const response = this.#memory.fromServer(chunk);
+    const { isLoginComplete } = this.#recorder;
+    if (!isLoginComplete && chunk.equals(sessionNotStarted) && this.#mover.failOver(target)) return;
+    const response = this.#recorder.fromServer(chunk);
     if (response.length > 0) this.#toClient(response);
-    if (!hasStarted) this.#startTracking();
+    if (!isLoginComplete) this.#startTracking();
     if (response !== chunk && target === this.#link.established)
-      this.#receiveOffer(target, copyIfShared(chunk.subarray(response.length)));
+      this.#receiveStateReport(target, copyIfShared(chunk.subarray(response.length)));
   }
 
   #toClient(bytes: Buffer): void {
     if (this.continuity !== null) this.continuity.fromServer(bytes);
-    else if (!this.#client.write(withAdvice(bytes))) this.#link.target?.socket.pause();
+    else if (!this.#client.write(withHbaAdvice(bytes))) this.#link.target?.socket.pause();
   }
 
   gateLost(target: GateTarget, isOrderly: boolean): void {
-    if (!this.#memory.isClientClosing) this.#reportLoss(target);
+    if (!this.#recorder.isClientClosing) this.#reportLoss(target);
     if (this.#mover.failOver(target)) return;
     if (isOrderly && !this.isRecovering) this.finish();
     else this.destroy();
@@ -262,9 +265,9 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   connectFailed({ move }: RetryLoop, because?: string): void {
     if (because !== undefined) this.#mover.logNotMoved(because);
-    if (move !== null) this.#listener.moved("failed", monotonicNow() - move.since);
+    if (move !== null) this.#listener.recordMove("failed", monotonicNow() - move.startedAt);
     if (this.#link.hasRequestInDoubt) this.destroy();
-    else if (this.continuity?.isRecovering) this.continuity.giveUp("no primary has taken it");
+    else if (this.continuity?.isRecovering) this.continuity.abortRecovery("no primary has taken it");
     else if (this.#isCancel) this.finish();
     else this.#closeWith(move === null ? noPrimary : notExecuted);
   }
@@ -273,15 +276,15 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   /** Call only while the session's state is known: the session is new, or its gate has just reported the state. */
   #startTracking(): void {
-    if (this.continuity !== null || !this.#listener.hasContinuity || !this.#memory.isIdle) return;
-    const { user, database, isReplication } = startOf(this.startup);
+    if (this.continuity !== null || !this.#listener.hasContinuity || !this.#recorder.isIdle) return;
+    const { user, database, isReplication } = parseStartup(this.startup);
     if (isReplication) return;
     const session: LinkedSession = {
       address: this.origin.address,
       sequenceUse: this.#listener.sequenceUseOf(user, database),
-      canRepeatLogin: () => this.#memory.canRepeatLogin(this.#listener.storedKeyOf(user) !== null),
+      canRepeatLogin: () => this.#recorder.canRepeatLogin(this.#listener.storedKeyOf(user) !== null),
       toServer: (bytes, text) => this.#toServer(bytes, text),
-      toClient: (piece) => void (this.#client.write(piece) || this.#link.established?.socket.pause()),
+      toClient: (data) => void (this.#client.write(data) || this.#link.established?.socket.pause()),
       pauseClient: () => this.#client.pause(),
       resumeClient: () => this.#client.resume(),
       endServer: () => void this.#link.established?.socket.end(),
@@ -291,15 +294,15 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   /** Reassembles an offer of the gate, which may span several chunks (OFFER-1). */
-  #receiveOffer(target: GateTarget, bytes: Buffer): void {
+  #receiveStateReport(target: GateTarget, bytes: Buffer): void {
     const length = bytes.length < 5 ? Number.POSITIVE_INFINITY : 1 + bytes.readUInt32BE(1);
-    this.#partialOffer = bytes.length < length ? bytes : null;
-    if (this.#partialOffer !== null) return;
-    const offer = offerIn(bytes.subarray(5, length));
-    this.#memory.storeOffer(offer);
+    this.#partialStateReport = bytes.length < length ? bytes : null;
+    if (this.#partialStateReport !== null) return;
+    const report = parseStateReport(bytes.subarray(5, length));
+    this.#recorder.storeStateReport(report);
     this.#startTracking();
-    this.continuity?.report(offer.remake);
-    if (this.#mover.handleOffer(target, offer)) return;
+    this.continuity?.applyStateReport(report.state);
+    if (this.#mover.handleStateReport(target, report)) return;
     if (length < bytes.length) this.#link.receive(target.socket, bytes.subarray(length));
   }
 

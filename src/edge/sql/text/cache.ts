@@ -31,7 +31,7 @@ export class TextCache<T> {
     let entry = this.#entries.get(sql);
     if (entry === undefined) {
       if (entriesMax <= this.#entries.size) this.#entries.clear();
-      const copy = detached(sql);
+      const copy = copyString(sql);
       const value = this.#analyze(copy);
       entry = { value, ignoresNumbers: this.#ignoresNumbers(value) };
       this.#entries.set(copy, entry);
@@ -41,7 +41,7 @@ export class TextCache<T> {
 }
 
 /** A copy to store: a slice would keep its whole source in memory. */
-export function detached(text: string): string {
+export function copyString(text: string): string {
   return Buffer.from(text, "latin1").toString("latin1");
 }
 

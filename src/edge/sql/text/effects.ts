@@ -6,18 +6,18 @@ import { type Assignment, parseSet, setConfigCalls } from "./assignment.ts";
 import { TextCache } from "./cache.ts";
 import { identifierOf, type Tokenized, tokenize, tokenizeFragment, wordOf } from "./tokens.ts";
 
-export const warningsSetting = "client_min_messages";
+export const messageLevelSetting = "client_min_messages";
 /** The WAL position that a client must see on a standby (STATEQUERY-2). */
-export const afterSetting = "holdfast.after";
+export const minLsnSetting = "holdfast.after";
 
 /** Pseudo-identifiers for effects. They are stored with a text's keywords and identifiers, so the call graph propagates them to callers. */
 export const marker = {
   /** The SQL may leave state in the session that no query can list. */
-  hidesState: "(hides state)",
+  setsHiddenState: "(hides state)",
   /** The SQL may set `client_min_messages` to `error`. */
   hidesWarnings: "(hides warnings)",
   /** The SQL may set `client_min_messages` to its default, or to a level that shows warnings. */
-  changesLevel: "(changes level)",
+  changesMessageLevel: "(changes level)",
   /** The SQL may write, although its command tag is that of a read. */
   writes: "(writes)",
 } as const;
@@ -30,23 +30,23 @@ interface PreparedCommand {
 
 export interface TextEffects {
   /** Keywords, identifiers and markers. */
-  readonly words: ReadonlySet<string>;
+  readonly identifiers: ReadonlySet<string>;
   readonly assignments: readonly Assignment[];
   /** One entry for each statement. */
   readonly commands: readonly (PreparedCommand | null)[];
   /** The SQL may create or change a function, or an object that calls one. */
   readonly changesCatalog: boolean;
   /** The SQL contains a PREPARE, so later statements can run it. */
-  readonly isStored: boolean;
+  readonly hasPrepare: boolean;
 }
 
 /** The effects assumed for a text that is malformed, ambiguous or too long to analyze. */
 export const unknownEffects: TextEffects = {
-  words: new Set(Object.values(marker)),
+  identifiers: new Set(Object.values(marker)),
   assignments: [],
   commands: [],
   changesCatalog: false,
-  isStored: false,
+  hasPrepare: false,
 };
 
 const setOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
@@ -110,11 +110,11 @@ function isPrepareTransaction(tokens: readonly string[]): boolean {
 }
 
 class Analysis implements TextEffects {
-  readonly words = new Set<string>();
+  readonly identifiers = new Set<string>();
   readonly assignments: Assignment[] = [];
   readonly commands: (PreparedCommand | null)[] = [];
   changesCatalog = false;
-  isStored = false;
+  hasPrepare = false;
   readonly #isTrigger: boolean;
 
   constructor(isTrigger: boolean) {
@@ -123,7 +123,7 @@ class Analysis implements TextEffects {
 
   addCode(statements: readonly Tokenized[] | null, depth: number): void {
     if (statements === null || depthMax < depth) {
-      for (const word of unknownEffects.words) this.words.add(word);
+      for (const word of unknownEffects.identifiers) this.identifiers.add(word);
       return;
     }
     let hasComputedSql = false;
@@ -132,7 +132,7 @@ class Analysis implements TextEffects {
       if (!this.#addDynamicSql(tokens, depth)) hasComputedSql = true;
     }
     if (!hasComputedSql) return;
-    if (!this.#isTrigger || 1 < depth) this.words.add(marker.hidesState);
+    if (!this.#isTrigger || 1 < depth) this.identifiers.add(marker.setsHiddenState);
     else
       for (const text of statements.flatMap(({ tokens }) => stringsIn(tokens)))
         this.addCode(tokenizeFragment(text), depth + 1);
@@ -148,22 +148,23 @@ class Analysis implements TextEffects {
       if (token[0] === "'") this.#addString(token, tokens[at - 2]);
       const word = wordOf(token);
       if (word === null) continue;
-      this.words.add(word);
+      this.identifiers.add(word);
       const before = at === 0 ? "" : (tokens[at - 1] as string);
       if (at === 0 || (0 < depth && blockKeywords.has(before))) {
         command = token;
         this.#addCommand(tokens, at);
       }
-      if (opaqueFunctions.has(word)) this.words.add(marker.hidesState).add(marker.writes);
+      if (opaqueFunctions.has(word)) this.identifiers.add(marker.setsHiddenState).add(marker.writes);
       if (!hasWriteTag && (writingWords.has(word) || beginsInnerWrite(tokens, at)))
-        this.words.add(marker.writes);
+        this.identifiers.add(marker.writes);
       if (command === "do") hasCode = true;
       else if (ddlCommands.has(command) && callingObjects.has(token)) {
         this.changesCatalog = true;
         hasCode ||= token === "function" || token === "procedure";
       }
     }
-    if (this.words.has("set_config")) for (const call of setConfigCalls(tokens)) this.#addAssignment(call);
+    if (this.identifiers.has("set_config"))
+      for (const call of setConfigCalls(tokens)) this.#addAssignment(call);
     if (hasCode) this.#addBodies(tokens, command === "do", depth);
   }
 
@@ -171,26 +172,29 @@ class Analysis implements TextEffects {
   #addCommand(tokens: readonly string[], at: number): void {
     const keyword = tokens[at];
     if (keyword === "set" || keyword === "reset") this.#addAssignment(parseSet(tokens, at));
-    else if (keyword === "discard" && tokens[at + 1] === "all") this.words.add(marker.changesLevel);
-    else if (keyword === "load" && tokens[at + 1]?.[0] === "'") this.words.add(marker.hidesState);
-    else if (isPrepareTransaction(tokens)) this.words.add(marker.writes);
-    else if (keyword === "prepare") this.isStored = true;
+    else if (keyword === "discard" && tokens[at + 1] === "all")
+      this.identifiers.add(marker.changesMessageLevel);
+    else if (keyword === "load" && tokens[at + 1]?.[0] === "'") this.identifiers.add(marker.setsHiddenState);
+    else if (isPrepareTransaction(tokens)) this.identifiers.add(marker.writes);
+    else if (keyword === "prepare") this.hasPrepare = true;
   }
 
   #addAssignment(assignment: Assignment): void {
     const { name, value } = assignment;
     this.assignments.push(assignment);
-    if (name === null || name === "seed") this.words.add(marker.hidesState);
-    else if (name === "all") this.words.add(marker.changesLevel);
-    else if (name === warningsSetting)
-      this.words.add(visibleLevels.has(value ?? "") ? marker.changesLevel : marker.hidesWarnings);
+    if (name === null || name === "seed") this.identifiers.add(marker.setsHiddenState);
+    else if (name === "all") this.identifiers.add(marker.changesMessageLevel);
+    else if (name === messageLevelSetting)
+      this.identifiers.add(
+        visibleLevels.has(value ?? "") ? marker.changesMessageLevel : marker.hidesWarnings,
+      );
   }
 
   /** The name of the setting may reach `set_config` as an argument. `callee` is the function whose first argument is this string. */
   #addString(token: string, callee = ""): void {
-    if (token.length <= warningsSetting.length || callee === "set_config" || callee === "current_setting")
+    if (token.length <= messageLevelSetting.length || callee === "set_config" || callee === "current_setting")
       return;
-    if (token.toLowerCase().includes(warningsSetting)) this.words.add(marker.hidesWarnings);
+    if (token.toLowerCase().includes(messageLevelSetting)) this.identifiers.add(marker.hidesWarnings);
   }
 
   /** Analyzes the body of DO or CREATE FUNCTION. A function may be called and dropped before the gate has read the catalog. */
@@ -198,7 +202,8 @@ class Analysis implements TextEffects {
     for (const [at, token] of tokens.entries()) {
       const before = tokens[at - 1];
       if (isDo && before === "language") {
-        if (!["plpgsql", "'plpgsql", '"plpgsql'].includes(token)) this.words.add(marker.hidesState);
+        if (!["plpgsql", "'plpgsql", '"plpgsql'].includes(token))
+          this.identifiers.add(marker.setsHiddenState);
       } else if (token[0] === "'" && (isDo || before === "as"))
         this.addCode(tokenize(token.slice(1)), depth + 1);
     }

@@ -23,28 +23,28 @@ let last: { readonly sql: string; readonly statements: readonly Tokenized[] | nu
 
 /** Splits a text into statements. Returns null if the text is malformed, or its meaning depends on the session's settings. */
 export function tokenize(sql: string): readonly Tokenized[] | null {
-  if (last?.sql !== sql) last = { sql, statements: unambiguousReading(sql) };
+  if (last?.sql !== sql) last = { sql, statements: tokenizeUnambiguous(sql) };
   return last.statements;
 }
 
 /** The tokens of a piece of dynamic SQL, which may end anywhere. */
 export function tokenizeFragment(sql: string): readonly Tokenized[] {
-  return new Reading(sql, false).statements;
+  return new Lexer(sql, false).statements;
 }
 
 /**
  * `standard_conforming_strings` decides where `'\'` ends. PostgreSQL runs nothing of a malformed text, so if only one reading is
  * well-formed, only that one can have an effect.
  */
-function unambiguousReading(sql: string): readonly Tokenized[] | null {
-  const standard = new Reading(sql, false);
-  const readings = standard.dependsOnEscapes ? [standard, new Reading(sql, true)] : [standard];
-  if (readings.some(({ isAmbiguous }) => isAmbiguous)) return null;
-  const [only, second] = readings.filter(({ isMalformed }) => !isMalformed);
+function tokenizeUnambiguous(sql: string): readonly Tokenized[] | null {
+  const standard = new Lexer(sql, false);
+  const interpretations = standard.dependsOnEscapes ? [standard, new Lexer(sql, true)] : [standard];
+  if (interpretations.some(({ isAmbiguous }) => isAmbiguous)) return null;
+  const [only, second] = interpretations.filter(({ isMalformed }) => !isMalformed);
   return only === undefined || second !== undefined ? null : only.statements;
 }
 
-class Reading {
+class Lexer {
   readonly statements: Tokenized[] = [];
   isMalformed = false;
   /** The text has a Unicode identifier, or depends on the encoding: in SJIS, the second byte of a character can look like punctuation. */

@@ -4,29 +4,40 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
 import { CrashEvidence } from "../../../../src/edge/sql/continuity/crash-evidence.ts";
-import { endings, firstProbes, laterProbes } from "../../../../src/edge/sql/continuity/guard-queries.ts";
 import type { Failover } from "../../../../src/edge/sql/continuity/replay-rules.ts";
 import type { SequenceUse } from "../../../../src/edge/sql/continuity/sequence-values.ts";
-import { bind, execute, Framer, parse, sync, wire } from "../../../../src/edge/sql/continuity/wire.ts";
-import { wholeMaxBytes } from "../../../../src/edge/sql/protocol/message-splitter.ts";
+import {
+  closingBatches,
+  firstTicketBatches,
+  laterTicketBatches,
+} from "../../../../src/edge/sql/continuity/ticket-queries.ts";
+import {
+  bind,
+  encodeMessage,
+  execute,
+  Framer,
+  parse,
+  sync,
+} from "../../../../src/edge/sql/continuity/wire.ts";
+import { analyzedMaxBytes } from "../../../../src/edge/sql/protocol/message-splitter.ts";
 import { int32, MessageReader, sized } from "../../../../src/host/postgres-messages.ts";
 
-const query = (sql: string) => wire("Q", `${sql}\0`);
-const complete = (tag: string) => wire("C", `${tag}\0`);
-const ready = (status: string) => wire("Z", status);
+const query = (sql: string) => encodeMessage("Q", `${sql}\0`);
+const complete = (tag: string) => encodeMessage("C", `${tag}\0`);
+const ready = (status: string) => encodeMessage("Z", status);
 const typesOf = (text: string) =>
   new MessageReader()
     .read(Buffer.from(text, "latin1"))
     .map(({ type }) => type)
     .join("");
-const ticketRow = wire(
+const ticketRow = encodeMessage(
   "D",
   `\0\x03${Buffer.concat(["750", "0/3E8", "000000010000000000000000"].map(sized)).toString("latin1")}`,
 );
-const failure = (code: string) => wire("E", `SERROR\0VERROR\0C${code}\0\0`);
+const failure = (code: string) => encodeMessage("E", `SERROR\0VERROR\0C${code}\0\0`);
 /** To one statement of the edge. */
 const ownResponse = (tag: string) =>
-  [..."33123"].map((type) => wire(type)).join("") + complete(tag) + wire("3");
+  [..."33123"].map((type) => encodeMessage(type)).join("") + complete(tag) + encodeMessage("3");
 /** To a probe, without the messages that the edge ignores. */
 const probed = complete("SAVEPOINT") + ticketRow + complete("SELECT 1");
 const committed = complete("COMMIT") + ready("I");
@@ -34,21 +45,21 @@ const begun = complete("BEGIN") + ready("T");
 /** The response to the recovery check. A row has a kind, a name and a value. */
 function findings(...rows: readonly (readonly string[])[]): string {
   const encoded = rows.map((row) => row.map((field) => Buffer.from(field).toString("hex")).join());
-  return wire("V", sized(`<held>${encoded.join(" ")}</held>`).toString("latin1")) + ready("I");
+  return encodeMessage("V", sized(`<held>${encoded.join(" ")}</held>`).toString("latin1")) + ready("I");
 }
 const noFindings = findings();
 const failover: Failover = { forks: [], replayAfterLocks: false, crash: "none" };
 const insert = parse("", "insert into t values (1)") + bind("", "") + execute("") + sync;
-const inserted = wire("1") + wire("2") + complete("INSERT 0 1");
+const inserted = encodeMessage("1") + encodeMessage("2") + complete("INSERT 0 1");
 
-function start({ freeBytes = 1_000_000, isProtected = true } = {}) {
+function start({ freeBytes = 1_000_000, canFailOver = true } = {}) {
   const budget = { freeBytes };
   const clock = { now: 0 };
   const sequenceUse: SequenceUse = { calledFunction: null };
   const session = new Continuity({
     budget,
     sequenceUse,
-    isProtected: () => isProtected,
+    canFailOver: () => canFailOver,
     now: () => clock.now,
   });
   /** Returns what PostgreSQL was sent. */
@@ -64,11 +75,14 @@ function start({ freeBytes = 1_000_000, isProtected = true } = {}) {
 test("CONTINUITY-1: an autocommit write commits after its ticket has arrived, and is acknowledged after its commit", () => {
   const { session } = start();
   session.fromClient(insert);
-  assert.equal(session.takeForServer(), insert.slice(0, -sync.length) + firstProbes.none.autocommit.extended);
+  assert.equal(
+    session.takeForServer(),
+    insert.slice(0, -sync.length) + firstTicketBatches.none.autocommit.extended,
+  );
   session.fromServer(inserted);
   assert.equal(session.takeForServer(), "");
   session.fromServer(probed + ready("T"));
-  assert.equal(session.takeForServer(), endings.commit.extended);
+  assert.equal(session.takeForServer(), closingBatches.commit.extended);
   assert.equal(session.takeForClient(), "");
   session.fromServer(committed);
   assert.equal(session.takeForClient(), inserted + ready("I"));
@@ -78,7 +92,7 @@ test("CONTINUITY-1: a simple query is sent unchanged, inside a transaction block
   const { session } = start();
   const write = query("insert into t values (1)");
   session.fromClient(write);
-  assert.ok(session.takeForServer().endsWith(write + firstProbes.none.autocommit.simple));
+  assert.ok(session.takeForServer().endsWith(write + firstTicketBatches.none.autocommit.simple));
   session.fromServer(ownResponse("BEGIN") + complete("INSERT 0 1") + ready("T"));
   assert.equal(session.takeForServer(), "");
   session.fromServer(probed + ready("T"));
@@ -91,7 +105,7 @@ test("CONTINUITY-1: a simple query is sent unchanged, inside a transaction block
 test("a fatal error during the commit reaches the client without the write's CommandComplete", () => {
   const { session, exchange } = start();
   exchange(insert, inserted + probed + ready("T"));
-  const fatal = wire("E", "SFATAL\0VFATAL\0C57P01\0\0");
+  const fatal = encodeMessage("E", "SFATAL\0VFATAL\0C57P01\0\0");
   session.fromServer(fatal);
   assert.equal(session.takeForClient(), fatal);
   assert.ok("because" in session.interrupt());
@@ -100,17 +114,22 @@ test("a fatal error during the commit reaches the client without the write's Com
 test("a notice never gets into the middle of a long row of an autocommit write", () => {
   const { session } = start();
   session.fromClient(insert);
-  const [row, notice] = [wire("D", "C".repeat(wholeMaxBytes + 100)), wire("N", "SNOTICE\0\0")];
-  session.fromServer(wire("1") + wire("2") + row.slice(0, -10));
+  const [row, notice] = [
+    encodeMessage("D", "C".repeat(analyzedMaxBytes + 100)),
+    encodeMessage("N", "SNOTICE\0\0"),
+  ];
+  session.fromServer(encodeMessage("1") + encodeMessage("2") + row.slice(0, -10));
   session.fromServer(row.slice(-10) + notice + complete("INSERT 0 1"));
-  assert.ok(session.takeForClient() === wire("1") + wire("2") + row + notice);
+  assert.ok(session.takeForClient() === encodeMessage("1") + encodeMessage("2") + row + notice);
 });
 
 test("CONTINUITY-2: a transaction block takes one ticket", () => {
   const { exchange } = start();
   exchange(query("begin"), complete("BEGIN") + ready("T"));
   const write = query("insert into t values (1)");
-  assert.ok(exchange(insert, inserted + probed + ready("T")).endsWith(firstProbes.none["in-block"].extended));
+  assert.ok(
+    exchange(insert, inserted + probed + ready("T")).endsWith(firstTicketBatches.none["in-block"].extended),
+  );
   assert.equal(exchange(write, complete("INSERT 0 1") + ready("T")), write);
   assert.equal(exchange(query("commit"), ""), query("commit"));
 });
@@ -118,7 +137,7 @@ test("CONTINUITY-2: a transaction block takes one ticket", () => {
 test("CONTINUITY-3: reads, pipelines and unprotected sessions are passed on as they are", () => {
   for (const text of [query("select f()"), insert + insert, query("vacuum")])
     assert.equal(start().exchange(text, ""), text);
-  assert.equal(start({ isProtected: false }).exchange(insert, ""), insert);
+  assert.equal(start({ canFailOver: false }).exchange(insert, ""), insert);
 });
 
 test("CONTINUITY-3: a write right behind a BEGIN waits for its response, so that the session can be recovered meanwhile", () => {
@@ -146,7 +165,7 @@ test("a write whose Sync comes late is sent without a ticket, and is not recover
   const { session, exchange } = start();
   const partial = insert.slice(0, -sync.length);
   assert.equal(exchange(partial, ""), "");
-  session.sendPartial();
+  session.sendPartialRequest();
   assert.equal(session.takeForServer(), partial);
   assert.equal(exchange(sync, inserted), sync);
   assert.ok("because" in session.interrupt());
@@ -174,7 +193,7 @@ test("after a statement with unknown effects the edge asks for a report, and can
   assert.ok("because" in session.interrupt());
   clock.now = 1000;
   assert.equal(typesOf(exchange(query("show x"), complete("SHOW") + ready("I"))), "QCPCS");
-  session.fromServer(wire("3") + wire("1") + wire("3") + ready("I"));
+  session.fromServer(encodeMessage("3") + encodeMessage("1") + encodeMessage("3") + ready("I"));
   assert.equal(session.takeForClient(), "");
   session.report({
     settings: [["app.a", "1"]],
@@ -211,7 +230,7 @@ test("CONTINUITY-7: sequence values are recorded only after a client has queried
 test("CONTINUITY-7: a recorded value replaces lastval only in a later session, and only until the next statement", () => {
   const { session, exchange, sequenceUse } = start();
   sequenceUse.calledFunction = "lastval";
-  const value = wire("N", "SINFO\0Mholdfast sequence 0 9007199254740993\0\0");
+  const value = encodeMessage("N", "SINFO\0Mholdfast sequence 0 9007199254740993\0\0");
   session.fromClient(insert);
   session.fromServer(inserted + probed + value + complete("DO") + ready("T") + committed);
   assert.equal(session.takeForClient(), inserted + ready("I"));
@@ -225,14 +244,14 @@ test("CONTINUITY-7: a recorded value replaces lastval only in a later session, a
 });
 
 const copy = parse("", "copy t from stdin") + bind("", "") + execute("") + sync;
-const copyBegun = wire("1") + wire("2") + wire("G", "\0\0\0");
+const copyBegun = encodeMessage("1") + encodeMessage("2") + encodeMessage("G", "\0\0\0");
 
 test("a session is recoverable after a COPY in the extended protocol, and not during it", () => {
   const { session, exchange } = start();
   exchange(copy, copyBegun);
-  exchange(wire("d", "1\n") + sync, "");
+  exchange(encodeMessage("d", "1\n") + sync, "");
   assert.ok("because" in session.interrupt());
-  exchange(wire("c") + sync, complete("COPY 1"));
+  exchange(encodeMessage("c") + sync, complete("COPY 1"));
   assert.ok("because" in session.interrupt());
   session.fromServer(ready("I"));
   assert.ok(!("because" in session.interrupt()));
@@ -242,9 +261,9 @@ test("CONTINUITY-8: a surplus ReadyForQuery after a failed COPY is not taken for
   for (const surplus of ["", ready("I")]) {
     const { session, exchange } = start();
     exchange(copy, copyBegun);
-    exchange(wire("c") + sync, wire("E", "SERROR\0CP0001\0\0") + ready("I"));
+    exchange(encodeMessage("c") + sync, encodeMessage("E", "SERROR\0CP0001\0\0") + ready("I"));
     session.fromClient(query("set app.a = 1"));
-    session.fromServer(surplus + wire("3") + ready("I") + complete("SET") + ready("I"));
+    session.fromServer(surplus + encodeMessage("3") + ready("I") + complete("SET") + ready("I"));
     assert.equal(session.takeForClient(), surplus + complete("SET") + ready("I"));
     const restore = session.interrupt();
     assert.ok("commands" in restore && restore.commands?.includes("set app.a = 1"));
@@ -253,13 +272,13 @@ test("CONTINUITY-8: a surplus ReadyForQuery after a failed COPY is not taken for
 
 test("a long pipeline waits while 8 MB are in flight, and the session is recoverable after it", () => {
   const { session } = start();
-  const long = parse("", `select 1 -- ${"x".repeat(wholeMaxBytes)}`);
+  const long = parse("", `select 1 -- ${"x".repeat(analyzedMaxBytes)}`);
   session.fromClient(long.repeat(40) + sync);
   assert.equal(typesOf(session.takeForServer()), `${"P".repeat(32)}H`);
   assert.ok(session.isFull);
-  session.fromServer(wire("1").repeat(32));
+  session.fromServer(encodeMessage("1").repeat(32));
   assert.equal(typesOf(session.takeForServer()), `${"P".repeat(8)}S`);
-  session.fromServer(wire("1").repeat(8) + ready("I"));
+  session.fromServer(encodeMessage("1").repeat(8) + ready("I"));
   assert.ok(!("because" in session.interrupt()));
 });
 
@@ -276,7 +295,7 @@ test("transaction journals stay within the memory budget, and release their memo
 });
 
 test("the framer passes on every byte once, wherever the chunks end", () => {
-  const message = fc.tuple(fc.constantFrom("D", "C"), fc.constantFrom(0, 1, 300, wholeMaxBytes + 9000));
+  const message = fc.tuple(fc.constantFrom("D", "C"), fc.constantFrom(0, 1, 300, analyzedMaxBytes + 9000));
   const property = fc.property(
     fc.array(message),
     fc.array(fc.constantFrom(1, 3, 7, 65_536), { minLength: 1 }),
@@ -311,10 +330,14 @@ test("CONTINUITY-6: a rollback says whether a response differed, and names the s
     session.interrupt();
     session.resume(failover, new Map());
     const own = (tag: string, status: string) => ownResponse(tag) + ready(status);
-    const replay = [begun, complete("SELECT 1") + ready("T"), wire("E", "SERROR\0C42601\0\0") + ready("E")];
+    const replay = [
+      begun,
+      complete("SELECT 1") + ready("T"),
+      encodeMessage("E", "SERROR\0C42601\0\0") + ready("E"),
+    ];
     const responses = freeBytes === 0 ? [] : [...replay, own("ROLLBACK", "I")];
     for (const response of [noFindings, ...responses, own("BEGIN", "T")]) session.fromServer(response);
-    const end = session.takeEnd();
+    const end = session.takeRecoveryOutcome();
     return end?.kind === "rolled-back" ? end.cause : end;
   };
   assert.deepEqual(causeWith(1_000_000), {
@@ -329,7 +352,7 @@ test("CONTINUITY-2: a ticket from before the first changed row is replaced if an
   exchange(query("begin"), begun);
   exchange(query("delete from t"), complete("DELETE 0") + ready("T") + probed + ready("T"));
   exchange(query("select claim()"), complete("SELECT 1") + ready("T"));
-  assert.equal(exchange(query("commit"), ""), laterProbes.none["before-commit"].extended);
+  assert.equal(exchange(query("commit"), ""), laterTicketBatches.none["before-commit"].extended);
 });
 
 /** Loses the session, and returns how its recovery ends after these responses. */
@@ -338,7 +361,7 @@ function recover(session: Continuity, more: Partial<Failover>, ...responses: rea
   session.resume({ ...failover, ...more }, new Map());
   for (const response of responses) session.fromServer(response);
   session.takeForServer();
-  return session.takeEnd();
+  return session.takeRecoveryOutcome();
 }
 
 function startLocked() {
@@ -391,8 +414,8 @@ test("CONTINUITY-11: a transaction with a row lock is replayed only with replayA
 
 test("CONTINUITY-12: a failed probe is undone before the commit, and an error outside its savepoint fails the write", () => {
   for (const [response, ending, types] of [
-    [complete("SAVEPOINT") + failure("42501"), endings.undoAndCommit, "12CZ"],
-    [failure("57014"), endings.rollback, "12CEZ"],
+    [complete("SAVEPOINT") + failure("42501"), closingBatches.undoAndCommit, "12CZ"],
+    [failure("57014"), closingBatches.rollback, "12CEZ"],
   ] as const) {
     const { session, exchange } = start();
     assert.ok(exchange(insert, inserted + response + ready("E")).endsWith(ending.extended));
@@ -402,8 +425,8 @@ test("CONTINUITY-12: a failed probe is undone before the commit, and an error ou
 });
 
 test("CONTINUITY-13: the commit of a long response does not wait until the client has read it", () => {
-  const response = wire("1") + wire("2") + wire("D", "x".repeat(100_000));
-  assert.ok(start().exchange(insert, response).endsWith(endings.undoAndCommit.extended));
+  const response = encodeMessage("1") + encodeMessage("2") + encodeMessage("D", "x".repeat(100_000));
+  assert.ok(start().exchange(insert, response).endsWith(closingBatches.undoAndCommit.extended));
 });
 
 test("CONTINUITY-14: a statement runs again only if the other sessions show that it did not crash the server", () => {
@@ -445,7 +468,8 @@ test("CONTINUITY-4: a commit in flight is confirmed, runs again or closes the se
   ] as const) {
     const { session, exchange } = start();
     exchange(insert, inserted + probed + ready("T"));
-    const preparedAgain = outcome === "committed" ? [wire("3") + wire("1") + ready("I")] : [];
+    const preparedAgain =
+      outcome === "committed" ? [encodeMessage("3") + encodeMessage("1") + ready("I")] : [];
     const end = recover(session, { forks }, findings(["ticket", status, "00000002"]), ...preparedAgain);
     assert.equal(end?.kind, outcome);
   }

@@ -1,13 +1,17 @@
 /** Verdicts on commits that were in flight in a failover. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { judgeTicket, type TicketFacts, type Verdict } from "../../../../src/edge/sql/continuity/ticket.ts";
+import {
+  type CommitOutcome,
+  commitOutcomeOf,
+  type TicketFacts,
+} from "../../../../src/edge/sql/continuity/ticket.ts";
 
 const ticket = { xid: "750", position: 1000, timeline: 1 };
 const first = (at: number) => ({ parent: 1, timeline: 2, at });
 const second = (at: number) => ({ parent: 2, timeline: 3, at });
 
-const verdicts: Readonly<Record<string, readonly [TicketFacts, Verdict]>> = {
+const verdicts: Readonly<Record<string, readonly [TicketFacts, CommitOutcome]>> = {
   "its ticket and its commit were replayed": [
     { status: "committed", timeline: 2, forks: [first(1000)] },
     "committed",
@@ -40,4 +44,4 @@ const verdicts: Readonly<Record<string, readonly [TicketFacts, Verdict]>> = {
   "its status is too old": [{ status: "", timeline: 2, forks: [first(1000)] }, "unknown"],
 };
 for (const [name, [facts, verdict]] of Object.entries(verdicts))
-  test(`${name}: ${verdict}`, () => assert.equal(judgeTicket(ticket, facts), verdict));
+  test(`${name}: ${verdict}`, () => assert.equal(commitOutcomeOf(ticket, facts), verdict));

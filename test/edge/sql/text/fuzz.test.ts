@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { classify } from "../../../../src/edge/sql/continuity/statement.ts";
 import { StatementHistory } from "../../../../src/edge/sql/gate/statement-history.ts";
 import { PreparedStatements } from "../../../../src/edge/sql/handover/prepared-statements.ts";
-import { wholeMaxBytes } from "../../../../src/edge/sql/protocol/message-splitter.ts";
+import { analyzedMaxBytes } from "../../../../src/edge/sql/protocol/message-splitter.ts";
 import { ProtocolState } from "../../../../src/edge/sql/protocol/postgres-wire.ts";
 import { cachedEffects, effectsOf, effectsOfBody } from "../../../../src/edge/sql/text/effects.ts";
 import { tokenize } from "../../../../src/edge/sql/text/tokens.ts";
@@ -76,7 +76,7 @@ test("the longest text that is analyzed takes linear time, whatever it repeats",
   let slowest = { ms: 0, sample: "" };
   fc.assert(
     fc.property(frame, text(4), text(2), (around, opening, closing) => {
-      const count = wholeMaxBytes / Math.max(1, opening.length + closing.length);
+      const count = analyzedMaxBytes / Math.max(1, opening.length + closing.length);
       const sql = around.split("%").join(opening.repeat(count) + closing.repeat(count));
       const before = process.threadCpuUsage();
       classify(sql);
@@ -125,8 +125,8 @@ test("malformed and unexpected messages raise no exception, wherever chunks end"
         prepared.interrupt();
         prepared.expectations(true).of("", "");
         assert.deepEqual(
-          [cut.settingNames, cut.unnamed, cut.hidesState],
-          [whole.settingNames, whole.unnamed, whole.hidesState],
+          [cut.settingNames, cut.unnamed, cut.mayHaveHiddenState],
+          [whole.settingNames, whole.unnamed, whole.mayHaveHiddenState],
         );
       },
     ),

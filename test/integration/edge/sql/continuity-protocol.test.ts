@@ -12,14 +12,14 @@ import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
 import {
   bind,
   closeStatement,
+  encodeMessage,
   execute,
   flush,
   parse,
   sync,
-  wire,
 } from "../../../../src/edge/sql/continuity/wire.ts";
 import { Login } from "../../../../src/edge/sql/handover/login.ts";
-import { Successor } from "../../../../src/edge/sql/handover/successor.ts";
+import { SessionRestorer } from "../../../../src/edge/sql/handover/session-restorer.ts";
 import { int32, MessageReader } from "../../../../src/host/postgres-messages.ts";
 import { clientOf, type Postgres, startPostgres } from "../../../edge/parts/postgres.ts";
 import { isThorough } from "../../../thorough.ts";
@@ -73,19 +73,19 @@ const sql = fc.constantFrom(
   ],
 );
 const name = fc.constantFrom("", "", "s", "u");
-const run = (statement: string) => `${bind("", statement)}${wire("D", "P\0")}${execute("")}`;
+const run = (statement: string) => `${bind("", statement)}${encodeMessage("D", "P\0")}${execute("")}`;
 const part = fc.oneof(
   { weight: 6, arbitrary: fc.tuple(name, sql).map(([named, text]) => parse(named, text) + run(named)) },
   { weight: 2, arbitrary: name.map(run) },
-  fc.tuple(name, sql).map(([named, text]) => `${parse(named, text)}${wire("D", `S${named}\0`)}`),
+  fc.tuple(name, sql).map(([named, text]) => `${parse(named, text)}${encodeMessage("D", `S${named}\0`)}`),
   name.map(closeStatement),
-  name.map((named) => `${bind("", named)}${wire("E", "\0\0\0\0\x01")}`),
+  name.map((named) => `${bind("", named)}${encodeMessage("E", "\0\0\0\0\x01")}`),
   fc.constant(flush),
 );
 /** Each is answered with one ReadyForQuery. */
 const request = fc.oneof(
-  { weight: 3, arbitrary: sql.map((text) => wire("Q", `${text}\0`)) },
-  fc.array(sql, { minLength: 2, maxLength: 3 }).map((texts) => wire("Q", `${texts.join("\n;")}\0`)),
+  { weight: 3, arbitrary: sql.map((text) => encodeMessage("Q", `${text}\0`)) },
+  fc.array(sql, { minLength: 2, maxLength: 3 }).map((texts) => encodeMessage("Q", `${texts.join("\n;")}\0`)),
   { weight: 2, arbitrary: part.map((text) => text + sync) },
   fc.array(part, { maxLength: 3 }).map((texts) => texts.join("") + sync),
 );
@@ -96,9 +96,9 @@ const turn = fc.oneof(
 );
 const conversation = fc.array(turn, { minLength: 4, maxLength: 30, size: "max" });
 const ending = [
-  [wire("Q", "rollback\0")],
+  [encodeMessage("Q", "rollback\0")],
   [
-    wire(
+    encodeMessage(
       "Q",
       "show app.a; select name from pg_prepared_statements where name <> 'holdfast.own' order by 1\0",
     ),
@@ -131,7 +131,7 @@ async function play(
   const { promise, resolve } = Promise.withResolvers<readonly string[] | null>();
   let [awaited, count] = [0, 0];
   let reader = fromServer;
-  let successor: Successor | null = new Successor(new Login(null), {
+  let successor: SessionRestorer | null = new SessionRestorer(new Login(null), {
     settings: [],
     statements: [],
     unnamed: null,
@@ -150,7 +150,7 @@ async function play(
     }
   };
   const send = () => {
-    if (through?.takeEnd()?.kind === "closed") return resolve(null);
+    if (through?.takeRecoveryOutcome()?.kind === "closed") return resolve(null);
     hear(through?.takeForClient() ?? "");
     server.write(through?.takeForServer() ?? "", "latin1");
   };
@@ -158,7 +158,7 @@ async function play(
     server.destroy();
     const restore = through?.interrupt() ?? null;
     if (restore === null || "because" in restore) return resolve(null);
-    [successor, reader] = [new Successor(new Login(null), restore), new MessageReader()];
+    [successor, reader] = [new SessionRestorer(new Login(null), restore), new MessageReader()];
     server = open(onData);
   };
   const onData = (socket: Socket, chunk: Buffer): void => {
@@ -191,7 +191,7 @@ async function play(
 
 const budget = { freeBytes: 1_000_000 };
 const continuity = (calledFunction: "currval" | null = null) =>
-  new Continuity({ budget, sequenceUse: { calledFunction }, isProtected: () => true, now: () => 0 });
+  new Continuity({ budget, sequenceUse: { calledFunction }, canFailOver: () => true, now: () => 0 });
 
 test("a conversation is the same through Continuity, with and without the loss of its connection", async () => {
   let survived = 0;
@@ -217,13 +217,13 @@ test("a conversation is the same through Continuity, with and without the loss o
 });
 
 test("a write that is sent behind a BEGIN never commits by itself, even if the connection is lost twice", async () => {
-  const write = wire("Q", "insert into t values (1)\0");
-  const first = ["begin", "begin; select 1"].map((text) => wire("Q", `${text}\0`));
+  const write = encodeMessage("Q", "insert into t values (1)\0");
+  const first = ["begin", "begin; select 1"].map((text) => encodeMessage("Q", `${text}\0`));
   let survived = 0;
   for (const begin of first)
     for (let second = 1; second < 6; second++) {
       const { heard, rows } = await play(
-        [[begin, write], [wire("Q", "rollback\0")]],
+        [[begin, write], [encodeMessage("Q", "rollback\0")]],
         continuity(),
         0,
         second,

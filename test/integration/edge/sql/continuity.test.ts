@@ -3,7 +3,14 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
 import type { Client, QueryResult } from "pg";
-import { bind, execute, flush, parse, sync, wire } from "../../../../src/edge/sql/continuity/wire.ts";
+import {
+  bind,
+  encodeMessage,
+  execute,
+  flush,
+  parse,
+  sync,
+} from "../../../../src/edge/sql/continuity/wire.ts";
 import { until } from "../../../edge/parts/edges.ts";
 import { FailoverWorld } from "../../../edge/parts/failover-world.ts";
 import { isThorough } from "../../../thorough.ts";
@@ -166,12 +173,15 @@ const cases: Readonly<Record<string, Case>> = {
     after: [isClosed],
   },
   "a session continues right after a COPY in the extended protocol": {
-    before: ["set app.a = 'copied'", { raw: copy + wire("d", "before\n") + wire("c") + sync }],
+    before: [
+      "set app.a = 'copied'",
+      { raw: copy + encodeMessage("d", "before\n") + encodeMessage("c") + sync },
+    ],
     after: [["show app.a", "copied"]],
     rows: ["before", 1],
   },
   "a session continues right after a COPY that failed": {
-    before: [{ raw: copy + wire("f", "given up\0") + sync }, "set app.a = 'failed'"],
+    before: [{ raw: copy + encodeMessage("f", "given up\0") + sync }, "set app.a = 'failed'"],
     after: [["show app.a", "failed"]],
   },
   "a session continues right after a pipeline of 12 MB": {
@@ -556,7 +566,7 @@ describe("without a failover", () => {
 
   test("a COPY in the extended protocol may contain a Flush", async () => {
     const client = await world.connect();
-    const data = flush + wire("d", "copied\n") + flush + wire("c");
+    const data = flush + encodeMessage("d", "copied\n") + flush + encodeMessage("c");
     await sendRaw(client, copy.slice(0, -sync.length) + data + sync);
     assert.equal(await send(client, "select count(*) from notes where tag = 'copied'"), "1");
     await client.end();

@@ -4,11 +4,11 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { before, test } from "node:test";
 import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
-import { EarlyLogins } from "../../../../src/edge/sql/gate/early-logins.ts";
 import { EdgeTls } from "../../../../src/edge/sql/gate/edge-tls.ts";
 import { MemberGate } from "../../../../src/edge/sql/gate/gate.ts";
+import { PrePromotionLogins } from "../../../../src/edge/sql/gate/pre-promotion-logins.ts";
 import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
-import { earlyGreeting } from "../../../../src/edge/sql/handover/early-login.ts";
+import { prePromotionGreeting } from "../../../../src/edge/sql/handover/pre-promotion-login.ts";
 import { Metrics } from "../../../../src/edge/telemetry/metrics.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
@@ -106,12 +106,12 @@ test("a standby's gate limits the number of early logins", async () => {
   const target = { host: "127.0.0.1", port: postgres.port };
   const edges = { recordHeartbeat: () => undefined, tryAccept: () => false };
   const options = { member: "next", target, tls: null, edges, metrics: new Metrics() };
-  const entry = new EarlyLogins(
-    { ...options, isForReaders: false, isEarly: true, sessionsMax: 1 },
+  const entry = new PrePromotionLogins(
+    { ...options, isForReaders: false, isBeforePromotion: true, sessionsMax: 1 },
     () => false,
   );
   using server = await listenFor((socket) => entry.awaitGreeting(socket, socket));
-  const logIn = () => startWireClient(server.port, Buffer.concat([earlyGreeting, startup()]));
+  const logIn = () => startWireClient(server.port, Buffer.concat([prePromotionGreeting, startup()]));
   using first = logIn();
   await until(() => first.received().startsWith("R"), "it is asked who it is");
   using second = logIn();

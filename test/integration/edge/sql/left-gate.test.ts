@@ -6,8 +6,8 @@ import { test } from "node:test";
 import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
 import type { RoutingTable } from "../../../../src/core/model/routing.ts";
 import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
-import { type MoveOffer, offerMessage } from "../../../../src/edge/sql/move-offer.ts";
 import { TcpProxy } from "../../../../src/edge/sql/proxy/tcp-proxy.ts";
+import { encodeStateReport, type StateReport } from "../../../../src/edge/sql/state-report.ts";
 import { Metrics } from "../../../../src/edge/telemetry/metrics.ts";
 import { MessageReader } from "../../../../src/host/postgres-messages.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
@@ -17,9 +17,9 @@ import { table } from "../../../edge/parts/tables.ts";
 import { done, message, query, ready, startWireClient } from "../../../edge/parts/wire-server.ts";
 
 const anyPort = { host: "127.0.0.1", port: 0 };
-const remake = { settings: [], statements: [], unnamed: null };
-const offer = (isPlanned: boolean, more: Partial<MoveOffer> = {}): Buffer =>
-  offerMessage({ isPlanned, passedBytes: 0, remake, ...more });
+const state = { settings: [], statements: [], unnamed: null };
+const offer = (isMoveRequested: boolean, more: Partial<StateReport> = {}): Buffer =>
+  encodeStateReport({ isMoveRequested, forwardedBytes: 0, state, ...more });
 
 interface Session {
   readonly socket: Socket;

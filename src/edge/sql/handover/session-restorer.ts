@@ -3,7 +3,7 @@ import { errorIn, type Message, MessageReader, message, textsIn } from "../../..
 import type { Login } from "./login.ts";
 import { type ExpectedState, type RestoreStep, restoreSteps } from "./restore-steps.ts";
 
-export type SuccessorStep =
+export type RestoreProgress =
   | { readonly kind: "continues"; readonly send: Buffer }
   /** `settings`: the ParameterStatus values of the new session. `rest`: later bytes, which are for the client. */
   | { readonly kind: "ready"; readonly settings: ReadonlyMap<string, string>; readonly rest: Buffer }
@@ -11,7 +11,7 @@ export type SuccessorStep =
 
 const nothing = Buffer.alloc(0);
 
-export class Successor {
+export class SessionRestorer {
   readonly #reader = new MessageReader();
   readonly #login: Login;
   #state: ExpectedState | null;
@@ -34,7 +34,7 @@ export class Successor {
   }
 
   /** Takes the next bytes from PostgreSQL. */
-  receive(chunk: Buffer): SuccessorStep {
+  receive(chunk: Buffer): RestoreProgress {
     const send: Buffer[] = [];
     const messages = this.#reader.read(chunk);
     for (const [at, received] of messages.entries()) {
@@ -49,7 +49,7 @@ export class Successor {
     return { kind: "continues", send: Buffer.concat(send) };
   }
 
-  #receiveOne(received: Message): SuccessorStep {
+  #receiveOne(received: Message): RestoreProgress {
     const { type, body } = received;
     if (type === "E") {
       const { code, message: because } = errorIn(body);
@@ -79,7 +79,7 @@ export class Successor {
     return { kind: "continues", send: nothing };
   }
 
-  #endStep(): SuccessorStep {
+  #endStep(): RestoreProgress {
     const result = this.#steps.shift()?.check(this.#response);
     this.#response = [];
     if (result?.kind === "failed") return { ...result, isRetryable: false };
@@ -93,7 +93,7 @@ export class Successor {
     return Buffer.concat(steps.flatMap(({ messages }) => [...messages, message("S")]));
   }
 
-  #authenticate(request: Message): SuccessorStep {
+  #authenticate(request: Message): RestoreProgress {
     try {
       return { kind: "continues", send: this.#login.respond(request) ?? nothing };
     } catch (error) {

@@ -6,20 +6,20 @@ import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
 import { clientMessage } from "../../../../src/edge/sql/continuity/request.ts";
 import { classify } from "../../../../src/edge/sql/continuity/statement.ts";
 import { journalsMaxBytes } from "../../../../src/edge/sql/continuity/transaction.ts";
-import { bind, execute, parse, sync, wire } from "../../../../src/edge/sql/continuity/wire.ts";
+import { bind, encodeMessage, execute, parse, sync } from "../../../../src/edge/sql/continuity/wire.ts";
 
-const query = (sql: string) => wire("Q", `${sql}\0`);
-const end = (tag: string, status = "I") => wire("C", `${tag}\0`) + wire("Z", status);
+const query = (sql: string) => encodeMessage("Q", `${sql}\0`);
+const end = (tag: string, status = "I") => encodeMessage("C", `${tag}\0`) + encodeMessage("Z", status);
 const run = (name: string) => bind("", name) + execute("") + sync;
-const rows = wire("D", "one") + wire("D", "two");
+const rows = encodeMessage("D", "one") + encodeMessage("D", "two");
 const selected = rows + end("SELECT 2");
 
 /** Requests with their responses. */
 const scripts: readonly (readonly (readonly [string, string])[])[] = [
-  [[query("select * from simple where id = 7"), wire("T") + selected]],
-  [[query("select claim()"), wire("T") + rows + wire("N", "SNOTICE\0\0") + selected]],
-  [[query("select * from failing"), rows + wire("E", "SERROR\0\0") + wire("Z", "I")]],
-  [[query("select * from notified"), selected + wire("A", "channel")]],
+  [[query("select * from simple where id = 7"), encodeMessage("T") + selected]],
+  [[query("select claim()"), encodeMessage("T") + rows + encodeMessage("N", "SNOTICE\0\0") + selected]],
+  [[query("select * from failing"), rows + encodeMessage("E", "SERROR\0\0") + encodeMessage("Z", "I")]],
+  [[query("select * from notified"), selected + encodeMessage("A", "channel")]],
   [[query("select pg_advisory_lock(1)"), selected]],
   [[query("select set_config('a.b', 'c', false)"), selected]],
   [[query("select * from first") + query("select * from second"), selected + selected]],
@@ -27,10 +27,10 @@ const scripts: readonly (readonly (readonly [string, string])[])[] = [
     [query("select * from early"), rows],
     [query("select * from late"), selected + selected],
   ],
-  [[parse("", "select * from unnamed") + run(""), wire("1") + wire("2") + selected]],
+  [[parse("", "select * from unnamed") + run(""), encodeMessage("1") + encodeMessage("2") + selected]],
   [
-    [parse("s", "select * from named") + run("s"), wire("1") + wire("2") + selected],
-    [run("s"), wire("2") + selected],
+    [parse("s", "select * from named") + run("s"), encodeMessage("1") + encodeMessage("2") + selected],
+    [run("s"), encodeMessage("2") + selected],
   ],
   [
     [query("begin"), end("BEGIN", "T")],
@@ -45,14 +45,14 @@ type Event = readonly ["client" | "server", string];
 function play(events: readonly Event[], onShortcut: (() => void) | null): unknown[] {
   const budget = { freeBytes: journalsMaxBytes };
   const sequenceUse = { calledFunction: null };
-  const session = new Continuity({ budget, sequenceUse, isProtected: () => true, now: () => 0 });
+  const session = new Continuity({ budget, sequenceUse, canFailOver: () => true, now: () => 0 });
   const seen: unknown[] = events.map(([from, text]) => {
-    if (from === "client" && onShortcut && session.beginRead(text)) {
+    if (from === "client" && onShortcut && session.tryFastPathRequest(text)) {
       onShortcut();
       return [text, ""];
     }
     const chunk = Buffer.from(text, "latin1");
-    const passed = from === "server" ? session.passRead(chunk)?.toString("latin1") : undefined;
+    const passed = from === "server" ? session.tryFastPathResponse(chunk)?.toString("latin1") : undefined;
     // SLAB-1.
     chunk.fill(0);
     if (from === "client") session.fromClient(text);
@@ -61,7 +61,7 @@ function play(events: readonly Event[], onShortcut: (() => void) | null): unknow
   });
   seen.push(session.interrupt(), session.mayHaveCommitted);
   session.resume({ forks: [], replayAfterLocks: false, crash: "none" }, new Map());
-  seen.push(session.takeForServer(), session.takeEnd());
+  seen.push(session.takeForServer(), session.takeRecoveryOutcome());
   session.close();
   assert.equal(budget.freeBytes, journalsMaxBytes);
   return seen;
@@ -92,7 +92,10 @@ test("CONTINUITY-9: the fast path gives the same result wherever responses are s
 });
 
 test("CONTINUITY-9: a result that is too large to keep, or has a long row, is handed to the tracker", () => {
-  for (const result of [wire("D", "x".repeat(999)).repeat(1200), rows + wire("D", "x".repeat(400_000))]) {
+  for (const result of [
+    encodeMessage("D", "x".repeat(999)).repeat(1200),
+    rows + encodeMessage("D", "x".repeat(400_000)),
+  ]) {
     const chunks = (result + selected).match(/.{1,60000}/gs) ?? [];
     const events: Event[] = [
       ["client", query("table big")],

@@ -1,7 +1,7 @@
-/** The statements that the edge sends around a guarded write (`guard.ts`). */
-import { recording } from "./sequence-values.ts";
+/** The statements that the edge sends around a guarded write (`ticket-exchange.ts`). */
+import { sequenceValueQueries } from "./sequence-values.ts";
 import { firstTicketQuery, ticketQuery } from "./ticket.ts";
-import { internalStatement, sync, wire } from "./wire.ts";
+import { encodeMessage, internalStatement, sync } from "./wire.ts";
 
 /** The same statements in both protocols, each with one ReadyForQuery. A Query is cheaper, but removes the client's unnamed statement. */
 export interface Batch {
@@ -22,12 +22,12 @@ const undo = "rollback to holdfast_ticket";
 
 function batch(...statements: readonly string[]): Batch {
   return {
-    simple: wire("Q", `${statements.join("; ")}\0`),
+    simple: encodeMessage("Q", `${statements.join("; ")}\0`),
     extended: internalStatement(...statements).join("") + sync,
   };
 }
 
-function probesWith(ticket: string, ...values: readonly string[]) {
+function batchesByMode(ticket: string, ...values: readonly string[]) {
   const autocommit = [idleTimeout, savepoint, ticket, ...values];
   return {
     // A BEGIN precedes a simple query. If that fails, PostgreSQL skips all messages up to a Sync.
@@ -38,18 +38,18 @@ function probesWith(ticket: string, ...values: readonly string[]) {
 }
 
 /** Builds the probe queries, keyed by the sequence values that they record. */
-function probesFor(ticket: string) {
+function batchesBySequenceUse(ticket: string) {
   return {
-    none: probesWith(ticket),
-    lastval: probesWith(ticket, recording.lastval),
-    currval: probesWith(ticket, recording.currval),
+    none: batchesByMode(ticket),
+    lastval: batchesByMode(ticket, sequenceValueQueries.lastval),
+    currval: batchesByMode(ticket, sequenceValueQueries.currval),
   };
 }
 
-export const firstProbes = probesFor(firstTicketQuery);
-export const laterProbes = probesFor(ticketQuery);
+export const firstTicketBatches = batchesBySequenceUse(firstTicketQuery);
+export const laterTicketBatches = batchesBySequenceUse(ticketQuery);
 
-export const endings = {
+export const closingBatches = {
   commit: batch("commit"),
   rollback: batch("rollback"),
   undo: batch(undo, release),

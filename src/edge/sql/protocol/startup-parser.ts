@@ -7,7 +7,7 @@
  */
 import { type Encryption, type FirstPacket, readFirstPacket } from "./postgres-wire.ts";
 
-export type OpeningStep =
+export type StartupStep =
   | { readonly kind: "incomplete" }
   /** The client violates the protocol. */
   | { readonly kind: "invalid" }
@@ -21,14 +21,14 @@ export type OpeningStep =
 
 const nothing = Buffer.alloc(0);
 
-export class ClientOpening {
-  readonly #offersTls: boolean;
+export class StartupParser {
+  readonly #supportsTls: boolean;
   readonly #refused: Encryption[] = [];
   #isSecure = false;
   #buffered: Buffer = nothing;
 
-  constructor(offersTls: boolean) {
-    this.#offersTls = offersTls;
+  constructor(supportsTls: boolean) {
+    this.#supportsTls = supportsTls;
   }
 
   get isSecure(): boolean {
@@ -50,14 +50,14 @@ export class ClientOpening {
     this.#buffered = this.#buffered.length === 0 ? bytes : Buffer.concat([this.#buffered, bytes]);
   }
 
-  next(): OpeningStep {
+  next(): StartupStep {
     const { packet } = this;
     switch (packet.kind) {
       case "incomplete":
       case "invalid":
         return packet;
       case "handshake":
-        return this.#offersTls && !this.#isSecure ? this.#begin(this.#buffered) : { kind: "no-tls" };
+        return this.#supportsTls && !this.#isSecure ? this.#beginTls(this.#buffered) : { kind: "no-tls" };
       case "encryption":
         return this.#negotiate(packet.by, this.#buffered.subarray(packet.bytes));
       case "cancel":
@@ -72,17 +72,18 @@ export class ClientOpening {
     }
   }
 
-  #negotiate(by: Encryption, rest: Buffer): OpeningStep {
+  #negotiate(by: Encryption, rest: Buffer): StartupStep {
     // SQLCLIENT-2.
     if (this.#refused.includes(by) || this.#isSecure) return { kind: "invalid" };
     // SQLCLIENT-1.
-    if (by === "TLS" && this.#offersTls) return rest.length > 0 ? { kind: "invalid" } : this.#begin(null);
+    if (by === "TLS" && this.#supportsTls)
+      return rest.length > 0 ? { kind: "invalid" } : this.#beginTls(null);
     this.#refused.push(by);
     this.#buffered = rest;
     return { kind: "refused" };
   }
 
-  #begin(handshake: Buffer | null): OpeningStep {
+  #beginTls(handshake: Buffer | null): StartupStep {
     this.#isSecure = true;
     this.#buffered = nothing;
     return { kind: "tls", handshake };

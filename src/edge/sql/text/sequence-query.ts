@@ -3,20 +3,20 @@ import { isStringOrParameter } from "./assignment.ts";
 import { identifierOf } from "./tokens.ts";
 
 /** The parts of such a query, as SQL text. */
-export interface ValueQuery {
+export interface SequenceQuery {
   readonly call: string;
   /** The argument of `currval`, or null if the query calls `lastval`. */
   readonly sequence: string | null;
   /** A cast, an alias, both or nothing. */
-  readonly rest: string;
+  readonly castAndAlias: string;
 }
 
-export function parseValueQuery(tokens: readonly string[]): ValueQuery | null {
+export function parseSequenceQuery(tokens: readonly string[]): SequenceQuery | null {
   let at = 0;
   const take = (...expected: readonly string[]): boolean => {
-    const isThere = expected.every((token, offset) => tokens[at + offset] === token);
-    if (isThere) at += expected.length;
-    return isThere;
+    const matches = expected.every((token, offset) => tokens[at + offset] === token);
+    if (matches) at += expected.length;
+    return matches;
   };
   const takeCall = (name: string) => take(name, "(") || take("pg_catalog", ".", name, "(");
   const takeName = () => identifierOf(tokens[at++]) !== null;
@@ -39,7 +39,7 @@ export function parseValueQuery(tokens: readonly string[]): ValueQuery | null {
   return {
     call: sqlOf(tokens.slice(1, restAt)),
     sequence: isCurrval ? sqlOf(tokens.slice(sequenceAt, restAt - 1)) : null,
-    rest: sqlOf(tokens.slice(restAt)),
+    castAndAlias: sqlOf(tokens.slice(restAt)),
   };
 }
 

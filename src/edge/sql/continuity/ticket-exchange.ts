@@ -12,43 +12,43 @@
  *   The edge then recovers the session as after a failover.
  */
 import type { Execution } from "./execution.ts";
-import { type Batch, endings, firstProbes, laterProbes } from "./guard-queries.ts";
+import type { MessagePurpose } from "./in-flight-messages.ts";
 import type { Request } from "./request.ts";
-import { addValue } from "./sequence-values.ts";
-import type { Role } from "./steps.ts";
+import { addSequenceValue } from "./sequence-values.ts";
 import { type Ticket, ticketIn } from "./ticket.ts";
+import { type Batch, closingBatches, firstTicketBatches, laterTicketBatches } from "./ticket-queries.ts";
 
-export type GuardMode = "autocommit" | "in-block" | "before-commit";
+export type TicketMode = "autocommit" | "in-block" | "before-commit";
 
 /** The limit for a withheld response. A longer one is forwarded before the commit, except for its CommandComplete and ReadyForQuery. */
-const heldMaxBytes = 64 * 1024;
+const withheldMaxBytes = 64 * 1024;
 
-export class Guard {
-  readonly mode: GuardMode;
+export class TicketExchange {
+  readonly mode: TicketMode;
   /** The guarded request, or null if the probe precedes a COMMIT that is still queued. */
   readonly request: Request | null;
   readonly isSimple: boolean;
   /** How many statements of the transaction had run before. */
   readonly statementsBefore: number;
-  /** The part of the response that the client has not received, without `tag`. */
-  held = "";
+  /** The part of the response that the client has not received, without `commandComplete`. */
+  withheld = "";
   /** The CommandComplete at the end of the response so far. */
-  tag = "";
+  commandComplete = "";
   isCommitSent = false;
   /** CONTINUITY-13. */
-  hasExpired = false;
+  hasCommitTimedOut = false;
   /** The part of the probe that the role may not run. */
   denied: "ticket" | "sequences" | null = null;
   readonly #execution: Execution;
   /** What PostgreSQL is executing inside the savepoint, or null if there is no savepoint. */
   #running: "ticket" | "sequences" | null = null;
   #ticket: Ticket | null = null;
-  #values: Map<string, string> | undefined;
+  #sequenceValues: Map<string, string> | undefined;
   #isStreaming = false;
   #needsUndo = false;
   #hasFailed = false;
 
-  constructor(mode: GuardMode, request: Request | null, execution: Execution) {
+  constructor(mode: TicketMode, request: Request | null, execution: Execution) {
     this.mode = mode;
     this.request = request;
     this.isSimple = request?.messages[0]?.type === "Q";
@@ -56,35 +56,35 @@ export class Guard {
     this.#execution = execution;
   }
 
-  probe(values: keyof typeof firstProbes): string {
-    const probes = this.#execution.timeline === null ? firstProbes : laterProbes;
-    return this.#textOf(probes[values][this.mode]);
+  ticketQuery(values: keyof typeof firstTicketBatches): string {
+    const batches = this.#execution.timeline === null ? firstTicketBatches : laterTicketBatches;
+    return this.#textOf(batches[values][this.mode]);
   }
 
-  /** Buffers a part of the response, and returns the bytes to forward now. `isTag` is true for a CommandComplete. */
-  hold(text: string, isTag: boolean): string {
-    if (isTag && this.mode !== "autocommit" && !this.isSimple) return text;
-    this.held += isTag ? this.tag : this.tag + text;
-    this.tag = isTag ? text : "";
+  /** Buffers a part of the response, and returns the bytes to forward now. `isCommandComplete` is true for a CommandComplete. */
+  withhold(text: string, isCommandComplete: boolean): string {
+    if (isCommandComplete && this.mode !== "autocommit" && !this.isSimple) return text;
+    this.withheld += isCommandComplete ? this.commandComplete : this.commandComplete + text;
+    this.commandComplete = isCommandComplete ? text : "";
     if (this.mode === "autocommit") {
-      this.#isStreaming ||= heldMaxBytes < this.held.length;
+      this.#isStreaming ||= withheldMaxBytes < this.withheld.length;
       if (!this.#isStreaming) return "";
       this.#execution.transaction.dropJournal();
     }
-    const { held } = this;
-    this.held = "";
-    return held;
+    const { withheld } = this;
+    this.withheld = "";
+    return withheld;
   }
 
   /** A client may take longer to read a long response than CONTINUITY-13 allows, so its commit does not wait for the ticket. */
-  takeEarlyCommit(): string | null {
+  takeStreamingCommit(): string | null {
     if (!this.#isStreaming || this.isCommitSent || this.#hasFailed) return null;
     this.isCommitSent = true;
-    return this.#textOf(endings.undoAndCommit);
+    return this.#textOf(closingBatches.undoAndCommit);
   }
 
   /** Handles a message of the response to the probe. */
-  probed(type: string, text: string): void {
+  receiveTicketResponse(type: string, text: string): void {
     if (type === "D") this.#ticket = ticketIn(text, this.#execution.timeline);
     if (type !== "C") return;
     if (text.startsWith("SAVEPOINT", 5)) this.#running = "ticket";
@@ -93,19 +93,22 @@ export class Guard {
       this.#execution.timeline ??= this.#ticket?.timeline ?? null;
       this.#running = "sequences";
     } else if (text.startsWith("DO", 5))
-      this.#execution.transaction.sequences = { values: this.#values ?? new Map(), isInherited: false };
+      this.#execution.transaction.sequences = {
+        values: this.#sequenceValues ?? new Map(),
+        isInherited: false,
+      };
   }
 
   /** CONTINUITY-7. Records the sequence value in a NoticeResponse. Returns false if the notice has none. */
-  recordValue(notice: string): boolean {
-    this.#values ??= new Map();
-    return addValue(this.#values, notice);
+  recordSequenceValue(notice: string): boolean {
+    this.#sequenceValues ??= new Map();
+    return addSequenceValue(this.#sequenceValues, notice);
   }
 
   /** CONTINUITY-12. Returns true if the client does not get this error, because it can be undone or only follows from an earlier one. */
-  suppressesError(error: string, source: Role): boolean {
+  suppressesError(error: string, source: MessagePurpose): boolean {
     if (this.#hasFailed) return true;
-    if (source === "probe" && this.#running !== null) {
+    if (source === "ticket-query" && this.#running !== null) {
       this.#needsUndo = true;
       // Class 42: the role lacks a privilege, or the database lacks PL/pgSQL.
       if (error.includes("\0C42")) this.denied = this.#running;
@@ -113,7 +116,7 @@ export class Guard {
     }
     this.#hasFailed = true;
     // A simple query whose commit fails has no CommandComplete.
-    if (this.isSimple && source !== "client") this.tag = "";
+    if (this.isSimple && source !== "client") this.commandComplete = "";
     return false;
   }
 
@@ -124,17 +127,17 @@ export class Guard {
   next(status: string): string | null {
     const needsUndo = this.#needsUndo;
     this.#needsUndo = false;
-    if (this.mode !== "autocommit") return needsUndo ? this.#textOf(endings.undo) : null;
+    if (this.mode !== "autocommit") return needsUndo ? this.#textOf(closingBatches.undo) : null;
     if (status === "I") return null;
-    if (this.#hasFailed) return this.#textOf(endings.rollback);
+    if (this.#hasFailed) return this.#textOf(closingBatches.rollback);
     this.isCommitSent = true;
-    return this.#textOf(needsUndo ? endings.undoAndCommit : endings.commit);
+    return this.#textOf(needsUndo ? closingBatches.undoAndCommit : closingBatches.commit);
   }
 
   /** CONTINUITY-13. Returns true if this fatal error says that PostgreSQL has rolled the edge's block back before it read the commit. */
-  expires(error: string): boolean {
+  detectCommitTimeout(error: string): boolean {
     if (this.mode !== "autocommit" || !error.includes("\0C25P03\0")) return false;
-    this.hasExpired = true;
+    this.hasCommitTimedOut = true;
     this.isCommitSent = false;
     return true;
   }

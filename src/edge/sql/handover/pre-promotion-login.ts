@@ -3,41 +3,41 @@
  *
  * - EARLY-1. Before a switchover, the gate announces the next primary to the edge of each session. A login takes PostgreSQL about 15 ms
  *   of a core, so a hundred logins after the switchover would make its pause a second longer.
- * - EARLY-2. The next primary is still a standby, and its gate forwards only authentication (`early-logins.ts`). If the early login
+ * - EARLY-2. The next primary is still a standby, and its gate forwards only authentication (`pre-promotion-logins.ts`). If the early login
  *   fails, the session logs in after the switchover.
  */
 import type { Socket } from "node:net";
 import type { NextPrimary } from "../../../core/model/session.ts";
 import type { Login } from "./login.ts";
 import type { ExpectedState } from "./restore-steps.ts";
-import { Successor } from "./successor.ts";
+import { SessionRestorer } from "./session-restorer.ts";
 
 /** No startup packet or heartbeat begins with this. */
-export const earlyGreeting = Buffer.from("HOLDFAST-EARLY\n");
+export const prePromotionGreeting = Buffer.from("HOLDFAST-EARLY\n");
 
-export class EarlyLogin {
-  readonly next: NextPrimary;
+export class PrePromotionLogin {
+  readonly nextPrimary: NextPrimary;
   readonly upstream: Socket;
-  readonly #successor: Successor;
+  readonly #restorer: SessionRestorer;
   /** The number of bytes sent after the startup packet. */
   #sentBytes = 0;
   #isBegun = false;
 
-  constructor(next: NextPrimary, upstream: Socket, login: Login) {
-    this.next = next;
+  constructor(nextPrimary: NextPrimary, upstream: Socket, login: Login) {
+    this.nextPrimary = nextPrimary;
     this.upstream = upstream;
-    this.#successor = new Successor(login, null);
+    this.#restorer = new SessionRestorer(login, null);
   }
 
   /** Called when the connection to the gate is established. */
-  begin(start: Buffer): void {
+  begin(startup: Buffer): void {
     this.#isBegun = true;
-    this.upstream.write(Buffer.concat([earlyGreeting, start]));
+    this.upstream.write(Buffer.concat([prePromotionGreeting, startup]));
   }
 
   /** Handles bytes from the next primary. Returns false if the login has failed. */
   receive(chunk: Buffer): boolean {
-    const step = this.#successor.receive(chunk);
+    const step = this.#restorer.receive(chunk);
     if (step.kind === "continues") this.#send(step.send);
     return step.kind === "continues";
   }
@@ -47,9 +47,9 @@ export class EarlyLogin {
   }
 
   /** The switchover has begun: restores the session's state. */
-  restore(state: ExpectedState): { readonly successor: Successor; readonly sentBytes: number } {
-    this.#send(this.#successor.restore(state));
-    return { successor: this.#successor, sentBytes: this.#sentBytes };
+  restore(state: ExpectedState): { readonly restorer: SessionRestorer; readonly sentBytes: number } {
+    this.#send(this.#restorer.restore(state));
+    return { restorer: this.#restorer, sentBytes: this.#sentBytes };
   }
 
   #send(bytes: Buffer): void {

@@ -1,4 +1,4 @@
-/** What the gate does with a session after it has offered its edge to move it. */
+/** What the gate does with a session after it has asked its edge to move it. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
@@ -9,12 +9,12 @@ import { answerOf, nothing, row, startQueriedGate } from "./queried-gate.ts";
 
 const isTold = '"isPlanned":true';
 
-test("requests after an accepted offer are not executed here, even if the switchover is cancelled", async () => {
+test("requests after an accepted move request are not executed here, even if the switchover is cancelled", async () => {
   await using gate = await startQueriedGate();
   using client = await gate.connect();
   assert.equal(await gate.side.drain(5000), 0);
   await until(() => client.received().includes(isTold), "its edge is told");
-  // It was on its way when the offer came, and the edge says it again in another session.
+  // It was on its way when the move request came, and the edge says it again in another session.
   client.socket.write(query("insert"));
   await until(() => client.socket.bytesWritten > 0 && client.socket.writableLength === 0, "it went out");
   await new Promise((resolve) => setTimeout(resolve, 100));
@@ -52,7 +52,7 @@ test("a session that its edge does not move continues when the switchover is can
   await until(() => gate.postgres.queries.length === 1, "its statement arrives");
 });
 
-test("asynchronous messages during a state query are forwarded whole, before the offer", async () => {
+test("asynchronous messages during a state query are forwarded whole, before the state report", async () => {
   await using gate = await startQueriedGate({ answer: null });
   using client = await gate.connect();
   const drained = gate.side.drain(5000);

@@ -7,16 +7,16 @@
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { reset } from "../../clients/reset.ts";
-import { earlyGreeting } from "../handover/early-login.ts";
+import { prePromotionGreeting } from "../handover/pre-promotion-login.ts";
 import { SessionGroup, type SessionGroupOptions } from "./session-group.ts";
 
 /** The timeout for an edge's greeting, which it sends as soon as it has connected. */
 const greetingTimeoutMs: SpanMs = 1000;
 /** An early login is closed after this time, on the assumption that its switchover was cancelled. */
 const promotionTimeoutMs: SpanMs = 60_000;
-const greetingMax = 1000;
+const awaitingGreetingMax = 1000;
 
-export class EarlyLogins {
+export class PrePromotionLogins {
   readonly #group: SessionGroup;
   readonly #tryAcceptTls: (socket: Socket, firstBytes: Buffer) => boolean;
   readonly #awaitingGreeting = new Set<Socket>();
@@ -25,12 +25,12 @@ export class EarlyLogins {
     this.#group = new SessionGroup(options);
     this.#tryAcceptTls = tryAcceptTls;
     const noDeadlines = { holdAt: Number.POSITIVE_INFINITY, cutAt: Number.POSITIVE_INFINITY };
-    this.#group.order({ epoch: 0, mode: "login", ...noDeadlines });
+    this.#group.applyCommand({ epoch: 0, mode: "login", ...noDeadlines });
   }
 
   /** For a connection to a closed gate: waits for an edge's greeting, and resets any other client. */
   awaitGreeting(client: Socket, tcpSocket: Socket): void {
-    if (greetingMax <= this.#awaitingGreeting.size) return reset(tcpSocket);
+    if (awaitingGreetingMax <= this.#awaitingGreeting.size) return reset(tcpSocket);
     this.#awaitingGreeting.add(tcpSocket);
     const timer = setTimeout(() => reset(tcpSocket), greetingTimeoutMs);
     const settle = (): void => {
@@ -50,14 +50,15 @@ export class EarlyLogins {
 
   /** Takes over a connection that began with `firstBytes`. Returns false if that is not the greeting of an early login. */
   tryAccept(client: Socket, firstBytes: Buffer, tcpSocket: Socket): boolean {
-    if (!firstBytes.subarray(0, earlyGreeting.length).equals(earlyGreeting)) return false;
+    if (!firstBytes.subarray(0, prePromotionGreeting.length).equals(prePromotionGreeting)) return false;
     client.pause().removeAllListeners("data").removeAllListeners("end");
     const session = this.#group.admit(client, tcpSocket);
     if (session === null) return true;
     setTimeout(() => {
       if (this.#group.sessions.has(session)) session.destroy();
     }, promotionTimeoutMs).unref();
-    if (earlyGreeting.length < firstBytes.length) client.unshift(firstBytes.subarray(earlyGreeting.length));
+    if (prePromotionGreeting.length < firstBytes.length)
+      client.unshift(firstBytes.subarray(prePromotionGreeting.length));
     client.resume();
     return true;
   }

@@ -7,12 +7,12 @@
 import { lengthAt } from "../../../host/postgres-messages.ts";
 import { type ClientMessage, clientMessage, nameAt } from "./request.ts";
 import type { SessionState } from "./session-state.ts";
-import { isValueQuery, type Statement } from "./statement.ts";
+import { isSequenceQuery, type Statement } from "./statement.ts";
 import { type JournalBudget, journalMaxBytes, journalsMaxBytes } from "./transaction.ts";
-import { execute, sync, uint32At, wire } from "./wire.ts";
+import { encodeMessage, execute, sync, uint32At } from "./wire.ts";
 
 const executeAndSync = execute("") + sync;
-const describeFirst = wire("D", "P\0") + executeAndSync;
+const describeFirst = encodeMessage("D", "P\0") + executeAndSync;
 /** ParseComplete, BindComplete, RowDescription, DataRow and CommandComplete. */
 const isResultType = Uint8Array.from({ length: 256 }, (_, type) =>
   Number("12TDC".includes(String.fromCharCode(type))),
@@ -21,7 +21,7 @@ const [ready, idle] = Buffer.from("ZI");
 /** The size limit for a request, and for an incomplete response message, which is copied again with each chunk. */
 const restMaxBytes = 64 * 1024;
 
-export class PlainRead {
+export class FastPathRead {
   readonly request: string;
   isComplete = false;
   readonly #state: SessionState;
@@ -32,10 +32,10 @@ export class PlainRead {
   /** Whole messages of the response, which the client has received. */
   #forwarded: Buffer[] | null = null;
   #bufferedBytes = 0;
-  #rest: Buffer | null = null;
+  #partialMessage: Buffer | null = null;
 
   /** Returns null unless `text` is exactly one read, as a Query or as [Parse] Bind [Describe] Execute Sync. */
-  static of(text: string, state: SessionState, budget: JournalBudget): PlainRead | null {
+  static of(text: string, state: SessionState, budget: JournalBudget): FastPathRead | null {
     const type = text[0];
     const bindAt = type === "Q" || (type === "P" && text[5] === "\0") ? 1 + uint32At(text, 1) : 0;
     if (type === "Q" && bindAt !== text.length) return null;
@@ -44,8 +44,8 @@ export class PlainRead {
     const source = bindAt > 0 ? clientMessage(text.slice(0, bindAt)) : null;
     const statements = (source ?? state.prepared(name))?.statements;
     const statement = statements?.length === 1 ? statements[0] : undefined;
-    const isRead = statement?.kind === "read" || (statement?.kind === "call" && !isValueQuery(statement));
-    return isRead ? new PlainRead(text, state, budget, statement, source) : null;
+    const isRead = statement?.kind === "read" || (statement?.kind === "call" && !isSequenceQuery(statement));
+    return isRead ? new FastPathRead(text, state, budget, statement, source) : null;
   }
 
   private constructor(
@@ -66,8 +66,8 @@ export class PlainRead {
    * Returns the complete messages for the client, or null if the tracker must take over and process `chunk`. No reference to
    * `chunk` is kept.
    */
-  pass(chunk: Buffer): Buffer | null {
-    const bytes = this.#rest === null ? chunk : Buffer.concat([this.#rest, chunk]);
+  forward(chunk: Buffer): Buffer | null {
+    const bytes = this.#partialMessage === null ? chunk : Buffer.concat([this.#partialMessage, chunk]);
     const { length } = bytes;
     let at = 0;
     while (at + 5 <= length) {
@@ -88,7 +88,7 @@ export class PlainRead {
     if (!fits || restMaxBytes < length - at) return null;
     const retained = bytes === chunk ? Buffer.from(chunk) : bytes;
     const completeMessages = retained.subarray(0, at);
-    this.#rest = at < length ? retained.subarray(at) : null;
+    this.#partialMessage = at < length ? retained.subarray(at) : null;
     this.#forwarded ??= [];
     this.#forwarded.push(completeMessages);
     this.#bufferedBytes += length;
@@ -99,7 +99,9 @@ export class PlainRead {
   /** Leaves the fast path, and returns the response so far. The client has already received its complete messages. */
   abandon(): string {
     this.#budget.freeBytes += this.#bufferedBytes;
-    return Buffer.concat([...(this.#forwarded ?? []), this.#rest ?? Buffer.alloc(0)]).toString("latin1");
+    return Buffer.concat([...(this.#forwarded ?? []), this.#partialMessage ?? Buffer.alloc(0)]).toString(
+      "latin1",
+    );
   }
 
   /** Updates the session state as `Execution` does after a read-only transaction. */
@@ -109,7 +111,7 @@ export class PlainRead {
     this.isComplete = true;
     this.#budget.freeBytes += this.#bufferedBytes;
     if (source !== null) state.prepare("", source.type === "P" ? source : undefined);
-    state.addWords(this.#statement.words);
+    state.addIdentifiers(this.#statement.identifiers);
     state.sequences = null;
     state.endTransaction();
   }

@@ -1,12 +1,12 @@
 /**
  * What an edge stores in order to move a client's session: its login, the gate's last offer, its prepared statements and its requests in
- * flight. An offer (`MoveOffer`) is the gate's snapshot of the session's state, and a move restores it on a new connection.
+ * flight. An offer (`StateReport`) is the gate's snapshot of the session's state, and a move restores it on a new connection.
  */
 import { randomBytes } from "node:crypto";
 import type { RestorableState } from "../../../core/sql/move.ts";
 import type { Chunk } from "../../clients/slab.ts";
 import {
-  acceptanceOf,
+  authSuccessMessages,
   clientKeyOf,
   LoginRecorder,
   type LoginStage,
@@ -15,10 +15,10 @@ import {
 import { PreparedStatements } from "../handover/prepared-statements.ts";
 import { unreportedSettings } from "../handover/restore-steps.ts";
 import { SessionMove } from "../handover/session-move.ts";
-import type { MoveOffer } from "../move-offer.ts";
 import { isTerminate, ProtocolState } from "../protocol/postgres-wire.ts";
 import { ResendBuffer } from "../protocol/resend-buffer.ts";
-import { startOf } from "../protocol/startup-packet.ts";
+import { parseStartup } from "../protocol/startup-packet.ts";
+import type { StateReport } from "../state-report.ts";
 
 interface LoginCredentials {
   readonly login: RecordedLogin;
@@ -27,24 +27,24 @@ interface LoginCredentials {
 
 const idle = Buffer.from("Z\0\0\0\x05I");
 /** How often a login may restart. Without a limit, a gate that closes every login would keep the client waiting indefinitely. */
-const loginLossesMax = 3;
+const loginRestartsMax = 3;
 
-export class SessionMemory {
+export class SessionRecorder {
   readonly #prepared = new PreparedStatements();
   #protocol = new ProtocolState(this.#prepared);
   readonly resendBuffer = new ResendBuffer();
-  #recorder: LoginRecorder | null = new LoginRecorder();
+  #loginRecorder: LoginRecorder | null = new LoginRecorder();
   /** The recorded login, or null if it cannot be repeated. */
   #login: RecordedLogin | null = null;
   /** The gate's last offer, or null if there is none. */
-  #offer: MoveOffer | null = null;
+  #stateReport: StateReport | null = null;
   /** The client has sent Terminate, or has closed its connection. */
   #isClientClosing = false;
-  #loginLosses = 0;
+  #loginRestarts = 0;
   /** The authentication messages that the client has received. */
   #loginReceived: Buffer = Buffer.alloc(0);
   /** The part of those messages that the next server has yet to send again, and that is not forwarded twice. */
-  #repeated: Buffer | null = null;
+  #expectedDuplicate: Buffer | null = null;
 
   get isClientClosing(): boolean {
     return this.#isClientClosing;
@@ -56,8 +56,8 @@ export class SessionMemory {
   }
 
   /** The login is complete. */
-  get hasStarted(): boolean {
-    return this.#protocol.hasStarted;
+  get isLoginComplete(): boolean {
+    return this.#protocol.isLoginComplete;
   }
 
   /** PostgreSQL has ended the session with an error, or the client has. */
@@ -76,10 +76,10 @@ export class SessionMemory {
   }
 
   /** `isForwarded`: the bytes are forwarded now, so a Terminate takes effect. */
-  fromClient(bytes: Buffer, piece: Chunk, isForwarded: boolean): void {
-    this.#recorder?.fromClient(bytes);
+  fromClient(bytes: Buffer, retained: Chunk, isForwarded: boolean): void {
+    this.#loginRecorder?.fromClient(bytes);
     this.#protocol.fromClient(bytes);
-    this.resendBuffer.add(piece);
+    this.resendBuffer.add(retained);
     if (isForwarded) this.#isClientClosing = isTerminate(bytes);
   }
 
@@ -92,7 +92,7 @@ export class SessionMemory {
   fromServer(chunk: Buffer): Buffer {
     const responseBytes = this.#protocol.fromServer(chunk);
     const response = responseBytes === chunk.length ? chunk : chunk.subarray(0, responseBytes);
-    if (this.#recorder !== null) this.#watchLogin(this.#recorder, response);
+    if (this.#loginRecorder !== null) this.#watchLogin(this.#loginRecorder, response);
     if (this.#protocol.hasAllResponses) this.#prepared.clearPending();
     if (this.#protocol.isIdle) this.resendBuffer.clear();
     return response;
@@ -100,14 +100,15 @@ export class SessionMemory {
 
   #watchLogin(recorder: LoginRecorder, bytes: Buffer): void {
     recorder.fromServer(bytes);
-    if (recorder.stage === "offered") this.#loginReceived = Buffer.concat([this.#loginReceived, bytes]);
-    if (!this.#protocol.hasStarted) return;
+    if (recorder.stage === "mechanisms-sent")
+      this.#loginReceived = Buffer.concat([this.#loginReceived, bytes]);
+    if (!this.#protocol.isLoginComplete) return;
     this.#login = recorder.recorded;
-    this.#recorder = null;
+    this.#loginRecorder = null;
   }
 
   get loginStage(): LoginStage | null {
-    return this.#recorder?.stage ?? null;
+    return this.#loginRecorder?.stage ?? null;
   }
 
   /**
@@ -115,19 +116,19 @@ export class SessionMemory {
    * cannot continue at another server (LOGIN-2).
    */
   restartLogin(): boolean {
-    if (this.loginStage === null || this.#isClientClosing || loginLossesMax < ++this.#loginLosses)
+    if (this.loginStage === null || this.#isClientClosing || loginRestartsMax < ++this.#loginRestarts)
       return false;
-    this.#repeated = this.loginStage === "offered" ? this.#loginReceived : null;
+    this.#expectedDuplicate = this.loginStage === "mechanisms-sent" ? this.#loginReceived : null;
     return true;
   }
 
   /** LOGIN-2. Removes what the client has already received. Anything else, such as an error, is passed on. */
-  withoutRepeated(chunk: Buffer): Buffer {
-    const repeated = this.#repeated;
-    if (repeated === null) return chunk;
-    const length = Math.min(repeated.length, chunk.length);
-    const isSame = repeated.subarray(0, length).equals(chunk.subarray(0, length));
-    this.#repeated = isSame && length < repeated.length ? repeated.subarray(length) : null;
+  withoutDuplicateAuth(chunk: Buffer): Buffer {
+    const duplicate = this.#expectedDuplicate;
+    if (duplicate === null) return chunk;
+    const length = Math.min(duplicate.length, chunk.length);
+    const isSame = duplicate.subarray(0, length).equals(chunk.subarray(0, length));
+    this.#expectedDuplicate = isSame && length < duplicate.length ? duplicate.subarray(length) : null;
     return isSame ? chunk.subarray(length) : chunk;
   }
 
@@ -135,34 +136,34 @@ export class SessionMemory {
    * Creates the move that completes an interrupted SCRAM login. Returns null if the client's proof is wrong or the
    * role's keys are unknown (LOGIN-2).
    */
-  moveFromProof(storedKey: Buffer | null, serverKey: Buffer | null): SessionMove | null {
-    const scram = this.#recorder?.recorded?.scram;
+  moveFromScramProof(storedKey: Buffer | null, serverKey: Buffer | null): SessionMove | null {
+    const scram = this.#loginRecorder?.recorded?.scram;
     const clientKey = scram && storedKey && clientKeyOf(scram, storedKey);
     if (!scram || !clientKey || serverKey === null) return null;
     // A cancel key begins with a process ID, which is positive.
     const key = randomBytes(8);
     key.writeUInt8(key.readUInt8(0) & 0x7f);
     const login = { scram, key, settings: new Map() };
-    this.#recorder = null;
+    this.#loginRecorder = null;
     const restorable = { settings: [], statements: [], unnamed: null };
-    return this.moveWith(restorable, { login, clientKey }, acceptanceOf(scram, serverKey));
+    return this.moveForRecovery(restorable, { login, clientKey }, authSuccessMessages(scram, serverKey));
   }
 
-  storeOffer(offer: MoveOffer): void {
-    this.#offer = offer;
+  storeStateReport(report: StateReport): void {
+    this.#stateReport = report;
   }
 
   /** SESSIONMOVE-2. Returns null if the client has sent something since the last offer, or the session cannot move. */
   moveIdle(startup: Buffer, storedKeyOf: (role: string) => Buffer | null): SessionMove | null {
-    const offer = this.#offer;
-    if (offer === null || !this.#protocol.isIdle || !this.resendBuffer.isIdleAfter(offer.passedBytes))
+    const report = this.#stateReport;
+    if (report === null || !this.#protocol.isIdle || !this.resendBuffer.isIdleAfter(report.forwardedBytes))
       return null;
-    return this.move(offer, startup, storedKeyOf);
+    return this.move(report, startup, storedKeyOf);
   }
 
   /** Creates the move for an offer. Returns null, and changes nothing, if the session cannot move. */
   move(
-    { passedBytes, remake: restorable }: MoveOffer,
+    { forwardedBytes, state: restorable }: StateReport,
     startup: Buffer,
     storedKeyOf: (role: string) => Buffer | null,
   ): SessionMove | null {
@@ -172,10 +173,10 @@ export class SessionMemory {
     if (
       credentials === null ||
       unreportedSettings(state).length > 0 ||
-      !this.resendBuffer.keepAfter(passedBytes)
+      !this.resendBuffer.keepAfter(forwardedBytes)
     )
       return null;
-    this.#offer = null;
+    this.#stateReport = null;
     return new SessionMove(credentials.login, credentials.clientKey, state);
   }
 
@@ -185,12 +186,12 @@ export class SessionMemory {
   }
 
   /** Creates the move for a session that `Continuity` recovers: the buffered requests are not sent again. */
-  moveWith(
+  moveForRecovery(
     restorable: RestorableState,
     credentials: LoginCredentials,
-    acceptance: Buffer | null = null,
+    authSuccess: Buffer | null = null,
   ): SessionMove {
-    this.#offer = null;
+    this.#stateReport = null;
     this.#prepared.interrupt();
     this.#protocol = new ProtocolState(this.#prepared);
     this.#protocol.fromServer(idle);
@@ -199,14 +200,14 @@ export class SessionMemory {
       credentials.login,
       credentials.clientKey,
       { ...restorable, expected: this.#prepared.expectations(true) },
-      acceptance,
+      authSuccess,
     );
   }
 
   /** Returns the credentials for repeating the login, or null if that is impossible. `clientKey` is null if no password was required. */
   loginCredentials(startup: Buffer, storedKeyOf: (role: string) => Buffer | null): LoginCredentials | null {
     const login = this.#login;
-    const storedKey = storedKeyOf(startOf(startup).user);
+    const storedKey = storedKeyOf(parseStartup(startup).user);
     const clientKey = login?.scram && storedKey ? clientKeyOf(login.scram, storedKey) : null;
     if (this.#isClientClosing || login === null || (login.scram !== null && clientKey === null)) return null;
     return { login, clientKey };

@@ -1,30 +1,30 @@
 /** The messages that were sent to PostgreSQL and await their responses, in order. Source: PostgreSQL 18, "Message Flow". */
 import type { ClientMessage, Request } from "./request.ts";
 
-export type Role =
+export type MessagePurpose =
   | "client"
   /** The Describe that the edge adds to a Parse of the client. */
   | "description"
   /** The statements of a `Guard`: its probe, and the commit or rollback after it. */
-  | "probe"
-  | "ending"
+  | "ticket-query"
+  | "commit-or-rollback"
   /** Any other message that the edge itself sends. */
   | "internal"
   /** A message that the edge sends to provoke an error. The client receives `error` instead of PostgreSQL's. */
   | { readonly error: string };
 
-export interface Step {
+export interface SentMessage {
   readonly message: ClientMessage;
-  readonly role: Role;
+  readonly purpose: MessagePurpose;
   /** The request that the message belongs to, or null if the client does not wait for its response. */
   readonly request: Request | null;
   /** How many CopyDone and CopyFail messages were sent before it. */
   readonly copyEnds: number;
 }
 
-export class Steps {
-  #steps: Step[] = [];
-  #at = 0;
+export class InFlightMessages {
+  #messages: SentMessage[] = [];
+  #head = 0;
   /** After an error in the extended protocol, PostgreSQL ignores all messages up to a Sync. */
   #isSkipping = false;
   #copyEnds = 0;
@@ -37,15 +37,15 @@ export class Steps {
     return this.#isSkipping;
   }
 
-  get first(): Step | undefined {
-    return this.#steps[this.#at];
+  get first(): SentMessage | undefined {
+    return this.#messages[this.#head];
   }
 
-  get all(): readonly Step[] {
-    return this.#steps.slice(this.#at);
+  get all(): readonly SentMessage[] {
+    return this.#messages.slice(this.#head);
   }
 
-  add(message: ClientMessage, role: Role, request: Request | null): void {
+  add(message: ClientMessage, purpose: MessagePurpose, request: Request | null): void {
     const { type } = message;
     if (type === "c" || type === "f") {
       this.#copyEnds++;
@@ -55,7 +55,7 @@ export class Steps {
       return;
     } else if (type === "S") this.#isSkipping = false;
     if (this.#isSkipping || !"PBDECSQF".includes(type)) return;
-    this.#steps.push({ message, role, request, copyEnds: this.#copyEnds });
+    this.#messages.push({ message, purpose, request, copyEnds: this.#copyEnds });
     if (request !== null) request.pendingMessages++;
   }
 
@@ -63,11 +63,11 @@ export class Steps {
   beginCopy(): readonly (Request | null)[] {
     const { all } = this;
     const copyEnds = this.first?.copyEnds;
-    const isIgnored = (step: Step) => step.copyEnds === copyEnds && step.message.type === "S";
+    const isIgnored = (sent: SentMessage) => sent.copyEnds === copyEnds && sent.message.type === "S";
     const requests = all.filter(isIgnored).map(({ request }) => request);
     for (const request of requests) if (request !== null) request.pendingMessages--;
-    this.#steps = all.filter((step) => !isIgnored(step));
-    this.#at = 0;
+    this.#messages = all.filter((sent) => !isIgnored(sent));
+    this.#head = 0;
     this.#isCopying = copyEnds === this.#copyEnds;
     this.#hasIgnoredSync = requests.length > 0;
     return requests;
@@ -84,16 +84,17 @@ export class Steps {
     const request = this.first?.request;
     if (request) request.pendingMessages--;
     // `Array.shift` moves all elements of a long pipeline each time.
-    if (++this.#at * 2 < this.#steps.length || (this.#at < 1024 && this.#at < this.#steps.length)) return;
-    this.#steps = this.#at < this.#steps.length ? this.#steps.slice(this.#at) : [];
-    this.#at = 0;
+    if (++this.#head * 2 < this.#messages.length || (this.#head < 1024 && this.#head < this.#messages.length))
+      return;
+    this.#messages = this.#head < this.#messages.length ? this.#messages.slice(this.#head) : [];
+    this.#head = 0;
   }
 
   /** Returns the requests of the steps that were removed. */
   skipToSync(): readonly (Request | null)[] {
     const skipped: (Request | null)[] = [];
-    for (let step = this.first; step !== undefined && step.message.type !== "S"; step = this.first) {
-      skipped.push(step.request);
+    for (let sent = this.first; sent !== undefined && sent.message.type !== "S"; sent = this.first) {
+      skipped.push(sent.request);
       this.shift();
     }
     this.#isSkipping = this.first === undefined;

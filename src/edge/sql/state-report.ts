@@ -1,0 +1,55 @@
+/**
+ * The message in which a gate reports a session's state to its edge, so that the edge can move the session.
+ *
+ * - OFFER-1. An offer has a message type that PostgreSQL does not use, and is inserted between two of its messages. It goes only to an
+ *   edge that has announced support in the startup packet, and the edge does not forward it.
+ * - OFFER-2. `forwardedBytes` counts the client's bytes that PostgreSQL has received after the startup packet. Later bytes were not
+ *   executed, and go to the next session.
+ */
+import type { NextPrimary } from "../../core/model/session.ts";
+import type { RestorableState } from "../../core/sql/move.ts";
+import { message } from "../../host/postgres-messages.ts";
+
+export const stateReportType = "~";
+
+export interface StateReport {
+  /**
+   * If true, the edge must move the session now. If false, the offer only reports state, which is valid until the client's
+   * next message.
+   */
+  readonly isMoveRequested: boolean;
+  readonly forwardedBytes: number;
+  /** The settings and prepared statements to restore in the new session. */
+  readonly state: RestorableState;
+  /** The target of a coming switchover, for an early login (EARLY-1). It is absent if there is none. */
+  readonly nextPrimary?: NextPrimary;
+}
+
+/** The JSON field names of a `StateReport`, which released versions read and write. */
+interface StateReportJson {
+  readonly isPlanned: boolean;
+  readonly passedBytes: number;
+  readonly remake: RestorableState;
+  readonly next?: NextPrimary;
+}
+
+export function encodeStateReport(report: StateReport): Buffer {
+  const json: StateReportJson = {
+    isPlanned: report.isMoveRequested,
+    passedBytes: report.forwardedBytes,
+    remake: report.state,
+    ...(report.nextPrimary && { next: report.nextPrimary }),
+  };
+  return message(stateReportType, Buffer.from(JSON.stringify(json)));
+}
+
+/** The offer is not validated, because the edges and gates of one topology trust each other. */
+export function parseStateReport(body: Buffer): StateReport {
+  const json = JSON.parse(body.toString()) as StateReportJson;
+  return {
+    isMoveRequested: json.isPlanned,
+    forwardedBytes: json.passedBytes,
+    state: json.remake,
+    ...(json.next && { nextPrimary: json.next }),
+  };
+}
