@@ -44,7 +44,7 @@ export const backendExited = error(
   "The log of PostgreSQL shows whether it has crashed.",
   "08006",
 );
-/** SESSION-9. */
+/** SESSION-9. A moved session has called `currval` or `lastval`. */
 export const sequenceValueLost = fatal(
   "the primary has changed since this session used the sequence: its last value is not known any more, and this connection ends",
   "Connect again and repeat the transaction.",
@@ -62,7 +62,7 @@ export const tooManyConnections = fatal(
   "Close some connections, or connect through another edge.",
   "53300",
 );
-/** STATEQUERY-2. */
+/** STATEQUERY-2. A read-only client has set an invalid LSN to wait for. */
 export const invalidWalPosition = fatal(
   "holdfast.after is not a valid WAL position, so the edge cannot choose a member for this session",
   "Set it to what pg_current_wal_insert_lsn() returned at the primary, such as 0/16B3748.",
@@ -138,7 +138,7 @@ function isPostmasterExit(chunk: Buffer): boolean {
   return /^[EN].*\0C57P01(?=\0).*\0R(?:secure_read|quickdie)\0/s.test(text);
 }
 
-/** LEFTGATE-1. Whether a chunk from the previous gate is a response, and neither its final message nor a repeated offer. */
+/** OLDGATE-1. Whether a chunk from the previous gate is a response, and neither its final message nor a repeated state report. */
 export function isResponse(chunk: Buffer): boolean {
   return chunk[0] !== stateReportType.charCodeAt(0) && !isFinalMessage(chunk);
 }

@@ -1,9 +1,9 @@
 /**
  * The message in which a gate reports a session's state to its edge, so that the edge can move the session.
  *
- * - OFFER-1. An offer has a message type that PostgreSQL does not use, and is inserted between two of its messages. It goes only to an
- *   edge that has announced support in the startup packet, and the edge does not forward it.
- * - OFFER-2. `forwardedBytes` counts the client's bytes that PostgreSQL has received after the startup packet. Later bytes were not
+ * - STATEREPORT-1. A state report has a message type that PostgreSQL does not use, and is inserted between two of its messages. It goes
+ *   only to an edge that has announced support in the startup packet, and the edge does not forward it.
+ * - STATEREPORT-2. `forwardedBytes` counts the client's bytes that PostgreSQL has received after the startup packet. Later bytes were not
  *   executed, and go to the next session.
  */
 import type { NextPrimary } from "../../core/model/session.ts";
@@ -14,14 +14,14 @@ export const stateReportType = "~";
 
 export interface StateReport {
   /**
-   * If true, the edge must move the session now. If false, the offer only reports state, which is valid until the client's
+   * If true, the edge must move the session now. If false, the reported state is valid until the client's
    * next message.
    */
   readonly isMoveRequested: boolean;
   readonly forwardedBytes: number;
   /** The settings and prepared statements to restore in the new session. */
   readonly state: RestorableState;
-  /** The target of a coming switchover, for an early login (EARLY-1). It is absent if there is none. */
+  /** The target of a coming switchover, for a pre-promotion login (PRELOGIN-1). It is absent if there is none. */
   readonly nextPrimary?: NextPrimary;
 }
 
@@ -43,7 +43,7 @@ export function encodeStateReport(report: StateReport): Buffer {
   return message(stateReportType, Buffer.from(JSON.stringify(json)));
 }
 
-/** The offer is not validated, because the edges and gates of one topology trust each other. */
+/** The state report is not validated, because the edges and gates of one topology trust each other. */
 export function parseStateReport(body: Buffer): StateReport {
   const json = JSON.parse(body.toString()) as StateReportJson;
   return {

@@ -2,7 +2,7 @@
  * Presents a tunnel that is still being opened as a stream, because SQL sessions need their socket at once.
  *
  * The end of a tunnel is always reported as a broken connection. A session takes an orderly close as proof that it has received all
- * that the gate sent (LEFTGATE-1), and a relay that dies also causes an orderly close. A close within TLS comes from the gate itself,
+ * that the gate sent (OLDGATE-1), and a relay that dies also causes an orderly close. A close within TLS comes from the gate itself,
  * and is reported as an orderly close.
  */
 import type { Socket } from "node:net";

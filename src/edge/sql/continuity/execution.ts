@@ -9,7 +9,7 @@ import { isSequenceQuery, opaque, type Statement } from "./statement.ts";
 import { type JournalBudget, Transaction } from "./transaction.ts";
 import { bind, encodeMessage, execute, parse } from "./wire.ts";
 
-/** A placeholder among a statement's words for the triggers and defaults that a write can run (`recovery-check.ts`). */
+/** A placeholder among a statement's identifiers for the triggers and defaults that a write can run (`recovery-check.ts`). */
 export const anyWrite = "+";
 
 interface Portal {

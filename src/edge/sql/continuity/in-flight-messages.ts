@@ -5,7 +5,7 @@ export type MessagePurpose =
   | "client"
   /** The Describe that the edge adds to a Parse of the client. */
   | "description"
-  /** The statements of a `Guard`: its probe, and the commit or rollback after it. */
+  /** The statements of a `TicketExchange`: its ticket query, and the commit or rollback after it. */
   | "ticket-query"
   | "commit-or-rollback"
   /** Any other message that the edge itself sends. */
@@ -59,7 +59,7 @@ export class InFlightMessages {
     if (request !== null) request.pendingMessages++;
   }
 
-  /** The first step has begun a COPY FROM STDIN. Removes the Syncs that PostgreSQL ignores, and returns their requests. */
+  /** The first message has begun a COPY FROM STDIN. Removes the Syncs that PostgreSQL ignores, and returns their requests. */
   beginCopy(): readonly (Request | null)[] {
     const { all } = this;
     const copyEnds = this.first?.copyEnds;
@@ -73,7 +73,7 @@ export class InFlightMessages {
     return requests;
   }
 
-  /** The first step has completed or failed. Returns true if it was a COPY with a Sync inside. */
+  /** The first message has completed or failed. Returns true if it was a COPY with a Sync inside. */
   endCopy(): boolean {
     const hasIgnoredSync = this.#hasIgnoredSync;
     this.#isCopying = this.#hasIgnoredSync = false;
@@ -90,7 +90,7 @@ export class InFlightMessages {
     this.#head = 0;
   }
 
-  /** Returns the requests of the steps that were removed. */
+  /** Returns the requests of the messages that were removed. */
   skipToSync(): readonly (Request | null)[] {
     const skipped: (Request | null)[] = [];
     for (let sent = this.first; sent !== undefined && sent.message.type !== "S"; sent = this.first) {

@@ -1,12 +1,12 @@
 /**
  * The query that a recovering session runs on the next primary to find the possible effects of its statements and its commit's outcome.
  *
- * It starts from the words (keywords and identifiers) of the statements and follows the functions, views, rules, policies and triggers
- * that these can reach. A word matches every object of that name, so the query finds too much rather than too little. It runs once in a
- * failover, and costs nothing before.
+ * It starts from the identifiers (including keywords) of the statements and follows the functions, views, rules, policies and triggers
+ * that these can reach. An identifier matches every object of that name, so the query finds too much rather than too little. It runs once
+ * in a failover, and costs nothing before.
  *
- * - CONTINUITY-5. The verdict on a commit is read in a transaction that writes to the WAL. Its own commit waits for the standbys, so no
- *   later failover can reverse the verdict.
+ * - CONTINUITY-5. The outcome of a commit is read in a transaction that writes to the WAL. Its own commit waits for the standbys, so no
+ *   later failover can reverse that outcome.
  */
 import type { StateItem } from "../../../core/sql/move.ts";
 import { extensionTableOfTrigger, rowsQuery, unknownExtension } from "../state-query.ts";
@@ -15,7 +15,7 @@ import { type Interruption, identifiersOf } from "./interruption.ts";
 import { timelineOf } from "./ticket.ts";
 
 /**
- * A placeholder word for the operators, casts, policies and constraints that any statement can use, and for names with special
+ * A placeholder identifier for the operators, casts, policies and constraints that any statement can use, and for names with special
  * characters.
  */
 const anyStatement = "*";
@@ -48,7 +48,7 @@ const source = `lower(case c.kind
   end) collate "C"`;
 
 /**
- * Joins an object to a word that reaches it. Any write may run any trigger or rule. But a replay requires that the statements whose
+ * Joins an object to an identifier that reaches it. Any write may run any trigger or rule. But a replay requires that the statements whose
  * results the client has received (the roots `seen` and `seen-write`) only insert, so for them only the INSERT triggers and rules of
  * their tables count.
  */

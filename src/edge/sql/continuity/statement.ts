@@ -1,8 +1,8 @@
 /**
  * Classifies SQL statements by their effect on the transaction and the session.
  *
- * The text shows only direct effects. What a statement does through functions, views and triggers is found from its `words` in the catalog
- * of the next primary (`recovery-check.ts`).
+ * The text shows only direct effects. What a statement does through functions, views and triggers is found from its `identifiers` in the
+ * catalog of the next primary (`recovery-check.ts`).
  */
 import { parseSet, type SetConfigCall, setConfigCalls } from "../text/assignment.ts";
 import { beginsInnerWrite } from "../text/effects.ts";
@@ -48,7 +48,7 @@ export const opaque: Statement = { kind: "opaque", name: "", sql: "", identifier
 /** An opaque text that begins with a rollback, such as ROLLBACK AND CHAIN. */
 export const opaqueRollback: Statement = { ...opaque };
 
-/** Words that change the session in a way that the edge cannot repeat, or that run a text as SQL. */
+/** Functions that change the session in a way that the edge cannot repeat, or that run a text as SQL. */
 const opaqueWords = new Set(
   `pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared pg_advisory_unlock pg_advisory_unlock_shared
    setseed query_to_xml query_to_xmlschema query_to_xml_and_xmlschema ts_stat ts_rewrite`.split(/\s+/),

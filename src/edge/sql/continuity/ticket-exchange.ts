@@ -1,12 +1,12 @@
 /**
- * One exchange in which the edge queries ("probes") a transaction for its commit ticket (`ticket.ts`) and its sequence values. No other
+ * One exchange in which the edge queries a transaction for its commit ticket (`ticket.ts`) and its sequence values. No other
  * request is sent meanwhile.
  *
  * - CONTINUITY-1. The edge wraps an autocommit write in a transaction block. It commits only after the ticket has arrived, and the
  *   client receives the response after the commit.
- * - CONTINUITY-2. In a client's transaction block, the probe follows the first write. If that returns no ticket that stays valid until
- *   the commit, another probe precedes the COMMIT.
- * - CONTINUITY-12. The probe runs in a savepoint. If it fails, as for a revoked function, it is rolled back and the transaction
+ * - CONTINUITY-2. In a client's transaction block, the ticket query follows the first write. If that returns no ticket that stays valid until
+ *   the commit, another ticket query precedes the COMMIT.
+ * - CONTINUITY-12. The ticket query runs in a savepoint. If it fails, as for a revoked function, it is rolled back and the transaction
  *   continues.
  * - CONTINUITY-13. PostgreSQL terminates the session if the edge's COMMIT does not arrive in time, so a stalled edge keeps no locks.
  *   The edge then recovers the session as after a failover.
@@ -25,7 +25,7 @@ const withheldMaxBytes = 64 * 1024;
 
 export class TicketExchange {
   readonly mode: TicketMode;
-  /** The guarded request, or null if the probe precedes a COMMIT that is still queued. */
+  /** The client's write request, or null if the ticket query precedes a COMMIT that is still queued. */
   readonly request: Request | null;
   readonly isSimple: boolean;
   /** How many statements of the transaction had run before. */
@@ -35,9 +35,9 @@ export class TicketExchange {
   /** The CommandComplete at the end of the response so far. */
   commandComplete = "";
   isCommitSent = false;
-  /** CONTINUITY-13. */
+  /** CONTINUITY-13. PostgreSQL has terminated the session because the edge's COMMIT was late. */
   hasCommitTimedOut = false;
-  /** The part of the probe that the role may not run. */
+  /** The part of the ticket query that the role may not run. */
   denied: "ticket" | "sequences" | null = null;
   readonly #execution: Execution;
   /** What PostgreSQL is executing inside the savepoint, or null if there is no savepoint. */
@@ -83,7 +83,7 @@ export class TicketExchange {
     return this.#textOf(closingBatches.undoAndCommit);
   }
 
-  /** Handles a message of the response to the probe. */
+  /** Handles a message of the response to the ticket query. */
   receiveTicketResponse(type: string, text: string): void {
     if (type === "D") this.#ticket = ticketIn(text, this.#execution.timeline);
     if (type !== "C") return;

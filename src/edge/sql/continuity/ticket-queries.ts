@@ -1,4 +1,7 @@
-/** The statements that the edge sends around a guarded write (`ticket-exchange.ts`). */
+/**
+ * The statements that the edge sends around a write to get its commit ticket, which shows after a failover whether it committed
+ * (`ticket-exchange.ts`).
+ */
 import { sequenceValueQueries } from "./sequence-values.ts";
 import { firstTicketQuery, ticketQuery } from "./ticket.ts";
 import { encodeMessage, internalStatement, sync } from "./wire.ts";
@@ -37,7 +40,7 @@ function batchesByMode(ticket: string, ...values: readonly string[]) {
   };
 }
 
-/** Builds the probe queries, keyed by the sequence values that they record. */
+/** Builds the batches, keyed by the sequence values that they record. */
 function batchesBySequenceUse(ticket: string) {
   return {
     none: batchesByMode(ticket),

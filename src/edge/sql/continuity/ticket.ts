@@ -5,7 +5,7 @@
  * ticket also has the WAL's insert position after a write. If the next primary has replayed the WAL up to there, it has seen the ID and
  * never reuses it. If it has not, it cannot have the commit record either, which comes later.
  *
- * A transaction can have an ID and no WAL record yet. Its verdict is then arbitrary, which is harmless only if it writes nothing
+ * A transaction can have an ID and no WAL record yet. Its computed outcome is then arbitrary, which is harmless only if it writes nothing
  * afterwards. So a ticket stays valid after the next statement only if a command tag has reported a changed row before
  * (`transaction.ts`).
  */

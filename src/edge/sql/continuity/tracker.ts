@@ -1,12 +1,12 @@
 /**
- * Tracks one session between a client and PostgreSQL, and queries a commit ticket (`ticket.ts`) before each commit of a write. It does
- * no I/O.
+ * Tracks one session between a client and PostgreSQL, and queries a commit ticket before each commit of a write: the transaction ID
+ * and WAL position that show after a failover whether it committed (`ticket.ts`). It does no I/O.
  *
  * - CONTINUITY-3. A request is changed only while no other request is in flight, since only then is the transaction's state certain.
  *   Reads are never changed, except by CONTINUITY-7. A write that is sent right behind a BEGIN waits for its response: if the BEGIN
  *   failed, the write would commit.
  * - CONTINUITY-8. PostgreSQL ignores a Sync during a COPY, but responds to one that it reads after the COPY has failed. So after such a
- *   failure the edge sends a Close and a Sync as a barrier before the next request, and forwards each surplus ReadyForQuery that
+ *   failure the edge sends a Close and a Sync as a barrier before the next request, and forwards each extra ReadyForQuery that
  *   precedes the barrier's response.
  * - CONTINUITY-10. A lost transaction block fails every statement until the client rolls it back as a whole, and its COMMIT fails: a
  *   driver may ignore any other error. Meanwhile requests are sent one at a time, so that no COMMIT gets past in a pipeline.
@@ -40,7 +40,10 @@ export interface TrackerOutput {
   takesTickets(): boolean;
 }
 
-/** Each probe interrupts a pipeline. After this many without a ticket that stays valid, the next probe is deferred until the COMMIT. */
+/**
+ * Each ticket query interrupts a pipeline. After this many without a ticket that stays valid, the next ticket query is deferred until the
+ * COMMIT.
+ */
 const ticketQueriesInBlockMax = 3;
 /** The limit on request bytes in flight, above which a pipeline waits. It exceeds the socket buffers of a direct connection. */
 const pendingMaxBytes = 8 * 1024 * 1024;
@@ -96,7 +99,7 @@ export class Tracker {
   #dropsTail = false;
   /** The next request waits until less is in flight. */
   #isPipelineFull = false;
-  /** CONTINUITY-8. Whether a surplus ReadyForQuery may arrive. */
+  /** CONTINUITY-8. Whether an extra ReadyForQuery may arrive. */
   #extraReadyForQuery: "none" | "possible" | "until-barrier" = "none";
 
   constructor(execution: Execution, output: TrackerOutput) {
@@ -236,7 +239,10 @@ export class Tracker {
     return isComplete && isRepeatable && needsTicket && this.#mayTakeTickets && this.#output.takesTickets();
   }
 
-  /** CONTINUITY-2, CONTINUITY-7. Returns true if the request is a COMMIT, and must wait for the edge's probe (`ticket-exchange.ts`). */
+  /**
+   * CONTINUITY-2, CONTINUITY-7. Returns true if the request is a COMMIT, and must wait for the edge's ticket query
+   * (`ticket-exchange.ts`).
+   */
   #checkBeforeCommit(statements: readonly Statement[], takesTicket: boolean): boolean {
     const { transaction } = this.execution;
     if (!transaction.isInBlock || statements.length !== 1 || statements[0]?.kind !== "commit") return false;
@@ -251,7 +257,7 @@ export class Tracker {
     return true;
   }
 
-  /** CONTINUITY-7. */
+  /** CONTINUITY-7. Which of `lastval` and `currval` the ticket query also reads. */
   get #sequenceValuesToRecord() {
     return (this.#mayRecordSequences ? this.execution.sequenceUse.calledFunction : null) ?? "none";
   }
@@ -280,13 +286,13 @@ export class Tracker {
     this.#sendBatch(this.#ticketExchange.ticketQuery(this.#sequenceValuesToRecord), "ticket-query", request);
   }
 
-  /** All responses up to the ReadyForQuery belong to one step. */
+  /** All responses up to the ReadyForQuery belong to one entry of `inFlight`. */
   #sendBatch(text: string, purpose: "ticket-query" | "commit-or-rollback", request: Request | null): void {
     this.#output.toServer(text);
     this.inFlight.add(syncMessage, purpose, request);
   }
 
-  /** CONTINUITY-7. `statements`: empty if another request is in flight. */
+  /** CONTINUITY-7. Substitutes the sequence values of an earlier session. `statements` is empty if another request is in flight. */
   #sendWithoutTicket(request: Request, statements: readonly Statement[]): void {
     const { state, transaction } = this.execution;
     const { sequences } = state;
@@ -440,7 +446,7 @@ export class Tracker {
     this.execution.ready((exchange && request.messages.at(-1)) ?? message, status);
   }
 
-  /** Returns false while the guard still awaits responses. */
+  /** Returns false while the exchange still awaits responses. */
   #finishTicketExchange(exchange: TicketExchange, status: string): boolean {
     if (this.inFlight.first !== undefined) return false;
     const next = exchange.next(status);

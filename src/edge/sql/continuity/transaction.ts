@@ -43,7 +43,7 @@ export class Transaction {
   ticket: Ticket | null = null;
   /** How many writes of this transaction were followed by a ticket query. */
   ticketQueryCount = 0;
-  /** The probe before its COMMIT was sent, and is not repeated if it fails. */
+  /** The ticket query before its COMMIT was sent, and is not repeated if it fails. */
   hasQueriedBeforeCommit = false;
   /** The highest of read < call < write among the statements since the last ticket query. */
   effectSinceTicketQuery: "read" | "call" | "write" = "read";

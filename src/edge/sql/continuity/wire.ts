@@ -52,7 +52,7 @@ export function internalStatement(...statements: readonly string[]): readonly st
   return [close, closePortal, ...statements.flatMap(run)];
 }
 
-/** `head`: the first `analyzedMaxBytes` or more of a long message. `tail`: a later piece of it. */
+/** `head`: the first `analyzedMaxBytes` or more of a long message. `tail`: a later fragment of it. */
 export type Fragment = "whole" | "head" | "tail";
 export type OnFrame = (type: string, text: string, fragment: Fragment) => void;
 

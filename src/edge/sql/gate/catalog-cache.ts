@@ -61,7 +61,7 @@ export class CatalogCache {
     return isOutdated && (this.#failedAt.get(role) ?? never) + commitProofMaxAgeMs <= now;
   }
 
-  /** The SQL words that could set unlistable session state at any time since `since`. That state outlives a dropped function. */
+  /** The SQL identifiers that could set unlistable session state at any time since `since`. That state outlives a dropped function. */
   hiddenStateSettersSince(since: InstantMs): readonly string[] {
     return [...this.#hiddenStateSetterUntil]
       .filter(([, until]) => since <= until)

@@ -1,7 +1,7 @@
 /**
- * Reads what the functions of a database can do to a session, and which words (keywords and identifiers) of a statement can invoke them
- * through other functions, views, triggers and policies. A word matches every object of that name, so the result has too many words
- * rather than too few.
+ * Reads what the functions of a database can do to a session, and which identifiers (including keywords) of a statement can invoke them
+ * through other functions, views, triggers and policies. An identifier matches every object of that name, so the result has too many
+ * identifiers rather than too few.
  */
 import type { StateItem } from "../../../core/sql/move.ts";
 import { extensionTableOfTrigger, rowsQuery, stateItemsIn, unknownExtension } from "../state-query.ts";
@@ -18,13 +18,13 @@ export interface Catalog {
   readonly settingNames: readonly string[];
   /** Settings for which a database or a role has a default. */
   readonly defaults: readonly string[];
-  /** For each effect, its marker and the words that reach it. */
+  /** For each effect, its marker and the identifiers that reach it. */
   readonly identifiersByEffect: Readonly<Record<keyof typeof marker, ReadonlySet<string>>>;
 }
 
 /** The target size of the function bodies in one response. The gate serves no other session while it analyzes them. */
 const pageBytes = 128 * 1024;
-/** A placeholder word for the statements that fire triggers and rules, and evaluate defaults and constraints. */
+/** A placeholder identifier for the statements that fire triggers and rules, and evaluate defaults and constraints. */
 const anyWrite = "(any write)";
 const anyDdl = "(any ddl)";
 const aliases = new Map([
@@ -53,7 +53,7 @@ select 'version', concat(count(*), ' ', sum(xmin::text::int8)), sum(bytes)::text
 union select 'default', lower(split_part(one, '=', 1)), null, null from pg_db_role_setting, unnest(setconfig) one`;
 
 /**
- * Rows of kind `calls` have a caller and the word or marker that it reaches. The input functions and operators of an extension's types
+ * Rows of kind `calls` have a caller and the identifier or marker that it reaches. The input functions and operators of an extension's types
  * are not volatile, and are left out: every statement would reach them.
  */
 const pageQuery = (inPage: string): string => `
@@ -143,7 +143,7 @@ class CallGraph {
 
   #transitiveCallersOf(effect: string): ReadonlySet<string> {
     const callers = new Set([effect]);
-    // The loop also visits the words that it adds.
+    // The loop also visits the identifiers that it adds.
     for (const identifier of callers) {
       for (const caller of this.#callers.get(identifier) ?? []) callers.add(caller);
       // The command tags of these statements already show that they write.

@@ -88,7 +88,7 @@ export class CommitProof {
   #messageLevelQueries = messageLevelQueries;
   #proofTransactions = proofTransactions;
   #isInProgress = false;
-  /** Whether the gate must hold the next request in order to read the level, because a pipeline may otherwise never be idle. */
+  /** Whether the gate must hold the next request in order to read `client_min_messages`, because a pipeline may otherwise never be idle. */
   #isCheckOverdue = false;
 
   constructor(session: ProvenSession, startup: Pick<StartupInfo, "user" | "isReplication">) {
@@ -101,7 +101,7 @@ export class CommitProof {
     return this.#isInProgress;
   }
 
-  /** PROOFSQL-2. */
+  /** PROOFSQL-2. Whether the session is limited to one request in flight. */
   get forbidsPipelining(): boolean {
     return (
       !this.#startup.isReplication &&
@@ -162,7 +162,7 @@ export class CommitProof {
     return this.#mayForwardUnproven();
   }
 
-  /** PROOFSQL-3. */
+  /** PROOFSQL-3. Closes the session, and returns false, if a cancelled wait for standbys could go unnoticed. */
   #mayForwardUnproven(): boolean {
     if (!this.#mayBeCancelled || !this.#mayHideWarnings) return true;
     this.#session.destroy();
@@ -188,7 +188,7 @@ export class CommitProof {
     this.#session.resumeForwarding();
   }
 
-  /** PROOFSQL-1. */
+  /** PROOFSQL-1. Resolves with whether the held response may be forwarded. */
   async #confirm(hasWriteTag: boolean): Promise<boolean> {
     const before = this.#warnings;
     const mayBeCancelled = this.#mayBeCancelled;

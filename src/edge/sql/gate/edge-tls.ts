@@ -71,7 +71,7 @@ export class EdgeTls {
     else this.#closeAfterGracePeriod(this.#acceptor.replace(credentials));
   }
 
-  /** GATETLS-4 */
+  /** GATETLS-4. Gives the sessions on connections of a retired CA time to move. */
   #closeAfterGracePeriod(clients: readonly TLSSocket[]): void {
     if (clients.length === 0) return;
     this.#onCaRetired(new Set(clients));

@@ -53,7 +53,7 @@ export interface GateControl {
   follow(epoch: Epoch, isChanging: boolean): void;
   /** Resolves with the number of sessions that are still busy after `waitMs`. */
   drain(waitMs: SpanMs): Promise<number>;
-  /** EARLY-1. Resolves with the number of sessions whose edges were notified. */
+  /** PRELOGIN-1. Resolves with the number of sessions whose edges were notified. */
   prepareMoves(next: NextPrimary): Promise<number>;
   counts(): Promise<GateCounts> | GateCounts;
   sessions(): Promise<readonly SessionInfo[]> | readonly SessionInfo[];

@@ -8,9 +8,9 @@ export type GatePhase =
   /** PostgreSQL has the startup packet, and the client has no response yet, so its edge can retry transparently. */
   | "startup-sent"
   | "logging-in"
-  /** An early login (EARLY-3) whose member is primary now. It waits for the login permit before it receives ReadyForQuery. */
+  /** A pre-promotion login (PRELOGIN-3) whose member is primary now. It waits for the login permit before it receives ReadyForQuery. */
   | "awaiting-permit"
-  /** The edge restores the session's state after an early login. */
+  /** The edge restores the session's state after a pre-promotion login. */
   | "restoring"
   | "active"
   | "closed";
@@ -20,7 +20,7 @@ export function isLoggedIn(phase: GatePhase): boolean {
   return phase === "restoring" || phase === "active";
 }
 
-/** An early login that holds the login permit, or waits for it (`login-queue.ts`). */
+/** A pre-promotion login that holds the login permit, or waits for it (`login-queue.ts`). */
 export function isQueuedPrePromotionLogin(phase: GatePhase): boolean {
   return phase === "awaiting-permit" || phase === "restoring";
 }

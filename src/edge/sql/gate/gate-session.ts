@@ -13,8 +13,8 @@
  * - SESSION-7. A session with no request in flight is closed with an error that says so (`session-end.ts`), if the lease still permits a
  *   response. One with a request in flight is reset, because the outcome is unknown. A login that has had no response is reset too, and
  *   its edge retries it.
- * - SESSION-8. Before a switchover, each session's state is queried as soon as it is idle, and offered to its edge (OFFER-1). No client
- *   message is forwarded during that query, or while the edge may be moving the session (STATEQUERY-3).
+ * - SESSION-8. Before a switchover, each session's state is queried as soon as it is idle, and reported to its edge (STATEREPORT-1). No
+ *   client message is forwarded during that query, or while the edge may be moving the session (STATEQUERY-3).
  */
 
 import type { Socket } from "node:net";
@@ -122,7 +122,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.proof?.cancelRequested();
   }
 
-  /** The state reporter, or null if the client did not connect through an edge that can move it (OFFER-1). */
+  /** The state reporter, or null if the client did not connect through an edge that can move it (STATEREPORT-1). */
   get reporter(): StateReporter | null {
     return this.#reporter;
   }
@@ -131,7 +131,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     return clients.has(this.#client.socket);
   }
 
-  /** EARLY-3. This session logged in at a standby ahead of a switchover (an early login), and that member is primary now. */
+  /** PRELOGIN-3. This session logged in at a standby ahead of a switchover, and that member is primary now. */
   transferTo(owner: SessionOwner<GateSession>): void {
     this.#owner = owner;
     this.#reporter?.transferTo(owner);
@@ -225,7 +225,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.#client.send(messages);
     this.#responses.clear();
     this.#awaitsClientUntil = monotonicNow() + clientRespondsWithinMs;
-    // The edge accepts the offer by closing its side, which is seen only while reading.
+    // The edge accepts a move request by closing its side, which is seen only while reading.
     this.#client.socket.resume();
     return true;
   }
@@ -283,7 +283,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     );
   }
 
-  /** SESSION-8. */
+  /** SESSION-8. Forwarding pauses during an internal query, and while the edge may be moving the session. */
   get #isHeld(): boolean {
     return this.#isInternalQueryRunning || this.#reporter?.mayBeMoving === true;
   }
@@ -293,7 +293,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     return this.proof?.isInProgress || this.#reporter?.holdsRequests === true;
   }
 
-  /** SESSION-3. After an offer, reading continues up to what an edge can resend, in order to see the edge close its side. */
+  /** SESSION-3. After a move request, reading continues up to what an edge can resend, in order to see the edge close its side. */
   #pauseClient(): void {
     if (!this.#reporter?.mayBeMoving || bufferedMaxBytes < this.#requests.bufferedBytes)
       this.#client.socket.pause();
@@ -328,7 +328,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   #clientEnded(): void {
-    // An edge accepts an offer by closing its side.
+    // An edge accepts a move request by closing its side.
     if (this.#reporter?.isReportCurrent && this.#reporter.shouldMoveNow)
       this.#finish(this.#reporter.mayBeMoving);
     else this.#flushToServer();
@@ -379,7 +379,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     return !this.#protocol.hasAllResponses || !this.#protocol.isInTransaction;
   }
 
-  /** PROOFSQL-2. */
+  /** PROOFSQL-2. A pipelined request waits if the gate may have to confirm that the previous commit has reached the standbys. */
   get #mustAwaitCommitProof(): boolean {
     const protocol = this.#protocol;
     if (!protocol.isBetweenRequests || protocol.hasAllResponses || protocol.isCopying) return false;
@@ -495,7 +495,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.#owner.activityChanged();
   }
 
-  /** PostgreSQL has closed the connection, and all its messages were forwarded. `hasMoved`: the edge has accepted an offer instead. */
+  /** PostgreSQL has closed the connection, and all its messages were forwarded. `hasMoved`: the edge has moved the session instead. */
   #finish(hasMoved = false): void {
     const finalError = this.#finalError() ?? this.#exitNotice();
     if (finalError !== null) return this.close(finalError);

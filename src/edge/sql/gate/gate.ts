@@ -37,7 +37,7 @@ const reportEveryMs = 2000;
 /** Each report costs PostgreSQL some milliseconds. */
 const reportsAtOnceMax = 20;
 
-/** How long read-only sessions have to leave a member that is being promoted. Writes wait meanwhile. */
+/** How long read-only sessions have to move off a member that is being promoted. Writes wait meanwhile. */
 const readerDrainTimeoutMs: SpanMs = 400;
 
 export interface GateOrders {

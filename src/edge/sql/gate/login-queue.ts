@@ -35,7 +35,7 @@ export class LoginQueue {
     this.#openedAt = now;
   }
 
-  /** Returns false if the session must wait, and is released when the permit is free. */
+  /** Returns false if the session must wait, and is resumed when the permit is free. */
   tryAcquireLoginPermit(login: QueuedLogin, now: InstantMs): boolean {
     if (this.#openedAt + queueingForMs <= now || this.#permitHolder === login) return true;
     if (this.#permitHolder !== null) {

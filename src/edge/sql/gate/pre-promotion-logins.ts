@@ -1,7 +1,7 @@
 /**
- * Accepts the logins that edges make at a standby shortly before a switchover promotes it (EARLY-1).
+ * Accepts the logins that edges make at a standby shortly before a switchover promotes it (PRELOGIN-1).
  *
- * - EARLY-3. Such a session exchanges only authentication messages (GATE-5) until its member is primary, so it reads nothing from a
+ * - PRELOGIN-3. Such a session exchanges only authentication messages (GATE-5) until its member is primary, so it reads nothing from a
  *   standby and writes nothing without a lease. It survives the orders that close all other sessions.
  */
 import type { Socket } from "node:net";
@@ -12,7 +12,7 @@ import { SessionGroup, type SessionGroupOptions } from "./session-group.ts";
 
 /** The timeout for an edge's greeting, which it sends as soon as it has connected. */
 const greetingTimeoutMs: SpanMs = 1000;
-/** An early login is closed after this time, on the assumption that its switchover was cancelled. */
+/** A pre-promotion login is closed after this time, on the assumption that its switchover was cancelled. */
 const promotionTimeoutMs: SpanMs = 60_000;
 const awaitingGreetingMax = 1000;
 
@@ -48,7 +48,7 @@ export class PrePromotionLogins {
       });
   }
 
-  /** Takes over a connection that began with `firstBytes`. Returns false if that is not the greeting of an early login. */
+  /** Takes over a connection that began with `firstBytes`. Returns false if that is not the greeting of a pre-promotion login. */
   tryAccept(client: Socket, firstBytes: Buffer, tcpSocket: Socket): boolean {
     if (!firstBytes.subarray(0, prePromotionGreeting.length).equals(prePromotionGreeting)) return false;
     client.pause().removeAllListeners("data").removeAllListeners("end");

@@ -1,4 +1,4 @@
-/** A group of a gate's sessions that follow the same orders: those on a primary, those on a standby, or early logins. */
+/** A group of a gate's sessions that follow the same orders: those on a primary, those on a standby, or pre-promotion logins. */
 
 import type { Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
@@ -35,12 +35,15 @@ import type { SessionOwner } from "./session-owner.ts";
 /** This limit exceeds PostgreSQL's usual `max_connections`. Further connections are reset. */
 const defaultSessionsMax = 5000;
 const loggedMoveRefusalsMax = 20;
-/** The pause between early logins: twice the time of a state report, a login and its first query, so that clients get CPU time too. */
+/**
+ * The pause between pre-promotion logins: twice the time of a state report, a login and its first query, so that clients get CPU time
+ * too.
+ */
 const prePromotionLoginEveryMs: SpanMs = 50;
 /** The pause between sessions that reconnect to this gate. A login takes 15 ms of a core. */
 const reconnectEveryMs: SpanMs = 20;
 /**
- * The time budget for all early logins. With a larger one, a switchover with thousands of sessions begins later but pauses
+ * The time budget for all pre-promotion logins. With a larger one, a switchover with thousands of sessions begins later but pauses
  * for less time.
  */
 const prepareWithinMs: SpanMs = 5000;
@@ -163,7 +166,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
   }
 
   /**
-   * Announces the next primary (EARLY-1) to one session after another, because each login takes CPU time that both members may need.
+   * Announces the next primary (PRELOGIN-1) to one session after another, because each login takes CPU time that both members may need.
    * Resolves with the number of sessions.
    */
   async prepareMoves(next: NextPrimary): Promise<number> {

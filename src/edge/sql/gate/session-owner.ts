@@ -8,7 +8,7 @@ import type { CatalogCache } from "./catalog-cache.ts";
 import type { ReporterOwner } from "./state-reporter.ts";
 
 export interface SessionOwner<Session> extends ReporterOwner {
-  /** Only authentication is forwarded until the member is primary (EARLY-3). */
+  /** Only authentication is forwarded until the member is primary (PRELOGIN-3). */
   readonly isBeforePromotion: boolean;
   /** The TLS settings, or null if clients are served in plain text. */
   readonly tls: SqlTls | null;
@@ -24,7 +24,7 @@ export interface SessionOwner<Session> extends ReporterOwner {
   tryAccept(socket: Socket, firstBytes: Buffer, tcpSocket: Socket): boolean;
   /** An edge of this region has just connected. */
   edgeConnected(region: RegionName): void;
-  /** Whether the session may use PostgreSQL yet. If not, it is released when the permit is free. */
+  /** Whether the session may use PostgreSQL yet. If not, it is resumed when the permit is free. */
   tryAcquireLoginPermit(session: Session): boolean;
   /** These two methods record, during a login, which side must respond next. */
   awaitsClient(session: Session): void;

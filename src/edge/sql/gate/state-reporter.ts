@@ -1,12 +1,12 @@
 /**
- * Queries the state of an idle session, and sends its edge an offer (`state-report.ts`) with the state to restore in a new session
+ * Queries the state of an idle session, and sends its edge a report (`state-report.ts`) with the state to restore in a new session
  * (SESSION-8).
  *
  * - STATEQUERY-1. While a query of the gate is in flight, no client message is forwarded: the responses would be mixed up.
  * - STATEQUERY-2. A client on a standby may set the WAL position of a write (`SET holdfast.after`), and a session that moves sets the
  *   position that it has seen. Its next request waits until the standby has replayed that. If this takes too long, the session moves to
  *   another member.
- * - STATEQUERY-3. An edge that accepts an offer sends all later client messages to the next session. So the gate forwards none of them
+ * - STATEQUERY-3. An edge that accepts a move request sends all later client messages to the next session. So the gate forwards none of them
  *   while the edge may be moving the session, even if the switchover is cancelled: they would run twice.
  */
 import type { NextPrimary } from "../../../core/model/session.ts";
@@ -32,16 +32,16 @@ import type { StatementHistory } from "./statement-history.ts";
 /** The polling interval for the replay position. A streaming standby replays within milliseconds. */
 const replayEveryMs: SpanMs = 5;
 const replayWithinMs: SpanMs = 1000;
-/** How long an edge has to move a session that must leave. The gate then closes the session. */
+/** How long an edge has to complete a forced move. The gate then closes the session. */
 const forcedMoveTimeoutMs: SpanMs = 3000;
 /**
- * How long an edge has to accept an offer in a switchover. After a cancelled switchover, sessions that did not move wait
+ * How long an edge has to accept a move request in a switchover. After a cancelled switchover, sessions that did not move wait
  * up to this long.
  */
 const moveRequestTimeoutMs: SpanMs = 1000;
 
 export interface ReportedSession {
-  /** Bytes of the client that were forwarded to PostgreSQL (OFFER-2). */
+  /** Bytes of the client that were forwarded to PostgreSQL (STATEREPORT-2). */
   readonly forwardedBytes: number;
   /** The session is idle, and all responses were sent to the client. */
   readonly isIdle: boolean;
@@ -51,7 +51,7 @@ export interface ReportedSession {
   readonly catalog: CatalogCache;
   /** Forwards the messages that were held during a query. */
   resumeForwarding(): void;
-  /** Sends the offer to the edge. Returns false if the lease does not permit that now. */
+  /** Sends the state report to the edge. Returns false if the lease does not permit that now. */
   sendStateReport(report: Buffer): boolean;
   /** Closes a session that can neither stay nor move. `finalError`: the cause, if that is not a change of primary. */
   close(finalError?: Buffer): void;
@@ -81,12 +81,12 @@ export class StateReporter {
   #checkedAtBytes = -1;
   /** Another session is reading the catalog of this database. */
   #waitsForCatalog = false;
-  /** STATEQUERY-2. */
+  /** STATEQUERY-2. This timer runs between two polls of the replay position, and during a forced move. */
   #replayTimer: NodeJS.Timeout | null = null;
   #mustMove = false;
-  /** STATEQUERY-3. This timer runs while the edge may still accept a planned offer. */
+  /** STATEQUERY-3. This timer runs while the edge may still accept a move request. */
   #moveRequestTimer: NodeJS.Timeout | null = null;
-  /** EARLY-1. The next primary to announce with the next offer, or null if no switchover is being prepared. */
+  /** PRELOGIN-1. The next primary to announce with the next state report, or null if no switchover is being prepared. */
   #nextPrimary: NextPrimary | null = null;
   #isWarm = false;
 
@@ -142,7 +142,7 @@ export class StateReporter {
     return this.#owner.isDraining || this.#mustMove || this.mayBeMoving;
   }
 
-  /** STATEQUERY-3. */
+  /** STATEQUERY-3. The edge may still accept a move request. */
   get mayBeMoving(): boolean {
     return this.#moveRequestTimer !== null;
   }
@@ -166,14 +166,14 @@ export class StateReporter {
     this.#owner = owner;
   }
 
-  /** The first state query of a session takes five times as long as later ones, so an early login runs it in advance. */
+  /** The first state query of a session takes five times as long as later ones, so a pre-promotion login runs it in advance. */
   warmUp(): void {
     if (this.holdsRequests) return;
     this.#isWarm = true;
     this.#query(sessionStateQuery({ names: [], defaults: [] }), () => undefined);
   }
 
-  /** EARLY-1. Announces the next primary to the edge as soon as the session is idle. */
+  /** PRELOGIN-1. Announces the next primary to the edge as soon as the session is idle. */
   announceNextPrimary(nextPrimary: NextPrimary): void {
     this.#nextPrimary = nextPrimary;
     // The session's database or role may have got new defaults since it was last queried.
@@ -199,7 +199,7 @@ export class StateReporter {
     return this.#isWarm || this.#lastResult !== null;
   }
 
-  /** Sends an offer if the session is idle. Its state is queried again only if the client has sent anything since. */
+  /** Sends a state report if the session is idle. Its state is queried again only if the client has sent anything since. */
   report(): void {
     if (this.#session.isClosed || this.#isBusy) return;
     this.#waitsForCatalog = false;
@@ -253,7 +253,7 @@ export class StateReporter {
     this.#session.resumeForwarding();
   }
 
-  /** STATEQUERY-2. */
+  /** STATEQUERY-2. Polls until the standby has replayed the WAL position that the client has set. */
   #awaitWalReplay(): void {
     // Over TLS, a write completes a moment later, and this is then called again.
     if (!this.#session.isIdle || this.holdsRequests || !this.#session.history.hasUncheckedLsn) return;

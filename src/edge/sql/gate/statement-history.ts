@@ -2,7 +2,7 @@
  * What the gate records from the statements that it forwards, because PostgreSQL does not list it.
  *
  * No view shows custom settings (`SET app.tenant`), so their names are collected here and their values queried later. No view shows the
- * unnamed prepared statement either. The words (keywords and identifiers) of the statements show which functions the session can have
+ * unnamed prepared statement either. The identifiers (including keywords) of the statements show which functions the session can have
  * called (`catalog.ts`).
  */
 import type { StateItem } from "../../../core/sql/move.ts";
@@ -27,15 +27,15 @@ import {
   unknownEffects,
 } from "../text/effects.ts";
 
-/** A word that every request uses. It stands for operators, policies and other objects that a statement need not name. */
+/** An identifier that every request uses. It stands for operators, policies and other objects that a statement need not name. */
 export const anyStatement = "(any statement)";
 
 const [query, parse, bind] = [..."QPB"].map(code);
 const reportComment = `-- ${reportRequest}`;
 const settingNamesMax = 50;
-/** This many words take about 300 KB. */
+/** This many identifiers take about 300 KB. */
 const identifiersMax = 5000;
-/** The round number of words that count as used in every round, such as those of a named prepared statement. */
+/** The period number of identifiers that always count as used, such as those of a named prepared statement. */
 const everyPeriod = 2 ** 30 - 1;
 /** The OIDs of `setseed` and `set_config`, and the first OID that is not PostgreSQL's own. */
 const settingFunctions = [1599, 2078];
@@ -53,11 +53,11 @@ export class StatementHistory implements MessageObserver {
   /** Whether the client has set `synchronous_commit` below `on`, or null if it has not set it. */
   isAsynchronous: boolean | null = null;
   readonly #settingNames = new Set<string>();
-  /** The last round in which each word was used. A round lasts until the session is idle. */
+  /** The last busy period in which each identifier was used. A busy period lasts until the session is idle. */
   readonly #lastUsedIn = new Map<string, number>([[anyStatement, everyPeriod]]);
   #busyPeriod = 0;
   #isBusyPeriodOver = false;
-  /** Old words were dropped to bound the memory. */
+  /** Old identifiers were dropped to bound the memory. */
   #hasEvicted = false;
   /** The body of the Parse message that created the unnamed statement. */
   #unnamed: string | null = null;
@@ -81,12 +81,12 @@ export class StatementHistory implements MessageObserver {
     return this.#lastUsedIn.has(marker.setsHiddenState);
   }
 
-  /** Whether any statement since the login may have used the word. */
+  /** Whether any statement since the login may have used the identifier. */
   hasEverUsed(identifier: string): boolean {
     return this.#hasEvicted || this.#lastUsedIn.has(identifier);
   }
 
-  /** Whether a statement of this round, or a prepared statement, uses one of the words. */
+  /** Whether a statement of this busy period, or a prepared statement, uses one of the identifiers. */
   uses(identifiers: ReadonlySet<string>): boolean {
     const period = this.#isBusyPeriodOver ? everyPeriod : this.#busyPeriod;
     for (const identifier of identifiers.size < this.#lastUsedIn.size ? identifiers : this.#lastUsedIn.keys())
@@ -138,7 +138,7 @@ export class StatementHistory implements MessageObserver {
 
   #bind(bytes: Buffer, from: number, to: number): void {
     const nameAt = from + cstringAt(bytes, from, to).length + 1;
-    // The unnamed statement may be from an earlier round.
+    // The unnamed statement may be from an earlier busy period.
     const unnamed = bytes[nameAt] === 0 ? this.#unnamedEffects : null;
     if (unnamed !== null) {
       for (const identifier of unnamed.identifiers) this.#recordUse(identifier, this.#busyPeriod);
@@ -198,7 +198,10 @@ export class StatementHistory implements MessageObserver {
     } else if (last !== everyPeriod) this.#lastUsedIn.set(identifier, period);
   }
 
-  /** Evicts words to bound memory. If words that are still in use are evicted too, the session is treated as if they had every effect. */
+  /**
+   * Evicts identifiers to bound memory. If identifiers that are still in use are evicted too, the session is treated as if they had every
+   * effect.
+   */
   #evictOldIdentifiers(): void {
     const lastUsedIn = this.#lastUsedIn;
     const dropBefore = (period: number) => {

@@ -29,7 +29,7 @@ export interface RecordedLogin {
 }
 
 /**
- * The stage of a SCRAM login (LOGIN-2). `offered`: the client has the mechanisms. `challenged`: it has the challenge, and has not
+ * The stage of a SCRAM login (LOGIN-2). `mechanisms-sent`: the client has the mechanisms. `challenge-sent`: it has the challenge, and has not
  * sent its proof.
  */
 export type LoginStage = "mechanisms-sent" | "challenge-sent" | "proof-received";

@@ -1,10 +1,10 @@
 /**
  * Logs a client in at the next primary while the current one still serves it.
  *
- * - EARLY-1. Before a switchover, the gate announces the next primary to the edge of each session. A login takes PostgreSQL about 15 ms
+ * - PRELOGIN-1. Before a switchover, the gate announces the next primary to the edge of each session. A login takes PostgreSQL about 15 ms
  *   of a core, so a hundred logins after the switchover would make its pause a second longer.
- * - EARLY-2. The next primary is still a standby, and its gate forwards only authentication (`pre-promotion-logins.ts`). If the early login
- *   fails, the session logs in after the switchover.
+ * - PRELOGIN-2. The next primary is still a standby, and its gate forwards only authentication (`pre-promotion-logins.ts`). If the
+ *   pre-promotion login fails, the session logs in after the switchover.
  */
 import type { Socket } from "node:net";
 import type { NextPrimary } from "../../../core/model/session.ts";

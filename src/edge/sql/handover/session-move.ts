@@ -36,7 +36,7 @@ export class SessionMove {
     return this.#sentBytes;
   }
 
-  /** The current attempt uses an early login. */
+  /** The current attempt uses a pre-promotion login. */
   get usesPrePromotionLogin(): boolean {
     return this.#usesPrePromotionLogin;
   }
@@ -49,7 +49,7 @@ export class SessionMove {
     upstream.write(startup);
   }
 
-  /** Starts an attempt with the login that was made before the switchover (EARLY-1). */
+  /** Starts an attempt with the login that was made before the switchover (PRELOGIN-1). */
   beginWithPrePromotionLogin(login: PrePromotionLogin): void {
     const { restorer, sentBytes } = login.restore(this.#state);
     this.#restorer = restorer;

@@ -21,7 +21,7 @@ export class SessionRestorer {
   readonly #steps: RestoreStep[] = [];
   #response: Message[] = [];
 
-  /** `state`: null for an early login, which gets it later through `restore`. */
+  /** `state`: null for a pre-promotion login, which gets it later through `restore`. */
   constructor(login: Login, state: ExpectedState | null) {
     this.#login = login;
     this.#state = state;

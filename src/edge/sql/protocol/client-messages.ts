@@ -16,7 +16,7 @@ export class ClientMessageQueue {
     return this.#bufferedBytes;
   }
 
-  /** OFFER-2. */
+  /** STATEREPORT-2. The number of bytes forwarded to PostgreSQL after the startup packet. */
   get forwardedBytes(): number {
     return this.#forwardedBytes;
   }

@@ -1,7 +1,7 @@
 /** Finds the boundaries of PostgreSQL's messages in a stream. A message is a type byte, a length of four bytes that counts itself, and a body. */
 import { headerBytes, lengthAt } from "../../../host/postgres-messages.ts";
 
-/** A longer message is forwarded in pieces, and its SQL is not analyzed. */
+/** A longer message is forwarded in fragments, and its SQL is not analyzed. */
 export const analyzedMaxBytes = 256 * 1024;
 
 /** The name of the edge's own prepared statement and portal. The unnamed ones belong to the client. */
@@ -19,7 +19,7 @@ export function typeSet(letters: string): Uint8Array {
 }
 
 const typeSets = new Map<string, Uint8Array>();
-/** DataRow, CopyData, and the gate's message to an edge (OFFER-1). */
+/** DataRow, CopyData, and the gate's state report to an edge (STATEREPORT-1). */
 const [dataRow, copyData, stateReport] = [..."Dd~"].map(code);
 
 /** Receives the bodies of some types of message. */
@@ -40,7 +40,7 @@ export class MessageSplitter {
   #headerRead = 0;
   #length = 0;
   #bodyRead = 0;
-  /** The body read so far, or null if the tap does not need it or has already received it. */
+  /** The body read so far, or null if the observer does not need it or has already received it. */
   #body: Buffer | null = null;
 
   /** `onMessage` is called when a body begins. Of consecutive rows it may get only the first. */
@@ -58,7 +58,7 @@ export class MessageSplitter {
     return this.#headerRead === 0;
   }
 
-  /** Returns the number of bytes consumed. It stops before a gate's offer, and between two messages if `mustStop` is true. */
+  /** Returns the number of bytes consumed. It stops before a gate's state report, and between two messages if `mustStop` is true. */
   feed(chunk: Buffer, mustStop: (() => boolean) | null = null): number {
     let at = 0;
     this.#beganAt = -1;

@@ -124,7 +124,7 @@ export class ProtocolState {
     );
   }
 
-  /** Returns how many bytes are from PostgreSQL. The rest is an offer of the gate (OFFER-1). */
+  /** Returns how many bytes are from PostgreSQL. The rest is a state report of the gate (STATEREPORT-1). */
   fromServer(chunk: Buffer): number {
     return this.#fromServer.feed(chunk);
   }

@@ -96,7 +96,7 @@ export function withOrigin(
 export interface StartupInfo {
   readonly user: string;
   readonly database: string;
-  /** The client's edge accepts offers (OFFER-1). */
+  /** The client's edge accepts state reports (STATEREPORT-1). */
   readonly canMove: boolean;
   readonly clientCancelKey: string | null;
   /** Whether commits are asynchronous: the startup options set `synchronous_commit` below `on`. */

@@ -3,9 +3,9 @@
  *
  * - The client's bytes are buffered until PostgreSQL responds, so the client does not notice a gate that closes at once.
  * - A cancel request is sent to a gate at most once: a second one could cancel a later statement.
- * - LEFTGATE-1. A request that was in transit when its session left a gate is sent elsewhere only after that gate has closed the connection
- *   without a response, or another member is primary. A response means that the switchover was cancelled and the statement ran there: the
- *   client's connection is reset, and the outcome is unknown.
+ * - OLDGATE-1. A request that was in transit when its session moved from a gate is sent elsewhere only after that gate has closed the
+ *   connection without a response, or another member is primary. A response means that the switchover was cancelled and the statement ran
+ *   there: the client's connection is reset, and the outcome is unknown.
  */
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
@@ -26,7 +26,7 @@ import { isPrimaryOf, type SessionListener } from "./session-listener.ts";
 const connectTimeoutMs = 500;
 /** A new routing table ends the backoff. This limit is for a primary that returns without one. */
 const backoffMaxMs = 200;
-/** The time from the promotion until an early login must respond. A hundred sessions that resume at once share the primary's CPU. */
+/** The time from the promotion until a pre-promotion login must respond. A hundred sessions that resume at once share the primary's CPU. */
 const prePromotionLoginTimeoutMs = 3000;
 
 /** The session that a link connects. */
@@ -60,7 +60,7 @@ export class GateLink {
   #cancelReplica: Replica | null | undefined;
   /** A login at the next primary, before a switchover. */
   #prePromotionLogin: PrePromotionLogin | null = null;
-  /** LEFTGATE-1. The connection to the previous gate, or null if no earlier gate can still execute a request. */
+  /** OLDGATE-1. The connection to the previous gate, or null if no earlier gate can still execute a request. */
   #previousGate: Socket | null = null;
 
   constructor(owner: GateLinkOwner, listener: SessionListener<unknown>) {
@@ -92,7 +92,7 @@ export class GateLink {
     return this.#phase.kind === "closed";
   }
 
-  /** LEFTGATE-1. */
+  /** OLDGATE-1. Whether the previous gate may still execute a request. */
   get hasRequestInDoubt(): boolean {
     return this.#previousGate !== null;
   }
@@ -114,7 +114,7 @@ export class GateLink {
     this.connect(null, null);
   }
 
-  /** SESSIONMOVE-1. Leaves a gate that has offered a move, and uses the early login if there is one. */
+  /** SESSIONMOVE-1. Disconnects from a gate that has requested a move, and uses the pre-promotion login if there is one. */
   switchOver({ replica, socket }: GateTarget, move: SessionMove, hasRequestInTransit: boolean): void {
     if (hasRequestInTransit) this.#previousGate = socket;
     const withinMs = hasRequestInTransit ? this.#listener.holdMaxMs : undefined;
@@ -133,7 +133,7 @@ export class GateLink {
     move.beginWithPrePromotionLogin(pendingLogin);
   }
 
-  /** EARLY-1. */
+  /** PRELOGIN-1. Logs in at the target of a switchover while that is still a standby. */
   logInBeforePromotion(next: NextPrimary, login: Login, startup: Buffer): void {
     this.#closePrePromotionLogin();
     const socket = this.#dial(next.gate, next.region, () => pendingLogin.begin(startup));
@@ -292,7 +292,7 @@ export class GateLink {
       .on("close", () => this.#connectionLost(socket));
   }
 
-  /** An unused early login would occupy a connection of the next primary for as long as the client stays. */
+  /** An unused pre-promotion login would occupy a connection of the next primary for as long as the client stays. */
   #closePrePromotionLogin(): void {
     const pendingLogin = this.#prePromotionLogin;
     this.#prePromotionLogin = null;
@@ -306,7 +306,7 @@ export class GateLink {
       case "continues":
         return;
       case "failed":
-        // EARLY-2: a primary may accept what it refused as a standby.
+        // PRELOGIN-2: a primary may accept what it refused as a standby.
         if (step.isRetryable || move.usesPrePromotionLogin) return this.#connectionLost(socket);
         return this.#owner.connectFailed(retryLoop, step.because);
       case "ready": {

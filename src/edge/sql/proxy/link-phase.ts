@@ -43,7 +43,7 @@ export type LinkPhase =
   | (Attempt & { readonly kind: "dialing"; readonly timer: NodeJS.Timeout })
   /** The gate has the startup packet. PostgreSQL has not responded, or the session's state is being restored. */
   | (Attempt & { readonly kind: "starting"; readonly timer?: NodeJS.Timeout })
-  /** The session waits until the previous gate has closed (LEFTGATE-1), or for the routing table. */
+  /** The session waits until the previous gate has closed (OLDGATE-1), or for the routing table. */
   | (Attempt & { readonly kind: "restored"; readonly resume: () => void })
   | { readonly kind: "established"; readonly target: GateTarget }
   | { readonly kind: "closed" };

@@ -1,8 +1,8 @@
 /**
  * Decides whether a client's session at an edge can continue at another member, and starts that move.
  *
- * - SESSIONMOVE-1. Before a switchover the gate may offer the session's state (OFFER-1). The client then keeps its connection, and the bytes
- *   that PostgreSQL has not received go to the next primary. If that is impossible, the session ends as without an offer.
+ * - SESSIONMOVE-1. Before a switchover the gate may report the session's state (STATEREPORT-1). The client then keeps its connection, and
+ *   the bytes that PostgreSQL has not received go to the next primary. If that is impossible, the session ends as without a report.
  * - SESSIONMOVE-2. After a failover, a session continues only if the next primary has all acknowledged writes and the session's state is
  *   known: its gate has reported it and the client has sent nothing since, or `Continuity` has tracked it.
  * - SESSIONMOVE-3. The next member has all data that the session has read from the previous one.
@@ -47,7 +47,7 @@ export class SessionMover {
     this.#recorder = recorder;
   }
 
-  /** Handles an offer of the gate (SESSIONMOVE-1). Returns true if the session is now moving. */
+  /** Handles a state report of the gate (SESSIONMOVE-1). Returns true if the session is now moving. */
   handleStateReport(target: GateTarget, report: StateReport): boolean {
     // A recovery begins again when the gate closes this session.
     const mayMove = report.isMoveRequested && !this.#session.isRecovering;
@@ -63,7 +63,7 @@ export class SessionMover {
     return false;
   }
 
-  /** EARLY-1. A read-only client gets no early login, because it may continue at a replica. */
+  /** PRELOGIN-1. A read-only client gets no pre-promotion login, because it may continue at a replica. */
   #logInBeforePromotion(next: NextPrimary): void {
     const credentials = this.#recorder.loginCredentials(this.#session.startup, this.#storedKeyOf);
     if (credentials === null || this.#listener.replicaRouter !== null) return;

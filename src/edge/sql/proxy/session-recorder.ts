@@ -1,6 +1,6 @@
 /**
- * What an edge stores in order to move a client's session: its login, the gate's last offer, its prepared statements and its requests in
- * flight. An offer (`StateReport`) is the gate's snapshot of the session's state, and a move restores it on a new connection.
+ * What an edge stores in order to move a client's session: its login, the gate's last state report, its prepared statements and its
+ * requests in flight. A move restores the reported state on a new connection.
  */
 import { randomBytes } from "node:crypto";
 import type { RestorableState } from "../../../core/sql/move.ts";
@@ -36,7 +36,7 @@ export class SessionRecorder {
   #loginRecorder: LoginRecorder | null = new LoginRecorder();
   /** The recorded login, or null if it cannot be repeated. */
   #login: RecordedLogin | null = null;
-  /** The gate's last offer, or null if there is none. */
+  /** The gate's last state report, or null if there is none. */
   #stateReport: StateReport | null = null;
   /** The client has sent Terminate, or has closed its connection. */
   #isClientClosing = false;
@@ -75,7 +75,7 @@ export class SessionRecorder {
     return this.#login?.key ?? null;
   }
 
-  /** `isForwarded`: the bytes are forwarded now, so a Terminate takes effect. */
+  /** `retained`: the same bytes, valid after the call. `isForwarded`: the bytes are forwarded now, so a Terminate takes effect. */
   fromClient(bytes: Buffer, retained: Chunk, isForwarded: boolean): void {
     this.#loginRecorder?.fromClient(bytes);
     this.#protocol.fromClient(bytes);
@@ -88,7 +88,7 @@ export class SessionRecorder {
     return this.#protocol.awaitsOneRequest && this.resendBuffer.bufferedBytes > 0;
   }
 
-  /** Returns the part that is for the client. The rest is an offer of the gate (OFFER-1). */
+  /** Returns the part that is for the client. The rest is a state report of the gate (STATEREPORT-1). */
   fromServer(chunk: Buffer): Buffer {
     const responseBytes = this.#protocol.fromServer(chunk);
     const response = responseBytes === chunk.length ? chunk : chunk.subarray(0, responseBytes);
@@ -153,7 +153,7 @@ export class SessionRecorder {
     this.#stateReport = report;
   }
 
-  /** SESSIONMOVE-2. Returns null if the client has sent something since the last offer, or the session cannot move. */
+  /** SESSIONMOVE-2. Returns null if the client has sent something since the last state report, or the session cannot move. */
   moveIdle(startup: Buffer, storedKeyOf: (role: string) => Buffer | null): SessionMove | null {
     const report = this.#stateReport;
     if (report === null || !this.#protocol.isIdle || !this.resendBuffer.isIdleAfter(report.forwardedBytes))
@@ -161,7 +161,7 @@ export class SessionRecorder {
     return this.move(report, startup, storedKeyOf);
   }
 
-  /** Creates the move for an offer. Returns null, and changes nothing, if the session cannot move. */
+  /** Creates the move for a state report. Returns null, and changes nothing, if the session cannot move. */
   move(
     { forwardedBytes, state: restorable }: StateReport,
     startup: Buffer,

@@ -46,7 +46,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   /** The client's startup packet or cancel request. */
   startup: Buffer = Buffer.alloc(0);
   #isCancel = false;
-  /** The beginning of an offer whose rest has not arrived. */
+  /** The beginning of a state report whose rest has not arrived. */
   #partialStateReport: Buffer | null = null;
   /** Tracks the traffic in both directions for recovery after a failover. If null, bytes are relayed unchanged. */
   continuity: ContinuityLink | null = null;
@@ -293,7 +293,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     this.continuity = new ContinuityLink(session, this.#listener);
   }
 
-  /** Reassembles an offer of the gate, which may span several chunks (OFFER-1). */
+  /** Reassembles a state report of the gate, which may span several chunks (STATEREPORT-1). */
   #receiveStateReport(target: GateTarget, bytes: Buffer): void {
     const length = bytes.length < 5 ? Number.POSITIVE_INFINITY : 1 + bytes.readUInt32BE(1);
     this.#partialStateReport = bytes.length < length ? bytes : null;

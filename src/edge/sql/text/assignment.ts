@@ -56,7 +56,7 @@ export function setConfigCalls(tokens: readonly string[]): readonly SetConfigCal
     if (from !== undefined && wordOf(tokens[from - 1]) === "set_config")
       calls.push(parseCall(tokens, from, at));
   }
-  // A piece of dynamic SQL may end inside the call.
+  // A fragment of dynamic SQL may end inside the call.
   for (const from of open)
     if (wordOf(tokens[from - 1]) === "set_config") calls.push(parseCall(tokens, from, tokens.length));
   return calls;

@@ -27,7 +27,7 @@ export function tokenize(sql: string): readonly Tokenized[] | null {
   return last.statements;
 }
 
-/** The tokens of a piece of dynamic SQL, which may end anywhere. */
+/** The tokens of a fragment of dynamic SQL, which may end anywhere. */
 export function tokenizeFragment(sql: string): readonly Tokenized[] {
   return new Lexer(sql, false).statements;
 }
