@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import type { Client } from "pg";
 import type { SharingOrder } from "../src/adapters/postgres/active-active/sharing-thread.ts";
-import { sharingRole } from "../src/core/model/database/postgres.ts";
+import { activeActiveRole } from "../src/core/model/database/postgres.ts";
 import { programFile } from "../src/host/program-file.ts";
 import { installations, Lab, secrets } from "../test/adapters/postgres/lab.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
@@ -118,12 +118,12 @@ const threads = [west, east].map((lab, at) => {
     region: at === 0 ? "west" : "east",
     place: at + 1,
     tables: { shared_1: rule, shared_100: rule },
-    own: lab.wayIn("pg", "orders", sharingRole),
+    own: lab.wayIn("pg", "orders", activeActiveRole),
     admin: lab.wayIn("pg", "orders"),
     sources: [
       {
         region: at === 0 ? "east" : "west",
-        ways: [(at === 0 ? east : west).wayIn("pg", "orders", sharingRole)],
+        ways: [(at === 0 ? east : west).wayIn("pg", "orders", activeActiveRole)],
       },
     ],
   };

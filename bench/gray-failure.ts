@@ -16,7 +16,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { chanceFrom } from "../src/core/model/primitives/random.ts";
+import { seededRandom } from "../src/core/model/primitives/random.ts";
 import { benchFlags, refuse } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
 
@@ -38,7 +38,7 @@ for (const fault of faults)
   if (!kinds[fault]) refuse(`--faults takes errors, partial and slow, not ${fault}`);
 if (!(rate >= 1 && seconds > 10)) refuse("--rate is at least 1, and --seconds above 10");
 
-const chance = chanceFrom(1, "gray failure");
+const chance = seededRandom(1, "gray failure");
 const sick = new Set<string>();
 const root = mkdtempSync(join(tmpdir(), "hf-gray-"));
 const children: ChildProcess[] = [];

@@ -1,7 +1,7 @@
 /** The cases of `partial-outages`: conditions that must move nothing, and faults from public post-mortems. */
 import { dirname } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { chanceFrom } from "../../src/core/model/primitives/random.ts";
+import { seededRandom } from "../../src/core/model/primitives/random.ts";
 import { regionNames } from "../../src/lab/layout.ts";
 import { breakDisk } from "../../src/lab/net/disk.ts";
 import { cut } from "../../src/lab/scenarios/cut.ts";
@@ -34,7 +34,7 @@ export interface Round {
 
 /** Where the faults of services are, and most users enter. */
 export const faultyRegion = regionNames[0];
-const chance = chanceFrom(1, "partial outages");
+const chance = seededRandom(1, "partial outages");
 
 /** Runs statements in one session of the application. */
 export async function runSql(lab: Lab, ...statements: readonly string[]): Promise<void> {

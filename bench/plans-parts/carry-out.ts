@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import type { PlanCase } from "../../src/core/model/plan.ts";
 import { recordKeys } from "../../src/core/model/record.ts";
-import type { Run, RunAnswer, StepProgress } from "../../src/core/model/run.ts";
+import type { Run, RunResponse, StepProgress } from "../../src/core/model/run.ts";
 import { isOver } from "../../src/features/plans/decisions/run.ts";
 import { type Injection, inject } from "../../src/lab/faults.ts";
 import type { FiveRegions } from "./regions.ts";
@@ -54,7 +54,7 @@ export async function carryOut(
     if (question === "failed") console.log(`${step} has failed, and is tried again: ${because}`);
     const isDone =
       question === "person" || (question === "unknown" && regions.keys().includes(`${id}/${step}/${tries}`));
-    const said: RunAnswer = question === "approval" ? "approve" : isDone ? "done" : "again";
+    const said: RunResponse = question === "approval" ? "approve" : isDone ? "done" : "again";
     const isTaken = () => JSON.stringify(progress()[step]) !== JSON.stringify(asked);
     const body = { step, answer: said, by: "bench", why: "" };
     await send(regions, `POST /v1/runs/${id}`, body, signal).catch((error: unknown) => {

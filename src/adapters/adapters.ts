@@ -7,7 +7,7 @@ import { regionOfHost } from "../core/model/hosts.ts";
 import type { RegionName } from "../core/model/id.ts";
 import { etcdAttemptMs } from "../core/model/profile.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
-import type { ForeignRouter, Topology } from "../core/model/topology.ts";
+import type { ThirdPartyRouter, Topology } from "../core/model/topology.ts";
 import { accept } from "../core/traffic/accept.ts";
 import { canonicalJson } from "../core/traffic/canonical.ts";
 import { orderTargets, preferredRegions } from "../core/traffic/choose.ts";
@@ -244,7 +244,7 @@ export function adminSignerOf(secrets: SecretsDirectory): RecordSigner {
 /** A router that is not Holdfast's edge. The agent of its region sends it the routing tables. */
 export function openForeignRouter(
   topology: Topology,
-  router: ForeignRouter,
+  router: ThirdPartyRouter,
   secrets: Pick<SecretsDirectory, "verifyingKeys">,
 ): Router {
   switch (router.kind) {
@@ -276,7 +276,7 @@ export function openForeignRouter(
  */
 export async function prepareForeignRouter(
   topology: Topology,
-  router: ForeignRouter,
+  router: ThirdPartyRouter,
 ): Promise<{ readonly path: string; readonly outcome: "written" | "unchanged" }> {
   switch (router.kind) {
     case "haproxy": {

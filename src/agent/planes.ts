@@ -13,14 +13,14 @@ import type { Generation, StoreName } from "../core/model/id.ts";
 import type { EdgeFault } from "../core/model/review/fault.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { SignedTrust } from "../core/model/secrets.ts";
-import type { MoveTerms } from "../core/model/session.ts";
+import type { SessionMoveSettings } from "../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import type {
   PlaneInspection,
   PlaneKind,
   PlaneView,
   RoutersView,
-  TableMark,
+  TableIdentity,
 } from "../core/model/traffic/plane.ts";
 import type { ServiceTraffic } from "../core/model/traffic/traffic-failover.ts";
 import type { VersionInfo } from "../core/model/version.ts";
@@ -51,7 +51,7 @@ export interface Planes {
   /** Checks all planes, and corrects differences. Never rejects. */
   check(signal: AbortSignal): Promise<void>;
   /** Sends all planes what they need to move sessions of a data store. Never rejects. */
-  tellRoles(store: StoreName, terms: MoveTerms, signal: AbortSignal): Promise<void>;
+  tellRoles(store: StoreName, terms: SessionMoveSettings, signal: AbortSignal): Promise<void>;
   /** Reads the state of all planes, without changes. Never rejects. */
   view(signal: AbortSignal): Promise<RoutersView>;
   /** Name -> recent traffic, of those among the named planes that measure it and respond. Never rejects. */
@@ -302,11 +302,11 @@ function viewOf(plane: Watched, { sight, because }: Look, wanted: SignedTable | 
   return { ...told, state: "current", table, drift, because: "" };
 }
 
-function markOf({ epoch, generation, digest }: TableMark): TableMark {
+function markOf({ epoch, generation, digest }: TableIdentity): TableIdentity {
   return { epoch, generation, digest };
 }
 
 /** Negative: `a` is older (TABLE-1). */
-function compare(a: TableMark, b: TableMark): number {
+function compare(a: TableIdentity, b: TableIdentity): number {
   return a.epoch - b.epoch || a.generation - b.generation;
 }

@@ -3,7 +3,7 @@
 import type { AgentState } from "../core/machine/state.ts";
 import type { PlanCheck } from "../core/model/plan.ts";
 import type { StatusView } from "../core/model/status.ts";
-import { wholeDrain } from "../core/model/status.ts";
+import { fullDrain } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { createLossWatch } from "../features/plans/after-failover.ts";
 import { type Plans, startCatalog } from "../features/plans/catalog.ts";
@@ -53,7 +53,7 @@ export function startPlanning(runtime: Runtime, options: Options): Planning {
   const all = () => runs?.all() ?? [];
   const plans = startCatalog(runtime, {
     ...{ topology, region, view, runs: all, keep: parts.plans?.keep, incidents: () => readIncidents(parts) },
-    whyNoDrain: (name) => whyNoDrain(state(), name, wholeDrain)?.detail ?? "",
+    whyNoDrain: (name) => whyNoDrain(state(), name, fullDrain)?.detail ?? "",
     shortWithout: (status) => (left) => missingCapacity(topology, status.services, [left]),
   });
   const { expand } = plans;

@@ -6,7 +6,7 @@
  */
 
 import type { AgentState, DataStoreState } from "../core/machine/state.ts";
-import { hostOfCopy } from "../core/model/hosts.ts";
+import { hostOfMember } from "../core/model/hosts.ts";
 import type { Epoch, MemberName, StoreName } from "../core/model/id.ts";
 import type { InstantMs } from "../core/model/time.ts";
 import type { Topology } from "../core/model/topology.ts";
@@ -55,7 +55,7 @@ export function createReaders(
   const lookAt = async (state: AgentState, store: DataStoreState): Promise<void> => {
     const { dataStore, lease, member, local, tenure } = store;
     const primary = lease?.record.phase === "committed" ? lease.record.holder : null;
-    const told = primary === null ? undefined : state.agents[hostOfCopy(dataStore, primary) ?? ""];
+    const told = primary === null ? undefined : state.agents[hostOfMember(dataStore, primary) ?? ""];
     const position = told?.record.members[primary ?? ""]?.position;
     const before = heard.get(dataStore.name) ?? [];
     const { sight } = local;

@@ -13,7 +13,7 @@ import {
   servicesIn,
   shutdownBlockers,
 } from "../core/model/needed.ts";
-import { lostByChange } from "../core/model/planned-change.ts";
+import { lostBySwitchover } from "../core/model/planned-change.ts";
 import type { RunView } from "../core/model/run.ts";
 import { isHostScope, type Scope } from "../core/model/scope.ts";
 import type { RequestBody, StatusView } from "../core/model/status.ts";
@@ -58,7 +58,7 @@ export async function beginMaintenance(asked: Maintenance): Promise<void> {
   const refusal = whyNoMaintenance(view, request);
   if (refusal !== "") fail(refusal, exit.refused);
   for (const store of primariesIn(view, region))
-    for (const text of lostByChange(store)) print(`note: ${text}`);
+    for (const text of lostBySwitchover(store)) print(`note: ${text}`);
   const finish = await startPlan(asked, view, request);
   const servesNobody = movesNoRequests(view, region);
   let drainedAt = 0;
@@ -79,7 +79,7 @@ export async function beginMaintenance(asked: Maintenance): Promise<void> {
   const left = await waitOut(asked, (now) => remainingNeeds(now, asked));
   const store = await asked.storeNeeds();
   const because = [...left.map((need) => need.because), ...(store === "" ? [] : [store])];
-  const helpsAlone = because.length > 0 && store === "" && left.every(({ isCopy }) => isCopy);
+  const helpsAlone = because.length > 0 && store === "" && left.every(({ isWaivable }) => isWaivable);
   if (because.length > 0)
     fail(
       `${region} is in maintenance, but without its hosts ${because.join("; ")}${helpsAlone ? "; to allow that, run the same command with --alone before you switch them off: writes then do not pause, and no member can take over until the region is back" : ""}`,
@@ -109,7 +109,7 @@ export async function endMaintenance(asked: Maintenance, keepPrimaries: boolean)
     if (step.act.kind === "failback") {
       const { dataStore } = step.act;
       const stores = view.dataStores.filter(({ name }) => name === dataStore);
-      for (const text of stores.flatMap(lostByChange)) print(`note: ${text}`);
+      for (const text of stores.flatMap(lostBySwitchover)) print(`note: ${text}`);
       print(`handing ${dataStore} back`);
       const failure = await finish(step);
       const because = `${failure}; try again with: holdfast failback ${dataStore} --to ${step.act.toMember ?? region}`;
@@ -214,14 +214,14 @@ export async function move(connection: Connection, wish: Move, why: string): Pro
 }
 
 function remainingNeeds(view: StatusView, { region, alone }: Maintenance): readonly ShutdownBlocker[] {
-  const lacking = shutdownBlockers(view, region).filter(({ isCopy }) => !(alone && isCopy));
+  const lacking = shutdownBlockers(view, region).filter(({ isWaivable }) => !(alone && isWaivable));
   return [
     ...(lacking.length === 0 ? quorumStandbysIn(view, region) : lacking),
     ...servicesIn(view, region).map((service) => passing(`no other region can serve ${service}`)),
   ];
 }
 
-const passing = (because: string): ShutdownBlocker => ({ because, isLasting: false });
+const passing = (because: string): ShutdownBlocker => ({ because, isPermanent: false });
 
 /** Polls the status until no need is left that may pass, or until the timeout. Returns the remaining needs. */
 async function waitOut(asked: Maintenance, needsIn: (view: StatusView) => readonly ShutdownBlocker[]) {
@@ -229,7 +229,7 @@ async function waitOut(asked: Maintenance, needsIn: (view: StatusView) => readon
   for (const until = performance.now() + asked.timeoutMs; ; await sleep(everyMs)) {
     const view = await orNotYet(asked.connection.ask((client) => client.status()));
     const needs = view === null ? [passing("no agent answers")] : needsIn(view);
-    if (until < performance.now() || needs.every(({ isLasting }) => isLasting)) return needs;
+    if (until < performance.now() || needs.every(({ isPermanent }) => isPermanent)) return needs;
     tell(`waiting: ${needs.map(({ because }) => because).join("; ")}`);
   }
 }

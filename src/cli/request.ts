@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
 import { hostOf } from "../core/model/hosts.ts";
-import { lostByChange } from "../core/model/planned-change.ts";
+import { lostBySwitchover } from "../core/model/planned-change.ts";
 import type { RequestRecord } from "../core/model/record.ts";
 import type { RequestBody } from "../core/model/status.ts";
 import { targetName } from "../core/model/survival.ts";
@@ -57,7 +57,7 @@ export function withRequestOptions(command: Command, reason = "reason, recorded 
 export async function warnOfLoss(dataStore: string, connection: Connection): Promise<void> {
   const view = await connection.ask((client) => client.status()).catch(() => null);
   const store = view?.dataStores.find(({ name }) => name === dataStore);
-  for (const text of store ? lostByChange(store) : []) process.stderr.write(`note: ${text}\n`);
+  for (const text of store ? lostBySwitchover(store) : []) process.stderr.write(`note: ${text}\n`);
 }
 
 /** Longest time that a command follows its request. Agents wait for a standby for a minute, and the change takes a second or two. */

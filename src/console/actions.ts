@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import type { ProposalView } from "../core/model/access/users.ts";
-import { lostByChange } from "../core/model/planned-change.ts";
+import { lostBySwitchover } from "../core/model/planned-change.ts";
 import { describeNames } from "../core/model/primitives/describe.ts";
 import type { RequestRecord } from "../core/model/record.ts";
 import {
@@ -46,7 +46,7 @@ export function switchover(store: DataStoreView, region: string): Action {
 
 /** What a planned change of their primaries keeps, and what not. */
 export function preservedBy(...stores: readonly DataStoreView[]): VNode | string {
-  const lost = stores.flatMap(lostByChange);
+  const lost = stores.flatMap(lostBySwitchover);
   if (lost.length === 0) return "No write is lost and no request fails.";
   return html`<b>Lost or left behind:</b> ${lost.join("; ")}.`;
 }

@@ -2,12 +2,12 @@
 import type { VNode } from "preact";
 import { describeSpan } from "../core/model/primitives/describe.ts";
 import type { CheckSlot, CheckView, DependencyView } from "../core/model/review/checks.ts";
-import type { JourneyView } from "../core/model/status.ts";
+import type { SyntheticCheckView } from "../core/model/status.ts";
 import { StatusIcon } from "./components.ts";
 import { html } from "./html.ts";
 
 export function Checks(props: {
-  readonly journeys: readonly JourneyView[];
+  readonly journeys: readonly SyntheticCheckView[];
   readonly dependencies: readonly DependencyView[];
   /** Of this service. */
   readonly history: readonly CheckView[];

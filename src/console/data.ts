@@ -11,10 +11,10 @@ import { memberDiagnostics } from "../core/model/member-diagnostic.ts";
 import { describeSize, describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
 import type { RecentView } from "../core/model/review/recent.ts";
 import {
-  copiesOf,
   type DataStoreView,
   hostViews,
   type MemberView,
+  memberAndWalCopyViews,
   type StatusView,
 } from "../core/model/status.ts";
 import { survivalText, targetName } from "../core/model/survival.ts";
@@ -58,7 +58,7 @@ function Store(props: {
     ${takeover && !store.survival && html`<p class="quiet">If ${primary?.region} fails now, ${withoutCommand(takeover.text)}.</p>`}
     <table class="rows">
       <thead><tr><th>Member</th><th>State</th><th class="n">Behind</th><th class="n">Disk free</th><th><span class="hidden">Act</span></th></tr></thead>
-      <tbody>${copiesOf(store).map((member) => html`<${Member} key=${member.name} store=${store} member=${member} isHeard=${heard.includes(hostOf(member))} />`)}</tbody>
+      <tbody>${memberAndWalCopyViews(store).map((member) => html`<${Member} key=${member.name} store=${store} member=${member} isHeard=${heard.includes(hostOf(member))} />`)}</tbody>
     </table>
     ${archives.map((one) => one.dataStore === name && html`<${Archive} key=${one.place} archive=${one} />`)}
     ${isPending && html`<p class="buttons"><${ActionButton} act=${() => restart(store)}>Restart one after the other\u2026<//></p>`}

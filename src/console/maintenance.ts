@@ -47,7 +47,8 @@ const triesMax = 30;
 /** Null: nothing is left to allow, or it would not help. */
 export function allowAloneAction(view: StatusView, region: string, drain: DrainView): Action | null {
   const needs = shutdownBlockers(view, region);
-  if (drain.maintenance?.alone || needs.length === 0 || !needs.every(({ isCopy }) => isCopy)) return null;
+  if (drain.maintenance?.alone || needs.length === 0 || !needs.every(({ isWaivable }) => isWaivable))
+    return null;
   return {
     title: `Continue writes without the standby in ${region}`,
     effect: html`<p>Without the hosts of ${region}, ${needs.map(({ because }) => because).join("; ")}.</p>

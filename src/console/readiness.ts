@@ -1,10 +1,10 @@
 /** What each failure would bring now, and what would make it less, or show that it is so. */
 import type { VNode } from "preact";
 import {
+  alreadyLostSuffix,
   type Forecast,
   type Grade,
   gradeText,
-  lostAlready,
   type ReadinessView,
 } from "../core/model/review/readiness.ts";
 import { Card, Command, StatusIcon, type Tone } from "./components.ts";
@@ -15,7 +15,7 @@ const tones: Readonly<Record<Grade, Tone>> = { proven: "good", unproven: "warn",
 
 /** The grade of a region that is already lost says nothing, so the console shows the loss instead. */
 function markOf({ grade, text }: Forecast): VNode {
-  return text.endsWith(lostAlready)
+  return text.endsWith(alreadyLostSuffix)
     ? html`<${StatusIcon} tone="bad" title="lost" />`
     : html`<${StatusIcon} tone=${tones[grade]} title=${grade} />`;
 }

@@ -3,7 +3,12 @@
 import type { VNode } from "preact";
 import { livenessOf } from "../core/model/liveness.ts";
 import { describeNames, describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
-import { copiesOf, type MemberView, type RegionView, type StatusView } from "../core/model/status.ts";
+import {
+  type MemberView,
+  memberAndWalCopyViews,
+  type RegionView,
+  type StatusView,
+} from "../core/model/status.ts";
 import { ActionButton, openAction } from "./action-dialog.ts";
 import { drain, undrain } from "./actions.ts";
 import { ageOf, StatusIcon, type Tone, useSeconds } from "./components.ts";
@@ -100,7 +105,7 @@ function partOf({ dataStores }: StatusView, region: RegionView): string {
 
 function isAiling({ dataStores }: StatusView, { name }: RegionView): boolean {
   const isWell = (one: MemberView) => (one.role === "primary" || one.streaming) && one.disk === undefined;
-  return dataStores.flatMap(copiesOf).some((one) => one.region === name && !isWell(one));
+  return dataStores.flatMap(memberAndWalCopyViews).some((one) => one.region === name && !isWell(one));
 }
 
 function agentText(region: RegionView, oldMs: number): { readonly tone: Tone; readonly text: string } {

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import type { PlanView } from "../core/model/plan.ts";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
-import type { RunAnswer, RunStepView, RunSummary, RunView } from "../core/model/run.ts";
+import type { RunResponse, RunStepView, RunSummary, RunView } from "../core/model/run.ts";
 import { isWaiting } from "../features/plans/decisions/answers.ts";
 import { stepsIn } from "../features/plans/decisions/page.ts";
 import { askedText } from "../features/plans/decisions/run-view.ts";
@@ -31,7 +31,7 @@ export function startAction(plan: PlanView): Action {
   };
 }
 
-const verbs: Readonly<Record<RunAnswer, string>> = {
+const verbs: Readonly<Record<RunResponse, string>> = {
   done: "It is done",
   approve: "Approve",
   again: "Try again",
@@ -40,7 +40,7 @@ const verbs: Readonly<Record<RunAnswer, string>> = {
   stop: "Stop here",
 };
 
-const effects: Readonly<Record<RunAnswer, string>> = {
+const effects: Readonly<Record<RunResponse, string>> = {
   done: "The plan continues.",
   approve: "The plan continues.",
   again: "The step is retried, and then the plan continues.",
@@ -52,7 +52,7 @@ const effects: Readonly<Record<RunAnswer, string>> = {
 export function answerAction(
   { id, plan }: Pick<RunView, "id" | "plan">,
   step: RunStepView,
-  answer: RunAnswer,
+  answer: RunResponse,
 ): Action {
   return {
     title: `${verbs[answer]}: ${answer === "undo" || answer === "stop" ? plan : step.text}`,

@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { ChecksView, CheckView, DependencyView } from "../core/model/review/checks.ts";
-import type { JourneyView, ServiceView, StatusView } from "../core/model/status.ts";
+import type { ServiceView, StatusView, SyntheticCheckView } from "../core/model/status.ts";
 import type { ClientResults } from "../core/model/traffic/traffic-failover.ts";
 import { describeResults } from "../core/review/conditions/traffic.ts";
 import { openAction } from "./action-dialog.ts";
@@ -74,7 +74,7 @@ function ofService<T extends { readonly service: string }>(
 
 const Row = memo(function ServiceRow(props: {
   readonly service: ServiceView;
-  readonly journeys: readonly JourneyView[];
+  readonly journeys: readonly SyntheticCheckView[];
   readonly dependencies: readonly DependencyView[];
   readonly history: readonly CheckView[];
   readonly results: readonly ClientResults[];

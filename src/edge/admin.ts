@@ -10,7 +10,7 @@ import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { z } from "zod";
 import { edgeFaultMs } from "../core/model/review/fault.ts";
-import type { MoveTerms } from "../core/model/session.ts";
+import type { SessionMoveSettings } from "../core/model/session.ts";
 import type { Address } from "../core/model/topology.ts";
 import type { PeerLink } from "../core/traffic/distance/link-health.ts";
 import { monotonicNow } from "../host/monotonic.ts";
@@ -43,7 +43,7 @@ export interface AdminContext {
   state(): Promise<unknown>;
   traffic(): Promise<unknown>;
   /** Stores the roles of a data store with their password hashes, as PostgreSQL keeps them (LOGIN-1). */
-  setRoles(store: string, roleKeys: MoveTerms): void;
+  setRoles(store: string, roleKeys: SessionMoveSettings): void;
   inject(fault: TimedFault): void;
   /** In the Prometheus text format. */
   metrics(): Promise<string>;

@@ -8,10 +8,10 @@ import type {
   ArchivePolicy,
   ControlStore,
   DataStore,
-  JourneyStep,
   Objectives,
   PolicyMode,
   Region,
+  SyntheticCheckStep,
 } from "../core/model/topology.ts";
 import type { ServiceRules } from "../core/model/traffic/rules.ts";
 
@@ -45,7 +45,7 @@ export interface Composition {
   readonly healthPath?: string;
   readonly rules?: Partial<ServiceRules>;
   /** Steps of the journey; absent: no journey. */
-  readonly journey?: readonly JourneyStep[];
+  readonly journey?: readonly SyntheticCheckStep[];
   /** In the order of the failover plan and of preference. */
   readonly regions: readonly ComposedRegion[];
   /** A domain that leads to the service. The edges with a `dnsPort` answer for it. */

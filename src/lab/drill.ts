@@ -1,7 +1,7 @@
 /** The driver of the drills of demo and lab, and its steps: faults, planned changes of primary, and the wait for full redundancy. */
 import { randomUUID } from "node:crypto";
 import { hostOf } from "../core/model/hosts.ts";
-import type { CopyRef, LeaseRecord } from "../core/model/record.ts";
+import type { LeaseRecord, MemberRef } from "../core/model/record.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import { regionOf, type Topology } from "../core/model/topology.ts";
 import { votersOf } from "../core/model/voters.ts";
@@ -263,7 +263,7 @@ export function untilRedundant(
         // Commits do not wait for a standby in the primary's own region.
         const { standbys, followers = [] } = lease.durable;
         const home = regionOf(store, lease.holder);
-        const isNear = ({ member }: CopyRef) => regionOf(store, member) === home;
+        const isNear = ({ member }: MemberRef) => regionOf(store, member) === home;
         const published = [...standbys, ...followers.filter(isNear)];
         const routed = votersOf(topology).every(
           (region) => (agents.get(region)?.applied ?? 0) >= (table?.table.generation ?? 1),

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { loadOrMakeSecrets } from "../adapters/adapters.ts";
-import { sharingRole } from "../core/model/database/postgres.ts";
+import { activeActiveRole } from "../core/model/database/postgres.ts";
 import { compileLayout, layOut } from "./layout.ts";
 import { asAdmin, openSession } from "./sql-session.ts";
 import { prepareDirectories, World } from "./world.ts";
@@ -74,8 +74,8 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
   };
   /** Other regions read with this role. */
   const cut = async (region: string, isCut: boolean) => {
-    await asAdmin(world, region, `alter role ${sharingRole} ${isCut ? "nologin" : "login"}`);
-    const sessions = `select pg_terminate_backend(pid, 5000) from pg_stat_activity where usename = '${sharingRole}'`;
+    await asAdmin(world, region, `alter role ${activeActiveRole} ${isCut ? "nologin" : "login"}`);
+    const sessions = `select pg_terminate_backend(pid, 5000) from pg_stat_activity where usename = '${activeActiveRole}'`;
     if (isCut) await asAdmin(world, region, sessions);
   };
   try {

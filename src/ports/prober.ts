@@ -1,7 +1,7 @@
 /** Port for health checks: each probe gives one sample. */
 
 import type { SpanMs, WallMs } from "../core/model/time.ts";
-import type { JourneyStep } from "../core/model/topology.ts";
+import type { SyntheticCheckStep } from "../core/model/topology.ts";
 import type { RegionalGroup } from "../core/model/traffic/instances.ts";
 
 export interface Sample {
@@ -23,7 +23,7 @@ export interface Prober {
   /** Runs all steps in order through the edge at `base`. With `group`: at a healthy one of its instances. */
   journey(
     base: string,
-    steps: readonly JourneyStep[],
+    steps: readonly SyntheticCheckStep[],
     timeoutMs: SpanMs,
     group?: RegionalGroup,
   ): Promise<Sample>;

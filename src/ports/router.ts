@@ -4,7 +4,7 @@ import type { Epoch, Generation, MemberName, RegionName, StoreName } from "../co
 import type { EdgeFault } from "../core/model/review/fault.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { SignedTrust } from "../core/model/secrets.ts";
-import type { MoveTerms, NextPrimary, SessionInfo } from "../core/model/session.ts";
+import type { NextPrimary, SessionInfo, SessionMoveSettings } from "../core/model/session.ts";
 import type { InstantMs } from "../core/model/time.ts";
 import type { Capabilities, GateMode, PlaneInspection, TrafficCounts } from "../core/model/traffic/plane.ts";
 import type { ServiceTraffic } from "../core/model/traffic/traffic-failover.ts";
@@ -34,7 +34,7 @@ export interface Router {
   /** For our own edges: sets the fault of a drill. Rejects unless the edge has accepted it. */
   inject?(fault: EdgeFault, signal: AbortSignal): Promise<void>;
   /** Absent: it serves no SQL clients. */
-  knowRoles?(store: StoreName, terms: MoveTerms, signal: AbortSignal): Promise<void>;
+  knowRoles?(store: StoreName, terms: SessionMoveSettings, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
 }
 

@@ -1,7 +1,7 @@
 /** The shapes of simulated worlds: the number of regions, members and voters, and the settings of the data store. */
 
 import type { StoragePolicy } from "../core/model/database/storage.ts";
-import { hostOf, placeOf, regionOfHost } from "../core/model/hosts.ts";
+import { hostLocationOf, hostOf, regionOfHost } from "../core/model/hosts.ts";
 import { type LeaseProfile, leaseProfiles, type ProfileName } from "../core/model/profile.ts";
 import type { DataStore, PolicyMode, Topology } from "../core/model/topology.ts";
 import { votersOf } from "../core/model/voters.ts";
@@ -109,7 +109,7 @@ export function topologyOf(shape: Shape): Topology {
     agent: { host: name, port: 7000 },
     ...(shape.layout && { hosts: hostsFor(name, shape.layout[index] ?? "") }),
   }));
-  const on = (hostName: string) => placeOf({ region: regionOfHost({ regions }, hostName), hostName });
+  const on = (hostName: string) => hostLocationOf({ region: regionOfHost({ regions }, hostName), hostName });
   const bystanders = Array.from({ length: shape.bystanders ?? 0 }, (_, index) => ({
     name: `bystander-${index + 1}`,
     jurisdiction: "here",

@@ -5,11 +5,11 @@ import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import { startSyntheticChecks } from "../../src/agent/checks/synthetic-checks.ts";
-import type { Journey, Topology } from "../../src/core/model/topology.ts";
+import type { SyntheticCheck, Topology } from "../../src/core/model/topology.ts";
 import { timedRuntime } from "../runtime/runtimes.ts";
 import { threeRegions } from "./three-regions.ts";
 
-function journey(name: string, method: string, everyMs: number): Journey {
+function journey(name: string, method: string, everyMs: number): SyntheticCheck {
   const steps = [{ method, path: "/", headers: {}, body: null, expectStatus: 200 }];
   return { name, everyMs, timeoutMs: 100, steps };
 }

@@ -45,20 +45,22 @@ const needs = (view: StatusView, scope: string) =>
 test("a host is not its region, even with the same name", () => {
   const view = viewOf("west-b", "west");
   assert.deepEqual(needs(view, "west:west"), []);
-  assert.deepEqual(needs(view, "west"), [{ isLasting: false, primaryOf: "db" }]);
+  assert.deepEqual(needs(view, "west"), [{ isPermanent: false, primaryOf: "db" }]);
   assert.ok(maintenanceOf(view, "west:west"));
   assert.equal(maintenanceOf(view, "west"), undefined);
 });
 
 test("a standby in another region does not replace the last neighbour", () => {
-  assert.deepEqual(needs(viewOf("west", "west-b"), "west:west-c"), [{ isLasting: false, isCopy: true }]);
+  assert.deepEqual(needs(viewOf("west", "west-b"), "west:west-c"), [
+    { isPermanent: false, isWaivable: true },
+  ]);
   assert.deepEqual(needs(viewOf("west", "", ["west", "west-b"]), "west:west-b"), [
-    { isLasting: true, isCopy: true },
+    { isPermanent: true, isWaivable: true },
   ]);
 });
 
 test("three hosts of one region are one vote", () => {
-  assert.deepEqual(needs(viewOf("west", "north"), "east"), [{ isLasting: false }]);
+  assert.deepEqual(needs(viewOf("west", "north"), "east"), [{ isPermanent: false }]);
   assert.deepEqual(needs(viewOf("west", "north"), "west:west-c"), []);
 });
 

@@ -42,7 +42,7 @@ export const hostMutants = [
   {
     name: "hosts: a follower counts as a synchronous standby in the proof",
     file: "decide/proof.ts",
-    find: " && isPublished(lease, copy.member) &&",
+    find: " && isPublished(lease, entry.member) &&",
     replace: " &&",
   },
   {
@@ -72,7 +72,7 @@ export const hostMutants = [
   {
     name: "hosts: a copy below the RPO position takes over",
     file: "decide/within-rpo.ts",
-    find: " || memberCopy.position < rpo.position",
+    find: " || candidate.position < rpo.position",
     plan: "survive3-only-the-lagging-follower-is-left.json",
     replace: "",
   },
@@ -85,7 +85,7 @@ export const hostMutants = [
   {
     name: "hosts: writes are lost without waiting for late hosts",
     file: "decide/claim.ts",
-    find: "facts.rpoFrom",
+    find: "facts.lossAllowedAt",
     replace: "facts.leaseEndedAt",
   },
   {
@@ -97,8 +97,8 @@ export const hostMutants = [
   {
     name: "hosts: a neighbour does not fetch the commits that it has missed",
     file: "machine/claiming.ts",
-    find: "rank(localCopy) < rank(copy)",
-    replace: "rank(localCopy) < 0",
+    find: "rank(localMember) < rank(sealed)",
+    replace: "rank(localMember) < 0",
   },
   {
     name: "hosts: a late renewal counts from its arrival",
@@ -133,7 +133,7 @@ export const hostMutants = [
   {
     name: "hosts: a new standby copies across regions",
     file: "machine/follow-primary.ts",
-    find: "...(neighbour && { neighbour }),",
+    find: "...(seedSource && { neighbour: seedSource }),",
     replace: "",
   },
 ].map((mutant) => ({ ...mutant, trap: 0, firstSeed: firstHostSeed }));

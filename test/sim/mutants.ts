@@ -29,7 +29,7 @@ export const mutants: readonly Mutant[] = [
     also: [
       {
         file: "machine/guards.ts",
-        find: "return (oldestUnreplicated?.[0] ?? holderState.trackedAt) + bound.maxMs / 2;",
+        find: "return (oldestUnreplicated?.[0] ?? walSampledAt(holderState)) + bound.maxMs / 2;",
         replace: "return Number.POSITIVE_INFINITY;",
       },
     ],
@@ -73,9 +73,9 @@ export const mutants: readonly Mutant[] = [
     name: "the last primary may always come back",
     trap: 6,
     file: "decide/proof.ts",
-    find: "if (candidateCopy.position < requiredPosition(lease))\n    return {",
+    find: "if (sealedCandidate.position < requiredPosition(lease))\n    return {",
     replace:
-      "if (candidateCopy.position < requiredPosition(lease) && lease.primary?.member !== candidate)\n    return {",
+      "if (sealedCandidate.position < requiredPosition(lease) && lease.primary?.member !== candidate)\n    return {",
     also: [
       {
         file: "decide/proof.ts",
@@ -88,9 +88,9 @@ export const mutants: readonly Mutant[] = [
     name: "a claim erases the primary before",
     trap: 7,
     file: "machine/claiming.ts",
-    find: "    renewal: 0,\n    basis,\n",
+    find: "    renewal: 0,\n    basis: sealRevision,\n",
     replace:
-      "    renewal: 0,\n    basis,\n    primary: { member, incarnation: inspection?.incarnation ?? '', epoch: decision.epoch },\n    durable: { ...lease.record.durable, acknowledgements: 0, standbys: [] },\n",
+      "    renewal: 0,\n    basis: sealRevision,\n    primary: { member, incarnation: inspection?.incarnation ?? '', epoch: decision.epoch },\n    durable: { ...lease.record.durable, acknowledgements: 0, standbys: [] },\n",
   },
   {
     name: "a write without an answer is taken for refused",
@@ -339,15 +339,15 @@ export const mutants: readonly Mutant[] = [
     name: "a seal of another time counts",
     trap: 0,
     file: "decide/proof.ts",
-    find: "if (report.seal?.basis !== basis) return;",
-    replace: "if (!report.seal || !basis) return;",
+    find: "if (!isSealedAt(report, sealRevision)) return;",
+    replace: "if (!report.seal || !sealRevision) return;",
   },
   {
     name: "a copy need not be sealed",
     trap: 0,
     file: "decide/proof.ts",
-    find: "if (report.seal?.basis !== basis) return;",
-    replace: "if (!basis) return;",
+    find: "if (!isSealedAt(report, sealRevision)) return;",
+    replace: "if (!sealRevision) return;",
     also: [
       {
         file: "decide/proof.ts",
@@ -356,8 +356,8 @@ export const mutants: readonly Mutant[] = [
       },
       {
         file: "decide/proof.ts",
-        find: "  copies.push({ member, position: report.seal.position });",
-        replace: "copies.push({ member, position: report.position });",
+        find: "  members.push({ member, position: report.seal.position });",
+        replace: "members.push({ member, position: report.position });",
       },
     ],
   },
@@ -370,9 +370,9 @@ export const mutants: readonly Mutant[] = [
     also: [
       {
         file: "decide/proof.ts",
-        find: "if (candidateCopy.position < requiredPosition(lease))\n    return {",
+        find: "if (sealedCandidate.position < requiredPosition(lease))\n    return {",
         replace:
-          "if (candidateCopy.position < requiredPosition(lease) && !lease.durable.final)\n    return {",
+          "if (sealedCandidate.position < requiredPosition(lease) && !lease.durable.final)\n    return {",
       },
     ],
   },
@@ -409,15 +409,15 @@ export const mutants: readonly Mutant[] = [
     name: "one copy fewer is proof enough",
     trap: 0,
     file: "decide/proof.ts",
-    find: "const needed = copiesNeeded(lease.durable);",
-    replace: "const needed = Math.max(1, copiesNeeded(lease.durable) - 1);",
+    find: "const needed = sealsNeeded(lease.durable);",
+    replace: "const needed = Math.max(1, sealsNeeded(lease.durable) - 1);",
   },
   {
     name: "any of the sealed copies may lead, not the furthest",
     trap: 0,
     file: "decide/proof.ts",
-    find: "copy.position <= candidateCopy.position && isPublished(lease, copy.member)",
-    replace: "isPublished(lease, copy.member)",
+    find: "entry.position <= sealedCandidate.position && isPublished(lease, entry.member)",
+    replace: "isPublished(lease, entry.member)",
     also: [
       {
         file: "model/promotion.ts",
@@ -445,8 +445,8 @@ export const mutants: readonly Mutant[] = [
     name: "an asynchronous copy is trusted below the published position",
     trap: 0,
     file: "decide/proof.ts",
-    find: "if (candidateCopy.position < requiredPosition(lease))\n    return {",
-    replace: "if (!asynchronous && candidateCopy.position < requiredPosition(lease))\n    return {",
+    find: "if (sealedCandidate.position < requiredPosition(lease))\n    return {",
+    replace: "if (!asynchronous && sealedCandidate.position < requiredPosition(lease))\n    return {",
   },
   {
     name: "a region that the rows may not be in may lead",
@@ -554,17 +554,17 @@ export const mutants: readonly Mutant[] = [
     name: "a gate that was left open stays open for the next epoch",
     trap: 0,
     file: "machine/holder.ts",
-    find: `  orderGate(context, draft, "closed");\n  if (needsInitialization(record)`,
+    find: `  sendGateMode(context, draft, "closed");\n  if (needsInitialization(record)`,
     replace: "  if (needsInitialization(record)",
     // An order for the next epoch ends what the last one had let in, whatever it is.
-    also: [{ file: "machine/holder.ts", find: `    orderGate(context, draft, "login");\n`, replace: "" }],
+    also: [{ file: "machine/holder.ts", find: `    sendGateMode(context, draft, "login");\n`, replace: "" }],
   },
   {
     name: "while its commit is on its way a writer is open to all",
     trap: 0,
     file: "machine/holder.ts",
-    find: `orderGate(context, draft, "login");`,
-    replace: `orderGate(context, draft, "open");`,
+    find: `sendGateMode(context, draft, "login");`,
+    replace: `sendGateMode(context, draft, "open");`,
   },
   {
     name: "the gate opens before the epoch is committed",
@@ -576,7 +576,8 @@ export const mutants: readonly Mutant[] = [
       {
         file: "machine/holder.ts",
         find: "  renewIfDue(context, draft);\n  if (holderState.renewedAt",
-        replace: "  orderGate(context, draft);\n  renewIfDue(context, draft);\n  if (holderState.renewedAt",
+        replace:
+          "  sendGateMode(context, draft);\n  renewIfDue(context, draft);\n  if (holderState.renewedAt",
       },
     ],
   },
@@ -612,7 +613,7 @@ export const mutants: readonly Mutant[] = [
     name: "a copy that was promoted itself is taken for a part of the other",
     trap: 0,
     file: "machine/follow-primary.ts",
-    find: "  if (inspection.floor > claim.primaryEpoch) return null;\n",
+    find: "  if (diskEpochOf(inspection) > claim.primaryEpoch) return null;\n",
     replace: "",
   },
   {
@@ -692,13 +693,13 @@ export const mutants: readonly Mutant[] = [
     name: "the copy of the WAL is given up with the end that only it has",
     trap: 0,
     file: "decide/proof.ts",
-    find: "if (source === undefined || position < source.position) return copies;",
-    replace: "if (source === undefined) return copies;",
+    find: "if (source === undefined || position < source.position) return members;",
+    replace: "if (source === undefined) return members;",
     also: [
       {
         file: "machine/claiming.ts",
-        find: "position: source.position } as const;",
-        replace: "position: inspection.position } as const;",
+        find: "position: source.position,",
+        replace: "position: inspection.position,",
       },
     ],
   },
@@ -714,7 +715,7 @@ export const mutants: readonly Mutant[] = [
     name: "nobody takes over what only the copy of the WAL has",
     trap: 0,
     file: "machine/claiming.ts",
-    find: "if (fetchMissingWal(context, draft, lease, basis)) return;",
+    find: "if (fetchMissingWal(context, draft, lease, sealRevision)) return;",
     replace: "",
   },
   // ------------------------------------------------------------------ stalled and slow storage

@@ -4,11 +4,11 @@ import type { StoreName } from "../../core/model/id.ts";
 import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { SignedTable } from "../../core/model/routing.ts";
 import type { SignedTrust } from "../../core/model/secrets.ts";
-import type { MoveTerms } from "../../core/model/session.ts";
+import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type {
   Capabilities,
   PlaneInspection,
-  TableMark,
+  TableIdentity,
   TrafficCounts,
 } from "../../core/model/traffic/plane.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
@@ -68,7 +68,7 @@ export class EdgeRouter implements Router {
       reads = [],
       certificates = [],
     } = body as Partial<Pick<VersionInfo, "version" | "reads">> & {
-      readonly table: TableMark | null;
+      readonly table: TableIdentity | null;
       readonly certificates?: readonly { readonly certFile: string; readonly notAfter: string | null }[];
     };
     const ends = certificates.flatMap(({ certFile, notAfter }) =>
@@ -99,7 +99,7 @@ export class EdgeRouter implements Router {
   }
 
   /** An edge of an older version does not know this call, and moves no sessions. */
-  async knowRoles(dataStore: StoreName, terms: MoveTerms, signal: AbortSignal): Promise<void> {
+  async knowRoles(dataStore: StoreName, terms: SessionMoveSettings, signal: AbortSignal): Promise<void> {
     await this.#client.call("POST", "/v1/roles", { dataStore, ...terms }, signal);
   }
 

@@ -1,13 +1,13 @@
 /** Writes the files that HAProxy needs before its start: the configuration from a topology, the map and the server states. */
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
-import type { ForeignRouter, Topology } from "../../core/model/topology.ts";
+import type { ThirdPartyRouter, Topology } from "../../core/model/topology.ts";
 import { loadFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
 import { mapText } from "./haproxy-router.ts";
 import { configText, type HaproxyLayout, mapPathOf, slotsOf, socketPathOf, statePathOf } from "./layout.ts";
 
 /** A layout with slots for every target that a table of this topology may name. */
-export function layoutFor(topology: Topology, router: ForeignRouter): HaproxyLayout {
+export function layoutFor(topology: Topology, router: ThirdPartyRouter): HaproxyLayout {
   return {
     name: router.name,
     region: router.region,

@@ -19,7 +19,7 @@ import type { ReadinessView } from "../../core/model/review/readiness.ts";
 import type { ReviewBody, ReviewView } from "../../core/model/review/review.ts";
 import type { TrendsView } from "../../core/model/review/trends.ts";
 import type { TopologyBody, TopologyView } from "../../core/model/rollout.ts";
-import type { AnswerBody, RunBody, RunView } from "../../core/model/run.ts";
+import type { RunBody, RunResponseBody, RunView } from "../../core/model/run.ts";
 import type { CertificateRequest, HostSecrets, SecretsBody, SecretsView } from "../../core/model/secrets.ts";
 import type { MemberSessions } from "../../core/model/session.ts";
 import type { DrainBody, LevelBody, Problem, RequestBody, StatusView } from "../../core/model/status.ts";
@@ -183,7 +183,7 @@ export class AgentClient {
     this.#call<RunView>("POST", "/v1/runs", body, { "idempotency-key": idempotencyKey });
 
   /** Sent twice, it is refused the second time. */
-  readonly answerRun = (id: string, body: AnswerBody) =>
+  readonly answerRun = (id: string, body: RunResponseBody) =>
     this.#call<RunView>("POST", `/v1/runs/${encodeURIComponent(id)}`, body);
 
   readonly trends = () => this.#call<TrendsView>("GET", "/v1/trends");

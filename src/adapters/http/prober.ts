@@ -6,7 +6,7 @@
 import type { ClientRequest } from "node:http";
 import { get as getByTls } from "node:https";
 import type { SpanMs } from "../../core/model/time.ts";
-import type { JourneyStep } from "../../core/model/topology.ts";
+import type { SyntheticCheckStep } from "../../core/model/topology.ts";
 import { isHealthyStatus } from "../../core/model/traffic/health.ts";
 import type { RegionalGroup } from "../../core/model/traffic/instances.ts";
 import { dialInstance, hostFieldOf } from "../../host/instances/instance-dialer.ts";
@@ -93,7 +93,7 @@ export class HttpProber implements Prober {
 
   async journey(
     base: string,
-    steps: readonly JourneyStep[],
+    steps: readonly SyntheticCheckStep[],
     timeoutMs: SpanMs,
     group?: RegionalGroup,
   ): Promise<Sample> {
@@ -113,7 +113,7 @@ export class HttpProber implements Prober {
 
   async #journey(
     base: string,
-    steps: readonly JourneyStep[],
+    steps: readonly SyntheticCheckStep[],
     timeoutMs: SpanMs,
     agent: Dispatcher,
   ): Promise<Sample> {

@@ -5,7 +5,7 @@ import { type Lsn, parseLsn } from "../../core/model/database/lsn.ts";
 import { syncOverdueMs } from "../../core/model/database/storage.ts";
 import type { MemberInspection, ReplicaInspection } from "../../core/model/inspection.ts";
 import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
-import { copiesIn } from "../../core/model/topology.ts";
+import { membersAndWalCopy } from "../../core/model/topology.ts";
 import type { ClockReadings } from "../../ports/clock.ts";
 import { stagedRestoreOf } from "./archive/restored.ts";
 import { RetainedData } from "./changes/retained-data.ts";
@@ -351,7 +351,7 @@ export class Inspector {
   }
 
   #replica(each: { name: string; state: string; flushed: string | null }): ReplicaInspection[] {
-    const member = copiesIn(this.#server.context.conf.store).find(
+    const member = membersAndWalCopy(this.#server.context.conf.store).find(
       (one) => standbyName(one.name, this.#file.state.epoch) === each.name,
     );
     if (member === undefined) return [];
@@ -374,7 +374,7 @@ export class Inspector {
     const bearers = new Set((match[2] as string).split(", ").map((name) => name.replaceAll('"', "")));
     return {
       acknowledgements: Number(match[1]),
-      standbys: copiesIn(this.#server.context.conf.store)
+      standbys: membersAndWalCopy(this.#server.context.conf.store)
         .map((one) => one.name)
         .filter((name) => bearers.has(standbyName(name, epoch))),
     };

@@ -17,7 +17,7 @@ import {
   type SecretsContents,
   type SecretsRecord,
   type SignedTrust,
-  type TrustNotice,
+  type TrustedCredentials,
 } from "../../core/model/secrets.ts";
 import { replaceFileAsync } from "../../host/files/atomic-file.ts";
 import { parseJson } from "../../host/files/json.ts";
@@ -190,7 +190,11 @@ export class SecretsDirectory implements Secrets {
   trust(): SignedTrust {
     const { signingKey, rotation } = this.#read;
     const tokens = this.tokens.map((token) => createHash("sha256").update(token).digest("hex"));
-    const notice: TrustNotice = { number: rotation.number, tokens, keys: publicKeysOf(this.verifyingKeys) };
+    const notice: TrustedCredentials = {
+      number: rotation.number,
+      tokens,
+      keys: publicKeysOf(this.verifyingKeys),
+    };
     const trust = JSON.stringify(notice);
     return { trust, keyId: signingKey.keyId, signature: signingKey.sign(trust) };
   }
@@ -349,7 +353,7 @@ export class SecretsDirectory implements Secrets {
       [acmeAccountFile]: loadOrMakeAcmeAccount(this.folder, this.signingKey),
       [tokenFile]: `${changed.contents.token}\n`,
       [keyFile]: signingKey,
-      [publicKeyFile]: makers.publicHalf(signingKey),
+      [publicKeyFile]: makers.publicKeyOf(signingKey),
       ...trustTexts(changed.contents),
       ...(/^(rotate|retire|revoke) authority$/.test(told.did)
         ? await revokedTexts(contents, changed.contents, this.folder, at)
@@ -437,7 +441,7 @@ const makers: Omit<SecretGenerators, "authority"> = {
   password: makePassword,
   token: makeToken,
   signingKey: makeSigningKey,
-  publicHalf: (pem) => signingKeyIn(pem, keyFile).publicKey,
+  publicKeyOf: (pem) => signingKeyIn(pem, keyFile).publicKey,
   certificateOf: (authority) => certificatesIn(authority).join(""),
 };
 

@@ -6,7 +6,7 @@ import type { UpgradeBody } from "../../core/model/database/major-upgrade.ts";
 import type { DrillBody } from "../../core/model/review/drill.ts";
 import { type FaultBody, faultText } from "../../core/model/review/fault.ts";
 import type { TopologyBody } from "../../core/model/rollout.ts";
-import type { AnswerBody, RunBody } from "../../core/model/run.ts";
+import type { RunBody, RunResponseBody } from "../../core/model/run.ts";
 import { isHostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
 import { type SecretsBody, stagedNames } from "../../core/model/secrets.ts";
 import type { DrainBody, RequestBody } from "../../core/model/status.ts";
@@ -73,7 +73,7 @@ export function actionOf(
       return maintenance ? { ...asked, act: "drain", isMaintenancePlan: true } : { ...asked, act };
     }
     case "answerRun": {
-      const { answer, step } = body as AnswerBody;
+      const { answer, step } = body as RunResponseBody;
       // Ids begin with the region that the run is about.
       const [of, hash] = id.split(".");
       return {

@@ -1,8 +1,8 @@
 /** What a request does, as limits of people and guardrails see it: the act itself, or what the steps of a plan do. */
 
 import { checkGuardrails, type PlannedAction } from "../../core/auth/guardrails.ts";
-import type { PlanStep, StepAct } from "../../core/model/plan.ts";
-import type { AnswerBody, Run, RunBody } from "../../core/model/run.ts";
+import type { PlanStep, StepAction } from "../../core/model/plan.ts";
+import type { Run, RunBody, RunResponseBody } from "../../core/model/run.ts";
 import { regionOfScope } from "../../core/model/scope.ts";
 import type { LevelBody, StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -27,7 +27,9 @@ export function createGuard({ topology, view, clock, expand, runs }: Options): G
     does(asked, body) {
       if (asked.run !== undefined) {
         const run = runs().find(({ id }) => id === asked.run);
-        return run === undefined ? [] : begunBy(run, body as AnswerBody).flatMap(({ act }) => plannedIn(act));
+        return run === undefined
+          ? []
+          : begunBy(run, body as RunResponseBody).flatMap(({ act }) => plannedIn(act));
       }
       if (asked.act === "run-plan" || asked.isMaintenancePlan) {
         const steps = stepsOf(body as RunBody, expand, view());
@@ -49,7 +51,7 @@ function stepsOf({ plan, now, maintenance }: RunBody, expand: Expand, view: Stat
 }
 
 /** Steps that an answer begins: the one that is tried again, or those that take everything back. */
-function begunBy(run: Run, { answer, step }: AnswerBody): readonly PlanStep[] {
+function begunBy(run: Run, { answer, step }: RunResponseBody): readonly PlanStep[] {
   if (answer === "again") {
     const asking = run.steps.filter(({ id }) => run.progress[id]?.state === "asks");
     return asking.filter(({ id }) => step === undefined || id === step);
@@ -65,7 +67,7 @@ function isEnd({ act }: RequestedAction, body: unknown): boolean {
   return (act === "drain" && percent === 0) || (act === "degrade" && level === 0);
 }
 
-function plannedIn(act: StepAct): readonly PlannedAction[] {
+function plannedIn(act: StepAction): readonly PlannedAction[] {
   switch (act.kind) {
     case "drain":
     case "undrain": {

@@ -1,7 +1,7 @@
 /** Runs checks again and again, each at its own pace, and never all at once. */
 
 import type { CheckView } from "../../core/model/review/checks.ts";
-import type { JourneyView } from "../../core/model/status.ts";
+import type { SyntheticCheckView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import { withRun } from "../../core/review/check-history.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -18,7 +18,7 @@ export function onSchedule<C extends Check, Details>(
   checks: readonly C[],
   run: (check: C) => Promise<{ ok: boolean; tookMs: SpanMs; problem: string; details: Details }>,
 ) {
-  const results = new Map<C, JourneyView & Details>();
+  const results = new Map<C, SyntheticCheckView & Details>();
   const history = new Map<C, CheckView>();
   const round = async (check: C) => {
     const { service, name } = check;

@@ -7,7 +7,7 @@
 import type { RegionName } from "../../core/model/id.ts";
 import { httpEndpointOf, isReadOnlyCheck } from "../../core/model/journey.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import type { Journey, Topology } from "../../core/model/topology.ts";
+import type { SyntheticCheck, Topology } from "../../core/model/topology.ts";
 import type { Prober } from "../../ports/prober.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { onSchedule } from "./schedule.ts";
@@ -34,6 +34,6 @@ export function startSyntheticChecks(
 }
 
 /** JOURNEY-1. */
-function isScheduled(journey: Journey): boolean {
+function isScheduled(journey: SyntheticCheck): boolean {
   return journey.everyMs !== everyDefaultMs || isReadOnlyCheck(journey);
 }

@@ -2,7 +2,7 @@
 
 import { EdgeRouter, openForeignRouter, prepareForeignRouter, systemClock } from "../../adapters/adapters.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { Edge, ForeignRouter, Topology } from "../../core/model/topology.ts";
+import type { Edge, ThirdPartyRouter, Topology } from "../../core/model/topology.ts";
 import type { Log } from "../../runtime/log.ts";
 import type { AgentParts } from "../parts.ts";
 import { createPlanes } from "../planes.ts";
@@ -11,7 +11,7 @@ import type { AgentSetup } from "./setup.ts";
 
 interface Options extends AgentSetup {
   readonly edges: readonly Edge[];
-  readonly routers: readonly ForeignRouter[];
+  readonly routers: readonly ThirdPartyRouter[];
 }
 
 export function openPlanes(options: Options): AgentParts["planes"] {
@@ -39,7 +39,7 @@ export function openPlanes(options: Options): AgentParts["planes"] {
 /** Writes HAProxy's configurations. A failure is logged only: the agent's members and edges matter more. */
 export async function prepareRouters(
   topology: Topology,
-  routers: readonly ForeignRouter[],
+  routers: readonly ThirdPartyRouter[],
   log: Log,
 ): Promise<void> {
   for (const router of routers) {

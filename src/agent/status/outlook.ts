@@ -5,14 +5,14 @@ import { hostIn } from "../../core/model/address.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { livenessOf } from "../../core/model/liveness.ts";
 import { describeNames } from "../../core/model/primitives/describe.ts";
-import { fittedTo } from "../../core/model/profile.ts";
-import { copiesNeeded } from "../../core/model/promotion.ts";
+import { profileForLease } from "../../core/model/profile.ts";
+import { sealsNeeded } from "../../core/model/promotion.ts";
 import type { OutlookView, RegionOutlook } from "../../core/model/review/recent.ts";
 import {
-  copiesOf,
   type DataStoreView,
   hostViews,
   type MemberView,
+  memberAndWalCopyViews,
   type ServiceView,
   type StatusView,
 } from "../../core/model/status.ts";
@@ -49,7 +49,7 @@ export function computedFor(topology: Topology): Computed {
 
 /** A fitted lease is mostly shorter than its profile allows. */
 function withLeaseOf(topology: Topology, { fitted }: DataStoreView): Topology {
-  return fitted === undefined ? topology : { ...topology, profile: fittedTo(fitted.leaseMs) };
+  return fitted === undefined ? topology : { ...topology, profile: profileForLease(fitted.leaseMs) };
 }
 
 /** `lost`: one region, or all that fail together. */
@@ -120,7 +120,7 @@ function ofStore(
       : [];
   }
   if (takeover === undefined) return [];
-  const copies = copiesOf(store);
+  const copies = memberAndWalCopyViews(store);
   const wanted = topology.dataStores.find((one) => one.name === name) as DataStore;
   // Only other regions protect against the loss of one. Where commits survive a zone, all standbys there do.
   const protects = (copy: MemberView) =>
@@ -136,7 +136,7 @@ function ofStore(
         },
       ];
     // `takeover` knows of the loss of one region. Any so many of the others have every acknowledged write.
-    const needed = wanted.survive ? 1 : Math.max(1, copiesNeeded(durable));
+    const needed = wanted.survive ? 1 : Math.max(1, sealsNeeded(durable));
     if (lost.length > 1 && (left.length < needed || ofVotes(topology, view, lost).length > 0))
       return [{ severity: "down", text: `writes to ${name} stop until one of these regions is back` }];
     return [

@@ -4,22 +4,22 @@ import { drainedRegions } from "../../core/machine/drains.ts";
 import type { AgentState, DataStoreState, SeenAgent } from "../../core/machine/state.ts";
 import type { Timing } from "../../core/machine/timing.ts";
 import { writersOf } from "../../core/model/database/active-active.ts";
-import { hostOf, hostOfCopy } from "../../core/model/hosts.ts";
+import { hostOf, hostOfMember } from "../../core/model/hosts.ts";
 import type { HostName, MemberName } from "../../core/model/id.ts";
 import { lacksGate, lacksGateText, unloggedKey } from "../../core/model/member-diagnostic.ts";
 import { describeNames, describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import {
   compareCandidates,
-  copiesNeeded,
-  hasMuchToReplay,
+  hasLargeReplayBacklog,
   isAvoided,
-  placeRank,
+  locationRank,
+  sealsNeeded,
 } from "../../core/model/promotion.ts";
 import {
-  copiesOf,
   type DataStoreView,
   isBlocked,
   type MemberView,
+  memberAndWalCopyViews,
   type TakeoverView,
 } from "../../core/model/status.ts";
 import { hasMultiHostRegion } from "../../core/model/survival.ts";
@@ -79,7 +79,7 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
   const unheardMs = storeLostFor(state, now);
   if (unheardMs !== null)
     return `this agent does not know whether writes to ${store.name} are served: it has lost the control store for ${describeSpan(unheardMs)}; ${askAnother}`;
-  const leader = state.agents[hostOfCopy(dataStore, lease.record.holder) ?? ""];
+  const leader = state.agents[hostOfMember(dataStore, lease.record.holder) ?? ""];
   const silent = `${store.holder} (epoch ${store.epoch}) has been silent for ${atLeast(leader)}${describeSpan(now - lease.seenAt)}`;
   return `writes to ${store.name} are NOT served: ${silent}; ${store.holding || "its lease has expired, and another member may take over"}`;
 }
@@ -135,7 +135,7 @@ function standbyTakeoverOf(
     );
   const { acknowledgements } = store.durable;
   const { rpo, followers = [] } = lease?.record.durable ?? {};
-  const isLeft = (name: MemberName) => !lost.includes(hostOfCopy(dataStore, name) ?? "");
+  const isLeft = (name: MemberName) => !lost.includes(hostOfMember(dataStore, name) ?? "");
   const following = store.members.filter(
     (one) =>
       one.streaming &&
@@ -144,7 +144,7 @@ function standbyTakeoverOf(
       followers.some(({ member }) => member === one.name),
   );
   const isProvable =
-    0 < acknowledgements && copiesNeeded(store.durable) <= store.durable.standbys.filter(isLeft).length;
+    0 < acknowledgements && sealsNeeded(store.durable) <= store.durable.standbys.filter(isLeft).length;
   if (dataStore.survive && !isProvable && !rpo)
     return none(
       "no member can take over without an operator: no standby in another region is within the RPO",
@@ -158,7 +158,7 @@ function standbyTakeoverOf(
       `no member can take over without an operator: commits wait for ${describeNames(standbys.filter((name) => !isLeft(name)))}, which would be lost too`,
     );
   const { walCopy } = store;
-  const streaming = copiesOf(store).filter(
+  const streaming = memberAndWalCopyViews(store).filter(
     (one) =>
       isLeft(one.name) &&
       standbys.includes(one.name) &&
@@ -171,7 +171,7 @@ function standbyTakeoverOf(
   );
   // A copy goes on streaming while its agent is stopped, but is neither sealed nor promoted.
   const tended = streaming.filter((one) => isHeard(hostOf(one)));
-  const needed = isAsynchronous ? 1 : copiesNeeded(store.durable);
+  const needed = isAsynchronous ? 1 : sealsNeeded(store.durable);
   const isFull = ({ name }: MemberView) => reportOf(state, dataStore, name)?.full === true;
   const whole = [...tended, ...following].filter((one) => !one.damaged && !isFull(one) && !lacksGate(one));
   // No person can order a failover for which votes are missing, nor one to the copy of the WAL.
@@ -201,9 +201,9 @@ function standbyTakeoverOf(
     replayBytes: replayLagBytes,
     // WAL positions are known only after the failure.
     position: 0,
-    place: placeRank(dataStore, store, unsuited, name),
-    mayLose: isAsynchronous,
-    storeMs: state.agents[hostOfCopy(dataStore, name) ?? ""]?.record.storeMs ?? 0,
+    locationRank: locationRank(dataStore, store, unsuited, name),
+    mayLackWrites: isAsynchronous,
+    storeMs: state.agents[hostOfMember(dataStore, name) ?? ""]?.record.storeMs ?? 0,
   });
   const refused = whole.map(({ name }) => whyNotPermitted(dataStore, regions, name));
   const [heir] = whole
@@ -264,7 +264,7 @@ function standbyTakeoverOf(
 
 /** What delays the promotion; empty if that takes only milliseconds. */
 function replayText(heir: MemberView): string {
-  const left = hasMuchToReplay(heir.replayLagBytes)
+  const left = hasLargeReplayBacklog(heir.replayLagBytes)
     ? ` after it has replayed ${describeSize(heir.replayLagBytes ?? 0)} of WAL`
     : "";
   return heir.replayHeldBy === undefined

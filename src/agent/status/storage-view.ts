@@ -1,9 +1,9 @@
 /** What the status says about storage and commits: the measurements, the comparison, and what the primary's agent does. */
 
 import type { AgentState } from "../../core/machine/state.ts";
-import { stallIn } from "../../core/machine/storage.ts";
+import { recordedStallOf } from "../../core/machine/storage.ts";
 import type { CommitWait } from "../../core/model/database/storage.ts";
-import { hostOfCopy } from "../../core/model/hosts.ts";
+import { hostOfMember } from "../../core/model/hosts.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
@@ -20,7 +20,7 @@ export function waitingCommits(
   reports: Reports,
 ): Required<Pick<DataStoreView, "stalled" | "commitWait">> | null {
   const { holder, durable } = lease;
-  const stall = stallIn(lease);
+  const stall = recordedStallOf(lease);
   if (stall)
     return {
       commitWait: { ms: stall.stalledMs, on: "storage" },
@@ -47,7 +47,7 @@ export function storageHolding(
   reports: Reports,
 ): Partial<Pick<DataStoreView, "holding" | "asks">> {
   const { condition = "ok" } = reports.get(holder)?.storage ?? {};
-  const record = agents[hostOfCopy(dataStore, holder) ?? ""]?.record;
+  const record = agents[hostOfMember(dataStore, holder) ?? ""]?.record;
   const holding = record?.holding[dataStore.name];
   if (condition === "ok" || !holding) return {};
   const asks = record?.asks?.[dataStore.name];

@@ -1,7 +1,7 @@
 /** Who streams from whom. A standby and its primary both tell it, and one of them may have died since its last word. */
 
 import type { AgentState } from "../../core/machine/state.ts";
-import { hostOfCopy } from "../../core/model/hosts.ts";
+import { hostOfMember } from "../../core/model/hosts.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import type { MemberReport } from "../../core/model/record.ts";
 import type { DataStore } from "../../core/model/topology.ts";
@@ -22,5 +22,5 @@ export function reportOf(
   dataStore: DataStore,
   name: MemberName,
 ): MemberReport | undefined {
-  return agents[hostOfCopy(dataStore, name) ?? ""]?.record.members[name];
+  return agents[hostOfMember(dataStore, name) ?? ""]?.record.members[name];
 }

@@ -5,7 +5,7 @@ import { isInPlannedPause } from "../../core/machine/cutover.ts";
 import { localReport } from "../../core/machine/reports.ts";
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
 import type { Lsn } from "../../core/model/database/lsn.ts";
-import { hostOf, hostOfCopy, placeOf, regionOfHost } from "../../core/model/hosts.ts";
+import { hostLocationOf, hostOf, hostOfMember, regionOfHost } from "../../core/model/hosts.ts";
 import type { HostName, MemberName } from "../../core/model/id.ts";
 import {
   fieldsOf,
@@ -23,7 +23,7 @@ import {
   type StatusView,
 } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import { copiesIn, type DataStore, type Member, type WalCopy } from "../../core/model/topology.ts";
+import { type DataStore, type Member, membersAndWalCopy, type WalCopy } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { failsEverywhere } from "../../core/review/conditions/services.ts";
@@ -114,7 +114,7 @@ export function viewStatus(
     topology: topology.name,
     mode: topology.mode,
     profile: topology.profile.name,
-    ...placeOf({ region: regionOfHost(topology, self), hostName: self }),
+    ...hostLocationOf({ region: regionOfHost(topology, self), hostName: self }),
     ...(storeLostFor(state, now) !== null && { isStoreLost: true, ...(storeRefusal && { storeRefusal }) }),
     storeSeenMsAgo: Number.isFinite(state.storeSeenAt) ? Math.max(0, now - state.storeSeenAt) : null,
     servedBy: [
@@ -198,14 +198,14 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
         ? null
         : {
             member: leads,
-            ...placeOf(dataStore.members.find(({ name }) => name === leads) ?? { region: "" }),
+            ...hostLocationOf(dataStore.members.find(({ name }) => name === leads) ?? { region: "" }),
           },
     holder: record && record.phase !== "vacant" ? record.holder : null,
     leaseLeftMs:
       lease && lease.record.phase !== "vacant"
         ? Math.max(0, expiresAt(lease, state.topology.profile) - now)
         : null,
-    ...(record && leads !== null && fittedText(state, record, hostOfCopy(dataStore, leads))),
+    ...(record && leads !== null && fittedText(state, record, hostOfMember(dataStore, leads))),
     ...(lease && leads === null && { unledMs: now - lease.seenAt }),
     ...(storeLostFor(state, now) === null && isInPlannedPause(known, now) && { isPausePlanned: true }),
     frozen: tenure !== null && tenure.frozen !== "",
@@ -227,7 +227,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
       ];
       return {
         name: member.name,
-        ...placeOf(member),
+        ...hostLocationOf(member),
         state: report?.state ?? "unknown",
         role: report?.state === "primary" ? "primary" : report?.state === "standby" ? "standby" : "none",
         lagBytes: report?.follows
@@ -285,7 +285,7 @@ function viewWalCopy(
     state.dataStores[dataStore.name]?.lease?.record.durable.standbys.find(({ member }) => member === name) ??
     {};
   return {
-    ...{ name, ...placeOf(place), state: report?.state ?? "unknown", role: "none" },
+    ...{ name, ...hostLocationOf(place), state: report?.state ?? "unknown", role: "none" },
     remarks: unheardRemark(state, host, now),
     ...{ position: report?.position ?? 0, epoch: report?.epoch ?? 0, sealed: report?.seal != null },
     lagBytes: report ? Math.max(0, head - Math.max(report.position, flushed)) : null,
@@ -324,13 +324,13 @@ function stalledText(
   if (heard) return { stalled: `${holder} was ${heard}` };
   // Without the store the last report of another region may be long outdated.
   const measured =
-    isStoreLost && hostOfCopy(dataStore, holder) !== state.self ? null : waitingCommits(lease, reports);
+    isStoreLost && hostOfMember(dataStore, holder) !== state.self ? null : waitingCommits(lease, reports);
   if (measured && measured.commitWait.on !== "standbys") return measured;
   if (replication === "asynchronous") return {};
   const isThere = (host: HostName) =>
     host === state.self || (wasSeenAlive(state, host) && (isStoreLost || !lastSeen(state, host, now)));
   const names = standbys.map(({ member }) => member);
-  const there = copiesIn(dataStore).filter(
+  const there = membersAndWalCopy(dataStore).filter(
     ({ name, ...place }) =>
       names.includes(name) && isThere(hostOf(place)) && isStreaming(state, dataStore, holder, name),
   ).length;

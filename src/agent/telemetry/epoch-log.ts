@@ -1,7 +1,7 @@
 /** Adds data store, epoch and trace to lines of the log about a member or a data store, so that a failover can be followed through logs. */
 
 import type { AgentState } from "../../core/machine/state.ts";
-import { hostOfCopy } from "../../core/model/hosts.ts";
+import { hostOfMember } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { failoverFields } from "../../host/telemetry/failover-trace.ts";
 import type { Log } from "../../runtime/log.ts";
@@ -17,7 +17,7 @@ export function logOfEpochs(log: Log, self: RegionName, state: () => AgentState)
     const lease = known?.lease?.record;
     if (known === undefined || lease === undefined) return log(level, text, fields);
     const { dataStore } = known;
-    const part = hostOfCopy(dataStore, lease.holder) === self ? [] : [self];
+    const part = hostOfMember(dataStore, lease.holder) === self ? [] : [self];
     log(level, text, { ...fields, ...failoverFields(topology.name, dataStore.name, lease.epoch, ...part) });
   };
 }

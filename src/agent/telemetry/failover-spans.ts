@@ -4,7 +4,7 @@
  */
 
 import type { AgentState } from "../../core/machine/state.ts";
-import { hostOfCopy } from "../../core/model/hosts.ts";
+import { hostOfMember } from "../../core/model/hosts.ts";
 import type { RegionName, StoreName } from "../../core/model/id.ts";
 import type { LeaseRecord } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
@@ -35,7 +35,7 @@ export function createFailoverSpans(
         leases.set(name, { record: lease.record, at: lease.seenAt });
         if (last && lease.record.epoch > last.record.epoch) {
           const { epoch, holder } = lease.record;
-          const leadsHere = hostOfCopy(dataStore, holder) === self;
+          const leadsHere = hostOfMember(dataStore, holder) === self;
           const part = leadsHere ? [] : [self];
           log("info", `${holder} is the primary of ${name}`, {
             ...failoverFields(topology.name, name, epoch, ...part),

@@ -4,7 +4,7 @@ import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveView } from "../../core/model/archive.ts";
 import { labelText, metricHead, metricLine } from "../../core/model/primitives/metrics-text.ts";
 import { grades, type ReadinessView } from "../../core/model/review/readiness.ts";
-import { copiesOf, type JourneyView, type MemberView } from "../../core/model/status.ts";
+import { type MemberView, memberAndWalCopyViews, type SyntheticCheckView } from "../../core/model/status.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import { version } from "../../core/model/version.ts";
 import type { Certificates } from "../parts.ts";
@@ -15,7 +15,7 @@ export interface AgentCounters {
   readonly commands: number;
   /** Notifiers that messages do not reach. */
   readonly unsent?: number;
-  readonly journeys?: readonly JourneyView[];
+  readonly journeys?: readonly SyntheticCheckView[];
   readonly archives?: readonly ArchiveView[];
   /** null: not judged yet. */
   readonly readiness?: ReadinessView | null;
@@ -42,7 +42,7 @@ export function agentMetrics(
   const forecasts = readiness?.forecasts ?? [];
   const memberRows = (figureOf: (member: MemberView) => number | null): Family["rows"] =>
     stores.flatMap((store) =>
-      copiesOf(store).flatMap((member) => {
+      memberAndWalCopyViews(store).flatMap((member) => {
         const value = figureOf(member);
         return value === null ? [] : [[{ data_store: store.name, member: member.name }, value] as const];
       }),

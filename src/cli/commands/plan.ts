@@ -1,6 +1,6 @@
 /** `holdfast plan`: what to do in an outage, step by step: to read, to try, and to carry out. */
 import { Argument, type Command } from "commander";
-import { runAnswers } from "../../core/model/run.ts";
+import { runResponses } from "../../core/model/run.ts";
 import { agentCommand } from "../connect.ts";
 import { reasonOption } from "../input/reason.ts";
 import { checkPlans } from "../plans/check.ts";
@@ -45,7 +45,7 @@ export function register(program: Command): void {
   agentCommand(plan, "answer")
     .description("respond to a step that waits for an operator, roll back all steps, or stop")
     .argument("<id>", 'id of the run, from "holdfast plan runs"')
-    .addArgument(new Argument("<answer>", "your response").choices([...runAnswers]))
+    .addArgument(new Argument("<answer>", "your response").choices([...runResponses]))
     .option("--step <id>", "step that you respond to; may be omitted if only one is waiting")
     .addOption(reasonOption("reason; needed to skip a step"))
     .option("--json", "print the run as JSON")

@@ -4,10 +4,10 @@ import { readFileSync } from "node:fs";
 import { type Command, Option } from "commander";
 import {
   type Assumption,
+  alreadyLostSuffix,
   type Grade,
   grades,
   gradeText,
-  lostAlready,
   type ReadinessView,
 } from "../../core/model/review/readiness.ts";
 import { changesSince } from "../../core/review/readiness-changes.ts";
@@ -82,7 +82,7 @@ function readinessText(view: ReadinessView, since: Since, paint: Paint): string 
     paint(inks[grade], gradeText(view)),
     "",
     ...forecasts.map(({ grade, text }) =>
-      text.endsWith(lostAlready)
+      text.endsWith(alreadyLostSuffix)
         ? `${"".padEnd(9)} ${text}`
         : `${paint(inks[grade], grade.padEnd(9))} ${text}`,
     ),

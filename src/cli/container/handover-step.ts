@@ -24,7 +24,7 @@ export const isRestarting = (view: StatusView, scope: Scope) =>
 export function nextHandoverStep(view: StatusView, scope: Scope, isUrgent: boolean): HandoverStep {
   const isInMaintenance = maintenanceOf(view, scope) !== undefined;
   const needs = shutdownBlockers(view, scope);
-  const need = needs.find(({ isLasting, primaryOf }) => !isLasting && primaryOf === undefined);
+  const need = needs.find(({ isPermanent, primaryOf }) => !isPermanent && primaryOf === undefined);
   if (!isUrgent) {
     const other = scopesInMaintenance(view).find((one) => one !== scope && isRestarting(view, one));
     if (other && isRestarting(view, scope)) return { kind: "withdraw" };

@@ -23,7 +23,7 @@ import {
 import { urlOf } from "../../core/model/address.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { Host, Placed, Topology } from "../../core/model/topology.ts";
+import type { Host, HostLocation, Topology } from "../../core/model/topology.ts";
 import type { LocalRegions } from "../local-regions.ts";
 import { measurement, round, shown, summarize } from "../output/measurement.ts";
 
@@ -110,7 +110,7 @@ export async function diskLines(
   regions: LocalRegions,
   id: string,
 ): Promise<readonly Diagnostic[]> {
-  const here = (one: Placed) => regions?.has(hostOf(one)) ?? true;
+  const here = (one: HostLocation) => regions?.has(hostOf(one)) ?? true;
   const paths: readonly (readonly [name: string, path: string])[] = [
     ...dataStores.flatMap(({ members }) =>
       members.filter(here).map((member) => [member.name, member.dataDir] as const),

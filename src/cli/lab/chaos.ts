@@ -2,7 +2,7 @@
 
 import { resolve } from "node:path";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
-import { chanceFrom } from "../../core/model/primitives/random.ts";
+import { seededRandom } from "../../core/model/primitives/random.ts";
 import { linksWithRoundTrip } from "../../lab/net/hub.ts";
 import { drawRound } from "../../lab/scenarios/chaos.ts";
 import type { Installed } from "../../lab/scenarios/lab.ts";
@@ -36,7 +36,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
   requireLabTools();
   enterOwnNamespaces();
   const { for: forMs = 600_000, seed = 1, rpo = 0, drivers = ["pg-simple", "pg-extended"] } = options;
-  const chance = chanceFrom(seed, "faults");
+  const chance = seededRandom(seed, "faults");
   const installed = options.installed ? asInstalled : undefined;
   const topology: Scenario["topology"] = {
     ...plain,

@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { RunAnswer, RunStepView, RunView } from "../../core/model/run.ts";
+import type { RunResponse, RunStepView, RunView } from "../../core/model/run.ts";
 import { runText, stepText } from "../../features/plans/decisions/run-view.ts";
 import { userName } from "../../host/accounts.ts";
 import { type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
@@ -113,7 +113,7 @@ export async function listRuns(id: string | undefined, options: ConnectOptions):
 
 export async function answerRun(
   id: string,
-  answer: RunAnswer,
+  answer: RunResponse,
   options: ConnectOptions & { readonly step?: string; readonly reason?: string; readonly json?: boolean },
 ): Promise<void> {
   const connection = connect(options);

@@ -8,7 +8,7 @@ import { basename, dirname, join } from "node:path";
 import { hasManagedEtcd } from "../../agent/process/local-etcd-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { Placed, Topology } from "../../core/model/topology.ts";
+import type { HostLocation, Topology } from "../../core/model/topology.ts";
 import { loginFiles } from "../login/login-file.ts";
 import { isInVault, vaultDirectory } from "../secrets-vault.ts";
 import { installedUnits, needrestartFile, unitDirectory } from "../systemd-units.ts";
@@ -63,7 +63,7 @@ export function installedFilesOf(
   const { HOME } = process.env;
   const files = filesIn(configDir);
   const members = topology === null ? [] : membersIn(topology, region);
-  const isHere = (one: Placed) => hostOf(one) === region;
+  const isHere = (one: HostLocation) => hostOf(one) === region;
   const edges = topology?.edges.filter(isHere) ?? [];
   const routers = topology?.routers?.filter(isHere) ?? [];
   const stateDirs = [...[...edges, ...routers].map((one) => one.stateDir), stateDir];

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { probeListener } from "../../adapters/adapters.ts";
 import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
 import { livenessOf } from "../../core/model/liveness.ts";
-import { copiesOf, hostViews, type StatusView } from "../../core/model/status.ts";
+import { hostViews, memberAndWalCopyViews, type StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { exit, reportError } from "../exit.ts";
 import { statusAt } from "../fetch-status.ts";
@@ -75,7 +75,7 @@ export function awaitedBy(own: string, view: View | null, down: readonly string[
   if (edge !== undefined) return { kind: "edge", text: `${edge} does not respond yet` };
   const standby = view.dataStores
     .filter(({ primary }) => primary !== null)
-    .flatMap(copiesOf)
+    .flatMap(memberAndWalCopyViews)
     .find((one) => hostOf(one) === own && one.role !== "primary" && !one.streaming);
   if (standby) {
     const { name, because, isFailing } = standby;

@@ -12,7 +12,7 @@ import {
 } from "../../adapters/adapters.ts";
 import { allowListIn } from "../../agent/process/allow-list.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { Placed, Topology } from "../../core/model/topology.ts";
+import type { HostLocation, Topology } from "../../core/model/topology.ts";
 import { homeOf } from "../../host/accounts.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { vaultDirectory } from "../secrets-vault.ts";
@@ -80,7 +80,7 @@ export function writeSandboxPolicy(
 ): readonly string[] {
   const file = sandboxFileIn(configDir);
   if (existsSync(file)) return [];
-  const isLocal = (placed: Placed) => hostOf(placed) === hostName;
+  const isLocal = (placed: HostLocation) => hostOf(placed) === hostName;
   const members = topology.dataStores.flatMap((store) =>
     store.members.filter(isLocal).map((member) => ({ ...member, settings: mergeUserSettings(store, {}) })),
   );

@@ -61,8 +61,8 @@ export function planUpgrade(
   const needs = shutdownBlockers(view, next.scope ?? next.region).filter(
     ({ primaryOf }) => !next.leads.some((store) => store === primaryOf),
   );
-  const texts = (isLasting: boolean) =>
-    needs.filter((need) => need.isLasting === isLasting).map(({ because }) => because);
+  const texts = (isPermanent: boolean) =>
+    needs.filter((need) => need.isPermanent === isPermanent).map(({ because }) => because);
   return { to, regions, next: next.region, waitsFor: texts(false), lacks: texts(true) };
 }
 

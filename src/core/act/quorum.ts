@@ -5,11 +5,11 @@
  * QUORUM-2. So a change has three steps: the lease record promises only what is true before and after it, PostgreSQL gets the new setting,
  *     and the record promises the new set. A step that would change nothing is left out.
  */
-import type { CopyRef } from "../model/record.ts";
+import type { MemberRef } from "../model/record.ts";
 
 export interface QuorumSet {
   readonly acknowledgements: number;
-  readonly standbys: readonly CopyRef[];
+  readonly standbys: readonly MemberRef[];
 }
 
 export type QuorumStep =
@@ -38,7 +38,7 @@ export function sameSet(a: QuorumSet, b: QuorumSet): boolean {
 function weakest(...sets: readonly QuorumSet[]): QuorumSet {
   const acknowledgements = Math.min(...sets.map((set) => set.acknowledgements));
   if (acknowledgements === 0) return { acknowledgements: 0, standbys: [] };
-  const standbys: CopyRef[] = [];
+  const standbys: MemberRef[] = [];
   for (const set of sets)
     for (const copy of set.standbys)
       if (!standbys.some((known) => known.member === copy.member && known.incarnation === copy.incarnation))
@@ -46,6 +46,6 @@ function weakest(...sets: readonly QuorumSet[]): QuorumSet {
   return { acknowledgements, standbys };
 }
 
-function has(set: QuorumSet, copy: CopyRef): boolean {
+function has(set: QuorumSet, copy: MemberRef): boolean {
   return set.standbys.some((known) => known.member === copy.member && known.incarnation === copy.incarnation);
 }

@@ -7,7 +7,7 @@
  *     and a restart after a package update.
  * - GUARD-3. A refusal names the guardrail, what is against the act, and who may lift it.
  */
-import { type GuardedAct, type Guardrail, guardedActs } from "../model/access/guardrail.ts";
+import { type GuardedAction, type Guardrail, guardedActions } from "../model/access/guardrail.ts";
 import type { Actor, Role, Subject } from "../model/access/users.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
 import type { Topology } from "../model/topology.ts";
@@ -72,7 +72,7 @@ function isAbout(
   { topology, view }: GuardFacts,
 ): boolean {
   const isGuarded =
-    guardedActs.some((one) => one === act) && (acts.length === 0 || acts.includes(act as GuardedAct));
+    guardedActions.some((one) => one === act) && (acts.length === 0 || acts.includes(act as GuardedAction));
   if (!isGuarded) return false;
   const concerned =
     on.dataStore === undefined

@@ -6,9 +6,9 @@ import type {
   ControlStore,
   DataStore,
   Edge,
-  ForeignRouter,
   Region,
   Service,
+  ThirdPartyRouter,
   Topology,
 } from "../model/topology.ts";
 import { absolutePath, timerSpan } from "./decoding/units.ts";
@@ -249,7 +249,7 @@ function edge(draft: Draft<"Edge">, baseDir: string): Edge {
   };
 }
 
-function router(draft: Draft<"Router">, baseDir: string): ForeignRouter {
+function router(draft: Draft<"Router">, baseDir: string): ThirdPartyRouter {
   const { plane, ...place } = whole(draft);
   const { kind, http, stateDir } = plane;
   return {

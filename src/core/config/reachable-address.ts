@@ -1,11 +1,11 @@
 /** Where a listener of one host is reached from others: `0.0.0.0` and `127.0.0.1` mean another machine on each host. */
 
 import { hostNamed, hostOf, hostsOf } from "../model/hosts.ts";
-import type { Address, Placed, Topology } from "../model/topology.ts";
+import type { Address, HostLocation, Topology } from "../model/topology.ts";
 import { isAnyAddress, isLocal } from "./decoding/units.ts";
 
 /** A host whose `admin` address others know, or that is the host of its region's agent. */
-export interface ListeningHost extends Placed {
+export interface ListeningHost extends HostLocation {
   readonly admin?: Address;
 }
 

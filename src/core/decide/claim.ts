@@ -14,22 +14,22 @@
  *   such a standby can be sealed and fetch the last commits that it missed (PROOF-8).
  */
 
-import { hostOfCopy } from "../model/hosts.ts";
+import { hostOfMember } from "../model/hosts.ts";
 import type { Epoch, HostName, MemberName, RegionName, Revision } from "../model/id.ts";
 import type { PendingDecision } from "../model/pending-decision.ts";
 import { describeSize } from "../model/primitives/describe.ts";
-import { compareCandidates, hasMuchToReplay, isAvoided, placeRank } from "../model/promotion.ts";
-import type { MemberReport } from "../model/record.ts";
-import { publishedCopies } from "../model/survival.ts";
+import { compareCandidates, hasLargeReplayBacklog, isAvoided, locationRank } from "../model/promotion.ts";
+import { diskEpochOf, isSealedAt, type MemberReport } from "../model/record.ts";
+import { standbysAndFollowers } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { type PolicyMode, whyNotPermitted } from "../model/topology.ts";
 import { countVotes, type Electorate, majorityOf } from "../model/voters.ts";
 import {
   type FetchedWal,
   prove,
-  type SealedCopy,
-  sealedCopies,
-  trustedCopies,
+  type SealedMember,
+  sealedMembers,
+  trustedMembers,
   withFetchedWal,
 } from "./proof.ts";
 import type { RpoFacts } from "./within-rpo.ts";
@@ -59,28 +59,28 @@ export interface ClaimFacts extends RpoFacts {
   /** When the last vote or seal arrived. A preferred candidate could not start its takeover earlier (CLAIM-3). */
   readonly evidenceAt: InstantMs;
   /** The earliest time for a takeover that loses writes within the RPO (SURVIVE-4). */
-  readonly rpoFrom: InstantMs;
+  readonly lossAllowedAt: InstantMs;
   readonly now: InstantMs;
   /** How long each candidate waits for the one ranked before it. */
-  readonly patienceMs: SpanMs;
+  readonly candidateDelayMs: SpanMs;
   /** An operator's approval of the failover or acceptance of data loss, or null. */
   readonly approval: { readonly request: string; readonly allowDataLoss: boolean } | null;
 }
 
 export type ClaimDecision =
-  /** `loses` is null if no write is lost. Its `maxMs` bounds the age of the lost writes, and is absent if there is no known bound. */
+  /** `dataLoss` is null if no write is lost. Its `maxMs` bounds the age of the lost writes, and is absent if there is no known bound. */
   | {
       readonly kind: "claim";
       readonly epoch: Epoch;
-      readonly loses: { readonly maxMs?: SpanMs } | null;
+      readonly dataLoss: { readonly maxMs?: SpanMs } | null;
       readonly because: string;
     }
-  /** `asks` is the operator action that would unblock the failover. */
+  /** `pendingDecision` is the operator action that would unblock the failover. */
   | {
       readonly kind: "hold";
       readonly because: string;
       readonly until: InstantMs | null;
-      readonly asks?: PendingDecision;
+      readonly pendingDecision?: PendingDecision;
     };
 
 export function decideClaim(facts: ClaimFacts): ClaimDecision {
@@ -90,11 +90,11 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
     because,
     until,
   });
-  const awaitOperator = (because: string, asks: PendingDecision): ClaimDecision => ({
+  const awaitOperator = (because: string, pendingDecision: PendingDecision): ClaimDecision => ({
     kind: "hold",
     because,
     until: null,
-    asks,
+    pendingDecision,
   });
 
   if (lease.phase === "released") return hold(lease.because);
@@ -116,24 +116,24 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   if (damagedReason) return awaitOperator(damagedReason, { kind: "loss", awaits: hostsWithoutSeal(facts) });
 
   const acceptsLoss = facts.approval?.allowDataLoss === true;
-  const trustedBeforeFetch = trustedCopies(lease, facts.basis, facts.reports);
+  const trustedBeforeFetch = trustedMembers(lease, facts.sealRevision, facts.reports);
   const trusted = facts.fetchedWal
     ? withFetchedWal(trustedBeforeFetch, member, facts.fetchedWal)
     : trustedBeforeFetch;
-  const highestEpoch = highestFloor(facts);
+  const highestEpoch = highestKnownEpoch(facts);
   const outdatedReason = whyOutdated(facts, highestEpoch);
   // If no eligible member is trusted, an operator may accept any sealed member.
   const usesTrustedOnly =
-    !acceptsLoss || (outdatedReason === "" && trusted.some((copy) => canBePromoted(facts, copy.member)));
-  const copies = usesTrustedOnly ? trusted : sealedCopies(facts.basis, facts.reports);
+    !acceptsLoss || (outdatedReason === "" && trusted.some((sealed) => canBePromoted(facts, sealed.member)));
+  const sealedList = usesTrustedOnly ? trusted : sealedMembers(facts.sealRevision, facts.reports);
   // Only trusted members count in the proof, even if data loss is accepted. The last primary's disk may have been rolled
   // back.
   const proof = proofFor(facts, trusted, member);
-  const forced = acceptsLoss && copies.some((copy) => copy.member === member);
+  const forced = acceptsLoss && sealedList.some((sealed) => sealed.member === member);
   if (proof.kind === "unproven" && !forced) {
-    const { text, mayAccept } = adviceWithoutProof(facts, trusted);
+    const { text, suggestsDataLoss } = adviceWithoutProof(facts, trusted);
     const because = `${proof.because}; ${text}`;
-    return mayAccept
+    return suggestsDataLoss
       ? awaitOperator(because, { kind: "loss", awaits: hostsWithoutSeal(facts) })
       : hold(because);
   }
@@ -149,7 +149,7 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
 
   // The target of a switchover has all WAL, or soon will. It goes first, even before its seal is reported.
   const handoverTarget = lease.handover?.to;
-  const handoverUntil = facts.leaseEndedAt + 2 * facts.patienceMs;
+  const handoverUntil = facts.leaseEndedAt + 2 * facts.candidateDelayMs;
   if (
     handoverTarget !== undefined &&
     handoverTarget !== member &&
@@ -168,27 +168,27 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   const maxMs = proof.kind === "proven" ? proof.lossMaxMs : undefined;
   const earliestAt =
     maxMs === undefined
-      ? facts.leaseEndedAt + (isAcceptedLoss ? facts.patienceMs : 0)
-      : Math.max(facts.rpoFrom, facts.evidenceAt + facts.patienceMs);
+      ? facts.leaseEndedAt + (isAcceptedLoss ? facts.candidateDelayMs : 0)
+      : Math.max(facts.lossAllowedAt, facts.evidenceAt + facts.candidateDelayMs);
   if (now < earliestAt)
     return hold("waiting for other members that may have more of the latest writes", earliestAt);
 
   const preferred = handoverTarget === member ? undefined : preferredCandidate(facts, trusted);
-  const preferredUntil = facts.evidenceAt + 2 * facts.patienceMs;
+  const preferredUntil = facts.evidenceAt + 2 * facts.candidateDelayMs;
   if (preferred && now < preferredUntil)
     return hold(`waiting for ${preferred} to take over, because its location is preferred`, preferredUntil);
 
-  const betterCandidates = rank(facts, copies, trusted).indexOf(member);
-  const claimAt = earliestAt + betterCandidates * facts.patienceMs;
+  const betterCandidates = rank(facts, sealedList, trusted).indexOf(member);
+  const claimAt = earliestAt + betterCandidates * facts.candidateDelayMs;
   if (betterCandidates > 0 && now < claimAt)
-    return hold(`${rank(facts, copies, trusted)[0]} is a better candidate`, claimAt);
+    return hold(`${rank(facts, sealedList, trusted)[0]} is a better candidate`, claimAt);
 
   const provenLoss = maxMs === undefined ? possibleLoss(facts) : { maxMs };
   const why = outdatedReason === "" ? proof.because : `the control store is outdated: ${outdatedReason}`;
   return {
     kind: "claim",
     epoch: highestEpoch + 1,
-    loses: isAcceptedLoss ? {} : provenLoss,
+    dataLoss: isAcceptedLoss ? {} : provenLoss,
     because: isAcceptedLoss
       ? `request ${facts.approval?.request} accepts the loss of writes: ${why}`
       : proof.because,
@@ -196,18 +196,18 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
 }
 
 /** Finds a responding standby in a preferred region that may still obtain a proof (CLAIM-3, CLAIM-4). */
-function preferredCandidate(facts: ClaimFacts, trusted: readonly SealedCopy[]): MemberName | undefined {
+function preferredCandidate(facts: ClaimFacts, trusted: readonly SealedMember[]): MemberName | undefined {
   const { dataStore, lease, unsuited } = facts;
-  const rankOf = (member: MemberName) => placeRank(dataStore, lease, unsuited, member);
-  return publishedCopies(lease.durable).find(({ member }) => {
+  const rankOf = (member: MemberName) => locationRank(dataStore, lease, unsuited, member);
+  return standbysAndFollowers(lease.durable).find(({ member }) => {
     if (rankOf(facts.member) <= rankOf(member) || isAvoided(facts, member, facts.reports.get(member)))
       return false;
     if (whyNotEligible(facts, member) !== "") return false;
     // A late agent's seal can arrive before its heartbeat. Sealed asynchronous standbys are ranked by position instead.
-    if (trusted.some((copy) => copy.member === member)) return lease.durable.acknowledgements > 0;
+    if (trusted.some((sealed) => sealed.member === member)) return lease.durable.acknowledgements > 0;
     return (
       facts.reports.get(member)?.state === "standby" &&
-      !facts.overdue.has(hostOfCopy(dataStore, member) ?? "")
+      !facts.overdue.has(hostOfMember(dataStore, member) ?? "")
     );
   })?.member;
 }
@@ -216,7 +216,8 @@ function preferredCandidate(facts: ClaimFacts, trusted: readonly SealedCopy[]): 
 function possibleLoss({ lease, member, dataStore, reports }: ClaimFacts): { readonly maxMs?: SpanMs } | null {
   if (lease.durable.final || !lease.primary || lease.primary.member === member) return null;
   if (dataStore.replication === "asynchronous") return { maxMs: dataStore.rpoMs };
-  return reports.get(lease.primary.member)?.early?.length ? {} : null;
+  const asyncCommits = reports.get(lease.primary.member)?.early ?? [];
+  return asyncCommits.length > 0 ? {} : null;
 }
 
 /**
@@ -247,67 +248,74 @@ function whyApprovalNeeded(facts: ClaimFacts, member: MemberName, proof: string)
  */
 function adviceWithoutProof(
   facts: ClaimFacts,
-  trusted: readonly SealedCopy[],
-): { readonly text: string; readonly mayAccept: boolean } {
+  trusted: readonly SealedMember[],
+): { readonly text: string; readonly suggestsDataLoss: boolean } {
   const { lease, dataStore, reports } = facts;
   const command = `to accept the loss of writes, run: holdfast failover ${dataStore.name} --allow-data-loss`;
   const published = [...lease.durable.standbys, ...(lease.primary ? [lease.primary] : [])];
   const awaited = published.flatMap(({ member, incarnation }) => {
     const report = reports.get(member);
-    const host = hostOfCopy(dataStore, member) ?? "";
+    const host = hostOfMember(dataStore, member) ?? "";
     const isReachable = report?.incarnation === incarnation && !facts.silent.has(host);
     // A member that is sealed but not trusted will provide no further evidence.
-    const hasReported = report?.seal?.basis === facts.basis || trusted.some((copy) => copy.member === member);
+    const hasReported =
+      isSealedAt(report, facts.sealRevision) || trusted.some((sealed) => sealed.member === member);
     const isAwaited = isReachable && !hasReported;
     return isAwaited ? [{ member, position: report.position, state: report.state }] : [];
   });
   const running = awaited.filter(({ state }) => state === "standby");
-  const names = (copies: typeof awaited) => copies.map(({ member }) => member).join(" and ");
-  const wait = (text: string) => ({ text, mayAccept: false });
+  const names = (sealedList: typeof awaited) => sealedList.map(({ member }) => member).join(" and ");
+  const wait = (text: string) => ({ text, suggestsDataLoss: false });
   if (isProvable(facts, trusted)) return wait("another member has more WAL, and may take over");
-  const walCopy = trusted.find((copy) => copy.member === dataStore.walCopy?.name);
+  const walCopy = trusted.find((sealed) => sealed.member === dataStore.walCopy?.name);
   if (walCopy && facts.fetchedWal === null)
     return {
       text: `${walCopy.member} has newer WAL, which ${facts.member} could not fetch; if that remains impossible, ${command}`,
-      mayAccept: true,
+      suggestsDataLoss: true,
     };
   if (isProvable(facts, [...trusted, ...running]))
     return wait(`waiting for ${names(running)} to report which writes it has`);
   if (isProvable(facts, [...trusted, ...awaited]))
     return {
       text: `waiting for ${names(awaited)} to come back; if that is impossible, ${command}`,
-      mayAccept: true,
+      suggestsDataLoss: true,
     };
-  return { text: command, mayAccept: true };
+  return { text: command, suggestsDataLoss: true };
 }
 
 /** Hosts of the last primary and the published standbys whose seals are missing, or whose agents are silent. */
-function hostsWithoutSeal({ lease, dataStore, basis, reports, silent }: ClaimFacts): readonly HostName[] {
+function hostsWithoutSeal({
+  lease,
+  dataStore,
+  sealRevision,
+  reports,
+  silent,
+}: ClaimFacts): readonly HostName[] {
   const published = [...(lease.primary ? [lease.primary] : []), ...lease.durable.standbys];
   const hosts = published.flatMap(({ member }) => {
-    const host = hostOfCopy(dataStore, member);
-    const hasLiveSeal = reports.get(member)?.seal?.basis === basis && !silent.has(host ?? "");
+    const host = hostOfMember(dataStore, member);
+    const hasLiveSeal = isSealedAt(reports.get(member), sealRevision) && !silent.has(host ?? "");
     return host === undefined || hasLiveSeal ? [] : [host];
   });
   return [...new Set(hosts)];
 }
 
-function isProvable(facts: ClaimFacts, copies: readonly SealedCopy[]): boolean {
+function isProvable(facts: ClaimFacts, sealedList: readonly SealedMember[]): boolean {
   const { lease, dataStore } = facts;
   const isAsynchronous = dataStore.replication === "asynchronous";
-  return copies.some(
+  return sealedList.some(
     ({ member }) =>
       whyNotPermitted(facts.dataStore, facts.regions, member) === "" &&
-      prove(lease, copies, member, isAsynchronous).kind === "proven",
+      prove(lease, sealedList, member, isAsynchronous).kind === "proven",
   );
 }
 
 /** CLAIM-2. Returns an empty string if the replay backlog is small. */
 function whyNotReplayed({ reports }: ClaimFacts, name: MemberName): string {
-  const { behindBytes = 0, heldBy = "" } = reports.get(name)?.replay ?? {};
-  if (!hasMuchToReplay(behindBytes)) return "";
+  const { behindBytes = 0, heldBy: blockedBy = "" } = reports.get(name)?.replay ?? {};
+  if (!hasLargeReplayBacklog(behindBytes)) return "";
   const backlogText = `${name} has every write, but must replay ${describeSize(behindBytes)} of WAL before it can take over`;
-  return heldBy === "" ? backlogText : `${backlogText}; the replay is blocked by ${heldBy}`;
+  return blockedBy === "" ? backlogText : `${backlogText}; the replay is blocked by ${blockedBy}`;
 }
 
 /** Returns why the member may not become primary, or an empty string. */
@@ -319,8 +327,9 @@ function whyNotEligible(facts: ClaimFacts, name: MemberName): string {
 function whyDamaged(facts: ClaimFacts, name: MemberName): string {
   const { lease, reports } = facts;
   if (!reports.get(name)?.damaged || lease.primary?.member === name) return "";
-  const isIntact = ({ member }: SealedCopy) => !reports.get(member)?.damaged && canBePromoted(facts, member);
-  const hasIntact = trustedCopies(lease, facts.basis, reports).some(isIntact);
+  const isIntact = ({ member }: SealedMember) =>
+    !reports.get(member)?.damaged && canBePromoted(facts, member);
+  const hasIntact = trustedMembers(lease, facts.sealRevision, reports).some(isIntact);
   if (facts.approval?.allowDataLoss === true && !hasIntact) return "";
   return `the copy of ${name} is damaged, so an undamaged one must take over; if there is none, accept the loss of writes: holdfast failover ${facts.dataStore.name} --allow-data-loss`;
 }
@@ -330,7 +339,7 @@ function whyDamaged(facts: ClaimFacts, name: MemberName): string {
  * take over.
  */
 function canBePromoted(facts: ClaimFacts, name: MemberName): boolean {
-  const host = hostOfCopy(facts.dataStore, name) ?? "";
+  const host = hostOfMember(facts.dataStore, name) ?? "";
   const isLiveStandby = facts.reports.get(name)?.state === "standby" && !facts.silent.has(host);
   return isLiveStandby && whyNotPermitted(facts.dataStore, facts.regions, name) === "";
 }
@@ -342,47 +351,48 @@ function canBePromoted(facts: ClaimFacts, name: MemberName): boolean {
  */
 function rank(
   facts: ClaimFacts,
-  copies: readonly SealedCopy[],
-  trusted: readonly SealedCopy[],
+  sealedList: readonly SealedMember[],
+  trusted: readonly SealedMember[],
 ): MemberName[] {
   const topologyOrder = facts.dataStore.members.map((member) => member.name);
   const handoverTarget = facts.lease.handover?.to;
-  const highestEpoch = highestFloor(facts);
-  const proofs = new Map(copies.map(({ member }) => [member, proofFor(facts, trusted, member)]));
-  const isBounded = [...proofs.values()].some(
+  const highestEpoch = highestKnownEpoch(facts);
+  const proofs = new Map(sealedList.map(({ member }) => [member, proofFor(facts, trusted, member)]));
+  const isLossBounded = [...proofs.values()].some(
     (proof) => proof.kind === "proven" && proof.lossMaxMs !== undefined,
   );
-  const isProven = ({ member }: SealedCopy) =>
+  const isProven = ({ member }: SealedMember) =>
     whyOutdated({ ...facts, member }, highestEpoch) === "" && proofs.get(member)?.kind === "proven";
-  const mayClaim = (copy: SealedCopy) =>
-    whyNotEligible(facts, copy.member) === "" &&
-    whyApprovalNeeded(facts, copy.member, "") === "" &&
-    (isProven(copy) || facts.approval?.allowDataLoss === true);
-  const score = (copy: SealedCopy) => {
-    if (!isProven(copy)) return 3;
-    if (copy.member === handoverTarget) return 0;
-    return copy.member === facts.lease.primary?.member ? 2 : 1;
+  const mayClaim = (sealed: SealedMember) =>
+    whyNotEligible(facts, sealed.member) === "" &&
+    whyApprovalNeeded(facts, sealed.member, "") === "" &&
+    (isProven(sealed) || facts.approval?.allowDataLoss === true);
+  const score = (sealed: SealedMember) => {
+    if (!isProven(sealed)) return 3;
+    if (sealed.member === handoverTarget) return 0;
+    return sealed.member === facts.lease.primary?.member ? 2 : 1;
   };
-  const floor = (copy: SealedCopy) =>
-    isProven(copy) ? highestEpoch : (facts.reports.get(copy.member)?.floor ?? 0);
-  const candidate = (copy: SealedCopy) => ({
-    place: placeRank(facts.dataStore, facts.lease, facts.unsuited, copy.member),
-    mayLose: isBounded || !isProven(copy) || facts.dataStore.replication === "asynchronous",
-    isAvoided: isProven(copy) && !isBounded && isAvoided(facts, copy.member, facts.reports.get(copy.member)),
-    replayBytes: facts.reports.get(copy.member)?.replay?.behindBytes,
-    position: copy.position,
-    storeMs: facts.storeMs.get(hostOfCopy(facts.dataStore, copy.member) ?? "") ?? 0,
+  const diskEpoch = (sealed: SealedMember) =>
+    isProven(sealed) ? highestEpoch : diskEpochOf(facts.reports.get(sealed.member));
+  const candidate = (sealed: SealedMember) => ({
+    locationRank: locationRank(facts.dataStore, facts.lease, facts.unsuited, sealed.member),
+    mayLackWrites: isLossBounded || !isProven(sealed) || facts.dataStore.replication === "asynchronous",
+    isAvoided:
+      isProven(sealed) && !isLossBounded && isAvoided(facts, sealed.member, facts.reports.get(sealed.member)),
+    replayBytes: facts.reports.get(sealed.member)?.replay?.behindBytes,
+    position: sealed.position,
+    storeMs: facts.storeMs.get(hostOfMember(facts.dataStore, sealed.member) ?? "") ?? 0,
   });
-  const eligible = copies.filter((copy) => copy.member === facts.member || mayClaim(copy));
+  const eligible = sealedList.filter((sealed) => sealed.member === facts.member || mayClaim(sealed));
   return eligible
     .sort(
       (a, b) =>
         score(a) - score(b) ||
-        floor(b) - floor(a) ||
+        diskEpoch(b) - diskEpoch(a) ||
         compareCandidates(candidate(a), candidate(b)) ||
         topologyOrder.indexOf(a.member) - topologyOrder.indexOf(b.member),
     )
-    .map((copy) => copy.member);
+    .map((sealed) => sealed.member);
 }
 
 /** Returns the evidence from members' disks that the control store was rolled back, or an empty string. */
@@ -403,14 +413,14 @@ export function highestSavedPublication(
   epoch: Epoch,
 ): number {
   let highestNumber = 0;
-  for (const { floor, publication } of reports.values())
-    if (floor === epoch) highestNumber = Math.max(highestNumber, publication ?? 0);
+  for (const { floor: diskEpoch, publication } of reports.values())
+    if (diskEpoch === epoch) highestNumber = Math.max(highestNumber, publication ?? 0);
   return highestNumber;
 }
 
 /** Includes the epochs on members' disks, so that SAFE-3 holds after the control store is restored from an older snapshot. */
-function highestFloor(facts: ClaimFacts): Epoch {
+function highestKnownEpoch(facts: ClaimFacts): Epoch {
   let highestEpoch = facts.lease.epoch;
-  for (const report of facts.reports.values()) highestEpoch = Math.max(highestEpoch, report.floor);
+  for (const report of facts.reports.values()) highestEpoch = Math.max(highestEpoch, diskEpochOf(report));
   return highestEpoch;
 }

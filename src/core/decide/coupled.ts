@@ -10,7 +10,7 @@
  * members (`machine/reports.ts`), whose last reports would keep the values high forever.
  */
 
-import type { CoupledReport } from "../model/database/postgres.ts";
+import type { HotStandbySettings } from "../model/database/postgres.ts";
 import type { MemberName } from "../model/id.ts";
 import type { MemberReport } from "../model/record.ts";
 
@@ -20,9 +20,9 @@ type Values = Readonly<Record<string, number>>;
 /** The minimum values for a standby's next start (COUPLED-1), or null if no other member reports any. */
 export function minimumSettingsFor(member: MemberName, reports: Reports): Values | null {
   const needed: Record<string, number> = {};
-  for (const [name, { coupled }] of reports)
-    if (name !== member && coupled)
-      for (const [setting, value] of Object.entries(wantedBy(coupled)))
+  for (const [name, { coupled: settings }] of reports)
+    if (name !== member && settings)
+      for (const [setting, value] of Object.entries(wantedBy(settings)))
         needed[setting] = Math.max(value, needed[setting] ?? 0);
   return Object.keys(needed).length === 0 ? null : needed;
 }
@@ -34,17 +34,17 @@ export interface SettingShortfall {
 
 /** Finds a standby whose replay would pause if another member became primary with its wanted values (COUPLED-2). */
 export function findSettingShortfall(holder: MemberName, reports: Reports): SettingShortfall | null {
-  for (const [member, { state, coupled }] of reports) {
-    if (member === holder || state !== "standby" || !coupled) continue;
+  for (const [member, { state, coupled: settings }] of reports) {
+    if (member === holder || state !== "standby" || !settings) continue;
     const needed = minimumSettingsFor(member, reports) ?? {};
-    const low = Object.entries(coupled.has).find(([setting, value]) => value < (needed[setting] ?? 0));
-    if (!low) continue;
-    const because = `${member} has ${low[0]} = ${low[1]}, and needs ${needed[low[0]]} before another member may become primary with that value`;
+    const tooLow = Object.entries(settings.has).find(([setting, value]) => value < (needed[setting] ?? 0));
+    if (!tooLow) continue;
+    const because = `${member} has ${tooLow[0]} = ${tooLow[1]}, and needs ${needed[tooLow[0]]} before another member may become primary with that value`;
     return { member, because };
   }
   return null;
 }
 
-function wantedBy({ has, wants }: CoupledReport): Values {
-  return { ...has, ...wants };
+function wantedBy({ has: running, wants: configured }: HotStandbySettings): Values {
+  return { ...running, ...configured };
 }

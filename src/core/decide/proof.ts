@@ -27,11 +27,17 @@
 
 import type { Lsn } from "../model/database/lsn.ts";
 import type { MemberName, Revision } from "../model/id.ts";
-import { copiesNeeded } from "../model/promotion.ts";
-import type { CopyRef, LeaseRecord, MemberReport } from "../model/record.ts";
+import { sealsNeeded } from "../model/promotion.ts";
+import {
+  diskEpochOf,
+  isSealedAt,
+  type LeaseRecord,
+  type MemberRef,
+  type MemberReport,
+} from "../model/record.ts";
 
 /** A copy that no longer receives WAL from the old primary, or has reached its final position (PROOF-4). */
-export interface SealedCopy {
+export interface SealedMember {
   readonly member: MemberName;
   readonly position: Lsn;
   /** The member is trusted only for the WAL that it fetched, and is no evidence itself (PROOF-8). */
@@ -47,71 +53,74 @@ export interface FetchedWal {
 export type Proof =
   | {
       readonly kind: "proven";
-      readonly copies: readonly SealedCopy[];
+      readonly members: readonly SealedMember[];
       readonly because: string;
       readonly lossMaxMs?: number;
     }
   | { readonly kind: "unproven"; readonly because: string };
 
 /** The copies that count (PROOF-3), those with the most WAL first. */
-export function trustedCopies(
+export function trustedMembers(
   lease: LeaseRecord,
-  basis: Revision,
+  sealRevision: Revision,
   reports: ReadonlyMap<MemberName, MemberReport>,
-): SealedCopy[] {
-  const copies: SealedCopy[] = [];
-  const consider = ({ member, incarnation, flushed = 0 }: CopyRef) => {
+): SealedMember[] {
+  const members: SealedMember[] = [];
+  const consider = ({ member, incarnation, flushed = 0 }: MemberRef) => {
     const report = reports.get(member);
     if (report?.incarnation !== incarnation) return;
     if (hasFinalPosition(lease, report)) {
-      copies.push({ member, position: report.position });
+      members.push({ member, position: report.position });
       return;
     }
-    if (report.seal?.basis !== basis) return;
+    if (!isSealedAt(report, sealRevision)) return;
     if (report.seal.position < flushed) return;
     if (report.seal.position < lease.durable.position && !isPublished(lease, member)) return;
-    copies.push({ member, position: report.seal.position });
+    members.push({ member, position: report.seal.position });
   };
-  for (const copy of lease.durable.standbys) consider(copy);
+  for (const entry of lease.durable.standbys) consider(entry);
   // Followers are candidates too, although commits did not wait for them (SURVIVE-2).
   for (const { member, incarnation } of lease.durable.followers ?? []) {
     const report = reports.get(member);
-    if (report?.incarnation !== incarnation || report.floor < (lease.primary?.epoch ?? 0)) continue;
-    if (hasFinalPosition(lease, report)) copies.push({ member, position: report.position });
-    else if (report.seal?.basis === basis) copies.push({ member, position: report.seal.position });
+    if (report?.incarnation !== incarnation || diskEpochOf(report) < (lease.primary?.epoch ?? 0)) continue;
+    if (hasFinalPosition(lease, report)) members.push({ member, position: report.position });
+    else if (isSealedAt(report, sealRevision)) members.push({ member, position: report.seal.position });
   }
   if (lease.primary && !isPublished(lease, lease.primary.member)) consider(lease.primary);
-  return copies.sort(furthestFirst);
+  return members.sort(furthestFirst);
 }
 
-/** Advances `member` to the end of the WAL that it fetched, if the source is among the trusted `copies` (PROOF-8). */
+/** Advances `member` to the end of the WAL that it fetched, if the source is among the trusted `members` (PROOF-8). */
 export function withFetchedWal(
-  copies: readonly SealedCopy[],
+  members: readonly SealedMember[],
   member: MemberName,
   { from, position }: FetchedWal,
-): readonly SealedCopy[] {
-  const source = copies.find((copy) => copy.member === from);
-  if (source === undefined || position < source.position) return copies;
-  const memberCopy = copies.find((copy) => copy.member === member) ?? {
+): readonly SealedMember[] {
+  const source = members.find((entry) => entry.member === from);
+  if (source === undefined || position < source.position) return members;
+  const beforeFetch = members.find((entry) => entry.member === member) ?? {
     member,
     position,
     isFetchedOnly: true,
   };
-  const others = copies.filter((copy) => copy !== memberCopy);
-  return [...others, { ...memberCopy, position: Math.max(memberCopy.position, position) }].sort(
+  const others = members.filter((entry) => entry !== beforeFetch);
+  return [...others, { ...beforeFetch, position: Math.max(beforeFetch.position, position) }].sort(
     furthestFirst,
   );
 }
 
 /** All sealed copies, even if no commit ever waited for them, those with the most WAL first. */
-export function sealedCopies(basis: Revision, reports: ReadonlyMap<MemberName, MemberReport>): SealedCopy[] {
-  const copies = [...reports].flatMap(([member, { seal }]) =>
-    seal?.basis === basis ? [{ member, position: seal.position }] : [],
+export function sealedMembers(
+  sealRevision: Revision,
+  reports: ReadonlyMap<MemberName, MemberReport>,
+): SealedMember[] {
+  const members = [...reports].flatMap(([member, report]) =>
+    isSealedAt(report, sealRevision) ? [{ member, position: report.seal.position }] : [],
   );
-  return copies.sort(furthestFirst);
+  return members.sort(furthestFirst);
 }
 
-function furthestFirst(a: SealedCopy, b: SealedCopy): number {
+function furthestFirst(a: SealedMember, b: SealedMember): number {
   return b.position - a.position || (a.member < b.member ? -1 : 1);
 }
 
@@ -121,46 +130,46 @@ function furthestFirst(a: SealedCopy, b: SealedCopy): number {
  */
 export function prove(
   lease: LeaseRecord,
-  copies: readonly SealedCopy[],
+  members: readonly SealedMember[],
   candidate: MemberName,
   asynchronous = false,
 ): Proof {
-  const candidateCopy = copies.find((copy) => copy.member === candidate);
-  if (!candidateCopy)
+  const sealedCandidate = members.find((entry) => entry.member === candidate);
+  if (!sealedCandidate)
     return { kind: "unproven", because: `${candidate} cannot show that it has every acknowledged write` };
-  if (candidateCopy.position < requiredPosition(lease))
+  if (sealedCandidate.position < requiredPosition(lease))
     return {
       kind: "unproven",
-      because: `${candidate} lacks at least ${lease.durable.position - candidateCopy.position} bytes of published writes`,
+      because: `${candidate} lacks at least ${lease.durable.position - sealedCandidate.position} bytes of published writes`,
     };
-  if (lease.primary?.member === candidate && !candidateCopy.isFetchedOnly)
+  if (lease.primary?.member === candidate && !sealedCandidate.isFetchedOnly)
     return {
       kind: "proven",
-      copies: [candidateCopy],
+      members: [sealedCandidate],
       because: `${candidate} was the last primary and has every write`,
     };
   if (lease.durable.final)
     return {
       kind: "proven",
-      copies: [candidateCopy],
+      members: [sealedCandidate],
       because: `${candidate} has everything that the last primary wrote before it shut down cleanly`,
     };
   const published = lease.durable.standbys;
   if (asynchronous && isPublished(lease, candidate))
     return {
       kind: "proven",
-      copies: [candidateCopy],
+      members: [sealedCandidate],
       because: `${candidate} lacks at most the writes that the RPO allows to be lost`,
     };
-  const compared = copies.filter(
-    (copy) =>
-      copy.position <= candidateCopy.position && isPublished(lease, copy.member) && !copy.isFetchedOnly,
+  const compared = members.filter(
+    (entry) =>
+      entry.position <= sealedCandidate.position && isPublished(lease, entry.member) && !entry.isFetchedOnly,
   );
-  const needed = copiesNeeded(lease.durable);
+  const needed = sealsNeeded(lease.durable);
   if (lease.durable.acknowledgements > 0 && compared.length >= needed)
     return {
       kind: "proven",
-      copies: compared,
+      members: compared,
       because: `${compared.length} of ${published.length} copies were compared, ${needed} are enough, and ${candidate} has the most WAL`,
     };
   return {
@@ -189,5 +198,5 @@ export function hasFinalPosition(
 }
 
 function isPublished(lease: LeaseRecord, member: MemberName): boolean {
-  return lease.durable.standbys.some((copy) => copy.member === member);
+  return lease.durable.standbys.some((entry) => entry.member === member);
 }

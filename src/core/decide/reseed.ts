@@ -44,7 +44,7 @@ export function decideReseed({ request, lease, dataStore, reports }: ReseedFacts
     return refuse(
       `the copy of the primary, ${lease.holder}, is damaged as well: first move the primary to an undamaged copy; if there is none, restore a backup`,
     );
-  const isPublished = lease.durable.standbys.some((copy) => copy.member === member.name);
+  const isPublished = lease.durable.standbys.some((standby) => standby.member === member.name);
   // PROOF-1: a published standby may be the only standby with some acknowledged writes.
   if (!isPublished || dataStore.replication === "asynchronous") return { kind: "reseed" };
   return dataStore.strict

@@ -12,12 +12,12 @@
  *     and a switchover would empty its unlogged tables.
  */
 
-import { coupledNames, type PendingSetting } from "../model/database/postgres.ts";
+import { hotStandbySettingNames, type PendingSetting } from "../model/database/postgres.ts";
 import type { MemberName } from "../model/id.ts";
 import { updateStateOf } from "../model/package-update.ts";
 import type { LeaseRecord, MemberReport, MemberRestart, RestartProgress } from "../model/record.ts";
-import { publishedCopies } from "../model/survival.ts";
-import { copiesIn, type DataStore } from "../model/topology.ts";
+import { standbysAndFollowers } from "../model/survival.ts";
+import { type DataStore, membersAndWalCopy } from "../model/topology.ts";
 import { findSettingShortfall } from "./coupled.ts";
 
 export interface RestartFacts {
@@ -28,17 +28,17 @@ export interface RestartFacts {
   /** Null before the first step. */
   readonly progress: RestartProgress | null;
   /** Standbys that commits wait for only where no others stream. */
-  readonly spares?: readonly MemberName[];
+  readonly spareStandbys?: readonly MemberName[];
   /** Whether a switchover is possible now, so that writes need not wait for the primary to restart. */
   readonly canHandOver: boolean;
   /** Whether enough time has passed since the last member's restart that all reports reflect it. */
-  readonly isSettled?: boolean;
+  readonly isWarmedUp?: boolean;
   /** Whether a package update caused the restart (RESTART-5). */
   readonly isAfterUpdate?: boolean;
 }
 
 export type RestartDecision =
-  | { readonly kind: "turn"; readonly turn: MemberRestart }
+  | { readonly kind: "restart"; readonly next: MemberRestart }
   | { readonly kind: "wait"; readonly because: string }
   /** Too few standbys would remain (RESTART-1). */
   | { readonly kind: "refuse"; readonly because: string }
@@ -73,7 +73,7 @@ export function decideRestart(facts: RestartFacts): RestartDecision {
   const isHolderNext =
     remaining.includes(holder) && (nextStandby === undefined || (isLowered && shortfall === null));
   const mayRestartAgain =
-    isHolderNext && facts.isSettled === true && hasRestartLeft(progress, shortfall?.member);
+    isHolderNext && facts.isWarmedUp === true && hasRestartLeft(progress, shortfall?.member);
   const repeatedMember = mayRestartAgain ? shortfall?.member : undefined;
   const next = repeatedMember ?? (isHolderNext ? holder : nextStandby);
   const rejoiningReason = progress === null || next === holder ? describeRejoining(facts) : "";
@@ -86,10 +86,10 @@ export function decideRestart(facts: RestartFacts): RestartDecision {
   if (quorumBlocker !== null) return quorumBlocker;
   const because = notReadyReason(facts, done) || describeSelfRestart(facts, next);
   if (because !== "") return { kind: "wait", because };
-  if (next !== holder) return { kind: "turn", turn: { member: next, how: "start" } };
+  if (next !== holder) return { kind: "restart", next: { member: next, how: "start" } };
   if (shortfall !== null) return { kind: "wait", because: shortfall.because };
   const how = isLowered || facts.isAfterUpdate || !facts.canHandOver ? "in-place" : "hand-over";
-  return { kind: "turn", turn: { member: next, how } };
+  return { kind: "restart", next: { member: next, how } };
 }
 
 /** Adds the next restart to the progress. `members` lists a member once per restart. */
@@ -126,15 +126,21 @@ function describeRejoining({ dataStore, lease, reports }: RestartFacts): string 
 
 /** Coupled settings that the restart will lower (RESTART-2). */
 function lowered(pending: readonly PendingSetting[] = []): readonly PendingSetting[] {
-  return pending.filter((one) => isCoupled(one) && Number(one.will ?? 0) < Number(one.is));
+  return pending.filter(
+    ({ name, is: running, will: configured }) =>
+      isHotStandbySetting(name) && Number(configured ?? 0) < Number(running),
+  );
 }
 
 function raised(pending: readonly PendingSetting[] = []): readonly PendingSetting[] {
-  return pending.filter((one) => isCoupled(one) && Number(one.is) < Number(one.will ?? 0));
+  return pending.filter(
+    ({ name, is: running, will: configured }) =>
+      isHotStandbySetting(name) && Number(running) < Number(configured ?? 0),
+  );
 }
 
-function isCoupled({ name }: PendingSetting): boolean {
-  return coupledNames.some((coupled) => coupled === name);
+function isHotStandbySetting(name: string): boolean {
+  return hotStandbySettingNames.some((setting) => setting === name);
 }
 
 /** RESTART-1. A standby with a live agent usually streams again within seconds, so the restart waits for it. */
@@ -149,7 +155,7 @@ function checkQuorumWithout(
   );
   const needed = dataStore.replication === "synchronous" ? dataStore.acknowledgements : 1;
   // Commits wait for the WAL copy while the only standby restarts.
-  const notStreaming = copiesIn(dataStore)
+  const notStreaming = membersAndWalCopy(dataStore)
     .map(({ name }) => name)
     .filter((name) => name !== lease.holder && !isStreaming(lease, reports.get(name)));
   if (needed <= others.length || notStreaming.length === 0) return null;
@@ -172,15 +178,18 @@ function describeSelfRestart({ dataStore, lease, reports }: RestartFacts, next: 
  * A restarted standby is ready once it streams and is published. Each was ready before the next one restarted, so only the
  * last one can be unreachable because of its restart (RESTART-4).
  */
-function notReadyReason({ lease, reports, spares = [] }: RestartFacts, done: readonly MemberName[]): string {
+function notReadyReason(
+  { lease, reports, spareStandbys = [] }: RestartFacts,
+  done: readonly MemberName[],
+): string {
   const notReady = done.find((name) => {
     if (name === lease.holder) return false;
     const report = reports.get(name);
     if (report === undefined) return name === done.at(-1);
     const isPublished =
       lease.durable.standbys.length === 0 ||
-      publishedCopies(lease.durable).some(({ member }) => member === name);
-    return !isStreaming(lease, report) || !(isPublished || spares.includes(name));
+      standbysAndFollowers(lease.durable).some(({ member }) => member === name);
+    return !isStreaming(lease, report) || !(isPublished || spareStandbys.includes(name));
   });
   return notReady === undefined
     ? ""

@@ -15,12 +15,12 @@ import { describeSpan } from "../model/primitives/describe.ts";
 import { type LeaseRecord, type MemberReport, replayLeftMaxBytes } from "../model/record.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import type { LossyLinks } from "../model/status.ts";
-import { publishedCopies, targetName } from "../model/survival.ts";
+import { standbysAndFollowers, targetName } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import {
-  copiesIn,
   type DataStore,
   type Member,
+  membersAndWalCopy,
   type PolicyMode,
   type Region,
   regionOf,
@@ -55,9 +55,15 @@ export type StorageDecision =
       readonly member: MemberName;
       readonly because: string;
     }
-  | { readonly kind: "hold"; readonly code: StorageHold; readonly because: string };
+  | { readonly kind: "hold"; readonly code: StorageMoveBlocker; readonly because: string };
 
-export type StorageHold = "off" | "no-better-target" | "no-takeover" | "mode" | "hold-down" | "daily-limit";
+export type StorageMoveBlocker =
+  | "off"
+  | "no-better-target"
+  | "no-takeover"
+  | "mode"
+  | "hold-down"
+  | "daily-limit";
 
 /** Returns null if the primary's storage is neither stalled nor slow, and its links are not lossy. */
 export function decideStorage(facts: StorageFacts): StorageDecision | null {
@@ -91,7 +97,7 @@ function decideStalled(facts: StorageFacts): StorageDecision {
   if (facts.isApproved) return { kind: "fail-over", because: comparison };
   const command = `to fail over, run: holdfast approve ${dataStore.name}`;
   if (!policy.onStall) return hold("off", comparison, `storageFailover.onStall is off; ${command}`);
-  return holdByPolicy(facts, comparison, command) ?? { kind: "fail-over", because: comparison };
+  return blockByPolicy(facts, comparison, command) ?? { kind: "fail-over", because: comparison };
 }
 
 function decideSlow(facts: StorageFacts): StorageDecision {
@@ -120,8 +126,8 @@ function decideLossy(facts: StorageFacts, { lostPercent, clean: healthyLinks }: 
   const target = targetsOf(facts).find(({ member, report }) => {
     const reached = healthyLinks.filter(({ from }) => from === hostOf(member)).map(({ to }) => to);
     // The move gains nothing if commits would have to wait for the old primary's region.
-    const standbys = copiesIn(dataStore).filter(
-      (copy) => reached.includes(hostOf(copy)) && isSealable(facts, copy.name),
+    const standbys = membersAndWalCopy(dataStore).filter(
+      (standby) => reached.includes(hostOf(standby)) && isSealable(facts, standby.name),
     );
     const isUsable = report.storage?.condition === "ok" && !isInAnyScope(facts.drained, member);
     return isUsable && reached.length > 0 && needed <= standbys.length;
@@ -136,7 +142,7 @@ function switchOver(facts: StorageFacts, target: Target, comparison: string): St
   const command = `to switch over, run: holdfast switchover ${dataStore.name} --to ${targetName(dataStore, target.member)}`;
   if (!policy.onSlow) return hold("off", comparison, `storageFailover.onSlow is off; ${command}`);
   return (
-    holdByPolicy(facts, comparison, command) ?? {
+    blockByPolicy(facts, comparison, command) ?? {
       kind: "switch-over",
       to: region,
       member: name,
@@ -146,7 +152,7 @@ function switchOver(facts: StorageFacts, target: Target, comparison: string): St
 }
 
 /** Returns a hold if the mode, the daily limit or the hold-down forbids an automatic move (STORAGE-5). */
-function holdByPolicy(
+function blockByPolicy(
   { mode, policy, moveAgesMs }: StorageFacts,
   finding: string,
   command: string,
@@ -167,7 +173,7 @@ function holdByPolicy(
   return null;
 }
 
-function hold(code: StorageHold, finding: string, why: string): StorageDecision {
+function hold(code: StorageMoveBlocker, finding: string, why: string): StorageDecision {
   return { kind: "hold", code, because: `${finding}; the primary stays: ${why}` };
 }
 
@@ -200,9 +206,9 @@ function targetsOf(facts: StorageFacts): readonly Target[] {
 
 /** Whether a published copy can write a seal now. It need not stream: a stalled primary may have stopped sending. */
 function isSealable({ lease, reports }: StorageFacts, name: MemberName): boolean {
-  const copy = publishedCopies(lease.durable).find(({ member }) => member === name);
+  const standby = standbysAndFollowers(lease.durable).find(({ member }) => member === name);
   const report = reports.get(name);
-  if (!copy || report?.incarnation !== copy.incarnation) return false;
+  if (!standby || report?.incarnation !== standby.incarnation) return false;
   return report.state === "standby" && !report.full && report.storage?.waitingMs === undefined;
 }
 

@@ -11,7 +11,7 @@ import {
   replayLeftMaxBytes,
 } from "../model/record.ts";
 import { isInScope } from "../model/scope.ts";
-import { isTargetOf, publishedCopies, targetName } from "../model/survival.ts";
+import { isTargetOf, standbysAndFollowers, targetName } from "../model/survival.ts";
 import type { DataStore, Member, Region } from "../model/topology.ts";
 
 export interface SwitchoverFacts {
@@ -109,8 +109,8 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
         `${member.name} has ${describeSize(report.replay?.behindBytes ?? 0)} of WAL to replay, and writes would wait for that${report.replay?.heldBy ? `; the replay is blocked by ${report.replay.heldBy}` : ""}`,
       );
     else if (
-      !publishedCopies(lease.durable).some(
-        (copy) => copy.member === member.name && copy.incarnation === report.incarnation,
+      !standbysAndFollowers(lease.durable).some(
+        (standby) => standby.member === member.name && standby.incarnation === report.incarnation,
       )
     )
       waitReasons.push(`${member.name} has just joined, and commits do not wait for it yet`);

@@ -5,17 +5,17 @@
  *   all responding hosts. It first waits one more lease, so that other hosts can respond.
  */
 
-import { hostOfCopy } from "../model/hosts.ts";
+import { hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName, Revision } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
-import type { LeaseRecord, MemberReport } from "../model/record.ts";
+import { isSealedAt, type LeaseRecord, type MemberReport } from "../model/record.ts";
 import type { DataStore, Region } from "../model/topology.ts";
 import { whyNotPermitted } from "../model/topology.ts";
-import { type Proof, prove, type SealedCopy } from "./proof.ts";
+import { type Proof, prove, type SealedMember } from "./proof.ts";
 
 export interface RpoFacts {
   readonly lease: LeaseRecord;
-  readonly basis: Revision;
+  readonly sealRevision: Revision;
   readonly dataStore: DataStore;
   readonly regions: readonly Region[];
   /** The latest reports of all members, including the local one. */
@@ -25,39 +25,40 @@ export interface RpoFacts {
 }
 
 /** The proof that `member` has every write, or else that it lacks no more than the RPO allows. */
-export function proofFor(facts: RpoFacts, trusted: readonly SealedCopy[], member: MemberName): Proof {
+export function proofFor(facts: RpoFacts, trusted: readonly SealedMember[], member: MemberName): Proof {
   const { lease, dataStore } = facts;
   const proof = prove(lease, trusted, member, dataStore.replication === "asynchronous");
   const { rpo } = lease.durable;
-  const memberCopy = trusted.find((copy) => copy.member === member);
-  if (proof.kind === "proven" || !rpo || !memberCopy || memberCopy.position < rpo.position) return proof;
+  const candidate = trusted.find((sealed) => sealed.member === member);
+  if (proof.kind === "proven" || !rpo || !candidate || candidate.position < rpo.position) return proof;
   if (canAvoidLoss(facts, trusted)) return proof;
   const because = `no copy with every acknowledged write responds, and ${member} lacks at most the RPO of ${describeSpan(rpo.maxMs)}`;
-  return { kind: "proven", copies: [memberCopy], because, lossMaxMs: rpo.maxMs };
+  return { kind: "proven", members: [candidate], because, lossMaxMs: rpo.maxMs };
 }
 
 function canAvoidLoss(
-  { lease, basis, dataStore, regions, reports, overdue }: RpoFacts,
-  trusted: readonly SealedCopy[],
+  { lease, sealRevision, dataStore, regions, reports, overdue }: RpoFacts,
+  trusted: readonly SealedMember[],
 ): boolean {
-  const responds = (member: MemberName) => !overdue.has(hostOfCopy(dataStore, member) ?? "");
+  const responds = (member: MemberName) => !overdue.has(hostOfMember(dataStore, member) ?? "");
   const unsealed = [...lease.durable.standbys, ...(lease.primary ? [lease.primary] : [])].filter(
     ({ member, incarnation }) => {
       const report = reports.get(member);
-      if (!report || !responds(member) || trusted.some((copy) => copy.member === member)) return false;
+      if (!report || !responds(member) || trusted.some((sealed) => sealed.member === member)) return false;
       return (
-        report.state === "unknown" || (report.incarnation === incarnation && report.seal?.basis !== basis)
+        report.state === "unknown" ||
+        (report.incarnation === incarnation && !isSealedAt(report, sealRevision))
       );
     },
   );
-  const copies = [
+  const members = [
     ...trusted,
     ...unsealed.map(({ member }) => ({ member, position: Number.MAX_SAFE_INTEGER })),
   ];
-  return copies.some(
+  return members.some(
     ({ member }) =>
       responds(member) &&
       (member === dataStore.walCopy?.name || whyNotPermitted(dataStore, regions, member) === "") &&
-      prove(lease, copies, member).kind === "proven",
+      prove(lease, members, member).kind === "proven",
   );
 }

@@ -12,7 +12,7 @@
 import type { RegionName } from "../model/id.ts";
 import type { RoutingTable, Target } from "../model/routing.ts";
 import type { SpanMs } from "../model/time.ts";
-import type { DnsZone, NearRule } from "../model/topology.ts";
+import type { DnsZone, ProximityRule } from "../model/topology.ts";
 import { orderTargets, weightFor } from "../traffic/choose.ts";
 import type { AllowedRegions } from "../traffic/sovereignty.ts";
 import { withoutHints } from "./address-hints.ts";
@@ -23,7 +23,7 @@ import type { ZoneRecord } from "./zone-file.ts";
 
 /** The configuration of a zone for an edge, which has no topology. */
 export interface ZonePlan extends Pick<DnsZone, "domain" | "servers" | "regions" | "failingTtlMs"> {
-  readonly near: readonly NearRule[];
+  readonly near: readonly ProximityRule[];
   readonly secondaries: readonly { readonly name?: string | undefined }[];
   readonly names: Readonly<Record<string, NamedService>>;
 }

@@ -11,7 +11,7 @@
  * FIT-4. It is never shorter than `shortestFittedMs`, however punctual the host was: a first long stall shows itself by nothing.
  */
 import { describeSpan } from "../model/primitives/describe.ts";
-import { fittedTo, leaseProfiles, shortestFittedMs } from "../model/profile.ts";
+import { leaseProfiles, profileForLease, shortestFittedMs } from "../model/profile.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
 /** What an agent was late by. Hours count while it runs, so no wall clock is needed. */
@@ -71,7 +71,7 @@ export function fit({ hours, longestMs, since }: Delays, at: InstantMs): Fit {
   const longest = balanced.freezeMs - balanced.renewMs;
   const neededMs = Math.max(margin * worstMs, marginLately * latelyMs);
   const share = Math.max(0, neededMs - shortest) / (longest - shortest);
-  const { leaseMs } = fittedTo(fast.leaseMs + share * (fitted.leaseMs - fast.leaseMs));
+  const { leaseMs } = profileForLease(fast.leaseMs + share * (fitted.leaseMs - fast.leaseMs));
   if (hours.length === 0)
     return {
       leaseMs: Math.max(shortestEarlyMs, Math.ceil(leaseMs)),

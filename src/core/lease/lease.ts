@@ -23,7 +23,7 @@
  * clock. So the fence comes first, even if the speeds of the clocks differ by `drift`.
  */
 import type { Revision } from "../model/id.ts";
-import { fittedTo, type LeaseProfile } from "../model/profile.ts";
+import { type LeaseProfile, profileForLease } from "../model/profile.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
@@ -67,7 +67,9 @@ export function inForce(
   record: Pick<LeaseRecord, "leaseMs"> | undefined,
   profile: LeaseProfile,
 ): LeaseProfile {
-  return profile.name === "fitted" && record?.leaseMs !== undefined ? fittedTo(record.leaseMs) : profile;
+  return profile.name === "fitted" && record?.leaseMs !== undefined
+    ? profileForLease(record.leaseMs)
+    : profile;
 }
 
 /**

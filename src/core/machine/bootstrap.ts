@@ -18,7 +18,7 @@ import type { SeenLease } from "../lease/lease.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
-import type { MemberReport } from "../model/record.ts";
+import { diskEpochOf, type MemberReport } from "../model/record.ts";
 import { isVoteQuorum, votersOn } from "../model/voters.ts";
 import { inspectionOf, runningFencingOp, setWaitReason } from "./accessors.ts";
 import { votesFor } from "./claiming.ts";
@@ -41,9 +41,9 @@ export function bootstrap(context: TransitionContext, draft: DataStoreDraft): vo
   }
   if (!first || first.name !== member || draft.write || context.state.topology.mode === "observe") return;
   const inspection = inspectionOf(draft.local);
-  const foreignReason = inspection ? whyForeign(inspection) : "";
-  if (foreignReason !== "") {
-    setWaitReason(draft, `${dataStore.name} has no primary yet: ${foreignReason}`);
+  const unusableReason = inspection ? whyDataUnusable(inspection) : "";
+  if (unusableReason !== "") {
+    setWaitReason(draft, `${dataStore.name} has no primary yet: ${unusableReason}`);
     return;
   }
   note(context, "info", dataStore.name, `creating the first primary on ${member}`);
@@ -70,8 +70,8 @@ export function adoptAgain(context: TransitionContext, draft: DataStoreDraft, le
   const others = dataStore.members.filter(({ name }) => name !== member);
   const silent = others.filter(({ name }) => (reports.get(name)?.state ?? "unknown") === "unknown");
   const adoptable = dataStore.members.filter(({ name }) => reports.get(name)?.adoptable);
-  const foreignReason = whyForeign(inspection);
-  if (foreignReason !== "") setWaitReason(draft, `${dataStore.name} has no primary: ${foreignReason}`);
+  const unusableReason = whyDataUnusable(inspection);
+  if (unusableReason !== "") setWaitReason(draft, `${dataStore.name} has no primary: ${unusableReason}`);
   else if (1 < adoptable.length)
     setWaitReason(
       draft,
@@ -89,11 +89,11 @@ export function adoptAgain(context: TransitionContext, draft: DataStoreDraft, le
   else if (context.state.topology.mode === "observe")
     setWaitReason(draft, `${dataStore.name} has no primary, and in mode observe no agent creates one`);
   else if (!draft.write && !local.op && !runningFencingOp(local)) {
-    const floors = others.map(({ name }) => reports.get(name)?.floor ?? 0);
+    const diskEpochs = others.map(({ name }) => diskEpochOf(reports.get(name)));
     note(context, "info", dataStore.name, `adopting the cluster of ${member} again`);
     writeLease(context, draft, "claim", {
       ...lease.record,
-      epoch: Math.max(lease.record.epoch, inspection.floor, ...floors) + 1,
+      epoch: Math.max(lease.record.epoch, diskEpochOf(inspection), ...diskEpochs) + 1,
       phase: "claimed",
       holder: member,
       renewal: 0,
@@ -135,9 +135,16 @@ function firstMember(context: TransitionContext, draft: DataStoreDraft, previous
 }
 
 /** Returns why Holdfast may not use the data in a member's directory, or an empty string. */
-export function whyForeign({ state, incarnation, adoptable, follows, problem }: MemberInspection): string {
+export function whyDataUnusable({
+  state,
+  incarnation,
+  adoptable,
+  follows: externalPrimary,
+  problem,
+}: MemberInspection): string {
   // A standby of an external primary waits for the operator's handover (ADOPT-5).
-  if (follows && !adoptable) return problem || `it follows ${follows.address}, which is still the primary`;
+  if (externalPrimary && !adoptable)
+    return problem || `it follows ${externalPrimary.address}, which is still the primary`;
   if (state !== "stopped" || incarnation !== null || (adoptable && problem === "")) return "";
   return problem || "its directory contains a cluster that Holdfast did not create";
 }
@@ -153,8 +160,8 @@ function whyNoBootstrap(context: TransitionContext, draft: DataStoreDraft): stri
     if (!report || report.state === "unknown") silent.push(hostOf(location));
     else if (report.adoptable) adoptable.push(name);
     else if (report.follows) continue;
-    else if (report.floor > 0 || report.state !== "absent")
-      return `the control store has no lease of ${dataStore.name}, but ${name} has data of epoch ${report.floor}: restore the control store. To begin without that data, stop the agent of ${hostOf(location)}, move ${dataDir} and ${dataDir}.holdfast away on its host, and start the agent again`;
+    else if (diskEpochOf(report) > 0 || report.state !== "absent")
+      return `the control store has no lease of ${dataStore.name}, but ${name} has data of epoch ${diskEpochOf(report)}: restore the control store. To begin without that data, stop the agent of ${hostOf(location)}, move ${dataDir} and ${dataDir}.holdfast away on its host, and start the agent again`;
   }
   if (silent.length > 0 && adoptable.length > 0)
     return `the adoption waits for the agents of all members; no report yet from ${silent.join(", ")}`;
@@ -175,11 +182,12 @@ function whyExternalPrimaryBlocks(context: TransitionContext, draft: DataStoreDr
   const { name } = draft.dataStore;
   const reports = reportsOf(context, draft);
   const all = [...reports.values()];
-  const address = all.find(({ follows, adoptable }) => follows && !adoptable)?.follows?.address;
+  const address = all.find(({ follows: externalPrimary, adoptable }) => externalPrimary && !adoptable)
+    ?.follows?.address;
   const chosen = all.find(({ adoptable }) => adoptable);
   if (address === undefined || chosen?.follows) return "";
-  const involved = [...reports].flatMap(([member, { adoptable, follows }]) =>
-    adoptable || follows ? [member] : [],
+  const involved = [...reports].flatMap(([member, { adoptable, follows: externalPrimary }]) =>
+    adoptable || externalPrimary ? [member] : [],
   );
   return chosen
     ? `${name} has a cluster to adopt, but other members follow ${address}: keep the cluster or the copies, and cancel the rest, with ${cancelCommands(name, involved, reports)}`
@@ -198,9 +206,9 @@ export function retryBootstrap(context: TransitionContext, draft: DataStoreDraft
     setWaitReason(draft, externalReason);
     return;
   }
-  const foreignReason = whyForeign(inspection);
-  if (foreignReason !== "") {
-    setWaitReason(draft, `${dataStore.name} has no primary yet: ${foreignReason}`);
+  const unusableReason = whyDataUnusable(inspection);
+  if (unusableReason !== "") {
+    setWaitReason(draft, `${dataStore.name} has no primary yet: ${unusableReason}`);
     return;
   }
   const votes = votesFor(context, draft, lease);
@@ -208,7 +216,7 @@ export function retryBootstrap(context: TransitionContext, draft: DataStoreDraft
   if (lease.record.phase !== "vacant" && !hasVotes) return;
   writeLease(context, draft, "claim", {
     ...lease.record,
-    epoch: Math.max(lease.record.epoch, inspection.floor) + 1,
+    epoch: Math.max(lease.record.epoch, diskEpochOf(inspection)) + 1,
     phase: "claimed",
     holder: first.name,
     renewal: 0,

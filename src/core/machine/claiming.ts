@@ -1,22 +1,25 @@
 /** Handles an expired or vacant lease: seals the local member, and claims the next epoch if that member should take over. */
 
 import { decideClaim } from "../decide/claim.ts";
-import { hasFinalPosition, prove, type SealedCopy, trustedCopies } from "../decide/proof.ts";
+import { hasFinalPosition, prove, type SealedMember, trustedMembers } from "../decide/proof.ts";
 import { basisOf, inForce, type SeenLease } from "../lease/lease.ts";
 import { withoutPromotion } from "../lease/promotion-wal.ts";
-import { hostOfCopy } from "../model/hosts.ts";
+import { hostOfMember } from "../model/hosts.ts";
 import type { HostName, Revision } from "../model/id.ts";
-import type { MemberInspection } from "../model/inspection.ts";
-import { copiesNeeded, placeRank } from "../model/promotion.ts";
+import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
+import { locationRank, sealsNeeded } from "../model/promotion.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
 import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
 import {
+  fetchedWalOf,
+  heartbeatOf,
   inspectionOf,
   inspectionStartedAt,
   leaseEndedAt,
   runningFencingOp,
+  setPendingDecision,
   setWaitReason,
   waitReasonOf,
 } from "./accessors.ts";
@@ -43,7 +46,7 @@ export function sealLocalMember(
   draft: DataStoreDraft,
   lease: SeenLease,
   inspection: MemberInspection,
-  basis = basisOf(lease.record, lease.revision),
+  sealRevision = basisOf(lease.record, lease.revision),
 ): void {
   const { local } = draft;
   if (context.at < local.retryAt) return wakeBy(draft, local.retryAt);
@@ -52,7 +55,7 @@ export function sealLocalMember(
   // The timer restarts when there is a primary to stream from.
   if (local.notStreamingSince !== null) patchLocal(draft, { notStreamingSince: null });
   if (inspection.state === "standby") {
-    if (inspection.sealedBasis === basis) return;
+    if (sealRevisionOf(inspection) === sealRevision) return;
     // A seal preempts a running `follow`, which may be waiting for the dead primary.
     if (local.op && local.op.op.kind !== "follow") return;
     if (!local.op && hasFinalPosition(lease.record, inspection)) return;
@@ -65,7 +68,7 @@ export function sealLocalMember(
     )
       return wakeBy(draft, inspectedBy);
     disarm(context, draft, lease.record.epoch);
-    return runOp(context, draft, { kind: "seal", basis }, context.state.timing.endWithinMs);
+    return runOp(context, draft, { kind: "seal", basis: sealRevision }, context.state.timing.endWithinMs);
   }
   if (inspection.state !== "stopped" || local.op) return;
   // A stopped member with data may complete the proof, but its startup competes with the candidates for CPU and disk. It
@@ -75,7 +78,12 @@ export function sealLocalMember(
     (isNeeded(context, draft, lease.record) ? 0 : context.state.timing.startStoppedAfterMs);
   if (context.at < at) return wakeBy(draft, at);
   disarm(context, draft, lease.record.epoch);
-  runOp(context, draft, { kind: "start-sealed", basis }, context.state.timing.stopWithinMs * 10);
+  runOp(
+    context,
+    draft,
+    { kind: "start-sealed", basis: sealRevision },
+    context.state.timing.stopWithinMs * 10,
+  );
 }
 
 /** Whether an automatic failover is impossible without this stopped member. */
@@ -91,7 +99,7 @@ function isNeeded(
   const sealable = others.filter(({ member }) => reports.get(member)?.state === "standby").length;
   const isPublished = others.length < durable.standbys.length;
   // One standby is enough after a clean shutdown (PROOF-4). Otherwise the proof needs a quorum (PROOF-1).
-  const enough = durable.final ? 1 : copiesNeeded(durable);
+  const enough = durable.final ? 1 : sealsNeeded(durable);
   return (wasPrimary || isPublished) && sealable < enough;
 }
 
@@ -103,23 +111,36 @@ function fetchMissingWal(
   context: TransitionContext,
   draft: DataStoreDraft,
   { record }: SeenLease,
-  basis: Revision,
+  sealRevision: Revision,
 ): boolean {
   const { dataStore, member, local } = draft;
   const inspection = inspectionOf(local);
   const { walCopy } = dataStore;
-  if (!member || inspection?.sealedBasis !== basis || local.taken?.basis === basis) return false;
+  if (
+    !member ||
+    !inspection ||
+    sealRevisionOf(inspection) !== sealRevision ||
+    fetchedWalOf(local, sealRevision)
+  )
+    return false;
   if (whyNotPermitted(dataStore, context.state.topology.regions, member) !== "") return false;
-  const copies = trustedCopies(record, basis, reportsOf(context, draft));
+  const trusted = trustedMembers(record, sealRevision, reportsOf(context, draft));
   const source =
-    furtherStandby(context, draft, record, copies) ?? copies.find((copy) => copy.member === walCopy?.name);
-  if (!source || prove(record, copies, member).kind === "proven") return false;
+    standbyWithMissingWal(context, draft, record, trusted) ??
+    trusted.find((sealed) => sealed.member === walCopy?.name);
+  if (!source || prove(record, trusted, member).kind === "proven") return false;
   if (context.at < local.retryAt) {
     wakeBy(draft, local.retryAt);
     return false;
   }
-  const region = hostOfCopy(dataStore, source.member) ?? "";
-  const op = { kind: "take-wal", basis, from: source.member, region, position: source.position } as const;
+  const region = hostOfMember(dataStore, source.member) ?? "";
+  const op = {
+    kind: "take-wal",
+    basis: sealRevision,
+    from: source.member,
+    region,
+    position: source.position,
+  } as const;
   if (local.failures === 0)
     note(context, "info", dataStore.name, `${member} is fetching the newest WAL from ${source.member}`);
   runOp(context, draft, op, context.state.timing.takeWalWithinMs);
@@ -127,27 +148,27 @@ function fetchMissingWal(
 }
 
 /** Finds a less preferred standby that has the few commits this member missed (CLAIM-3, CLAIM-4). The fetch is tried only once. */
-function furtherStandby(
+function standbyWithMissingWal(
   context: TransitionContext,
   draft: DataStoreDraft,
   record: LeaseRecord,
-  copies: readonly SealedCopy[],
-): SealedCopy | undefined {
+  trusted: readonly SealedMember[],
+): SealedMember | undefined {
   const { dataStore, member, local } = draft;
-  const localCopy = copies.find((copy) => copy.member === member);
-  if (!localCopy || local.failures > 0 || record.durable.final) return undefined;
-  const unsuited = unsuitedAfter(context, draft, record);
-  const rank = (copy: SealedCopy) => placeRank(dataStore, record, unsuited, copy.member);
-  return copies.find(
-    (copy) =>
-      rank(localCopy) < rank(copy) &&
-      copy.position <= localCopy.position + caughtUpBytes &&
-      record.durable.standbys.some((standby) => standby.member === copy.member) &&
-      prove(record, copies, copy.member).kind === "proven",
+  const localMember = trusted.find((sealed) => sealed.member === member);
+  if (!localMember || local.failures > 0 || record.durable.final) return undefined;
+  const unsuited = unsuitedFailoverRegions(context, draft, record);
+  const rank = (sealed: SealedMember) => locationRank(dataStore, record, unsuited, sealed.member);
+  return trusted.find(
+    (sealed) =>
+      rank(localMember) < rank(sealed) &&
+      sealed.position <= localMember.position + caughtUpBytes &&
+      record.durable.standbys.some((standby) => standby.member === sealed.member) &&
+      prove(record, trusted, sealed.member).kind === "proven",
   );
 }
 
-function unsuitedAfter(
+function unsuitedFailoverRegions(
   { state }: TransitionContext,
   { dataStore }: DataStoreDraft,
   { primary }: LeaseRecord,
@@ -173,21 +194,21 @@ export function claimIfEligible(context: TransitionContext, draft: DataStoreDraf
   const votes = votesFor(context, draft, lease);
   const approval = approvalFor(context, draft, lease.record);
   const reports = reportsOf(context, draft);
-  const basis = basisOf(lease.record, lease.revision);
-  if (fetchMissingWal(context, draft, lease, basis)) return;
-  const count = votes.size + trustedCopies(lease.record, basis, reports).length;
+  const sealRevision = basisOf(lease.record, lease.revision);
+  if (fetchMissingWal(context, draft, lease, sealRevision)) return;
+  const count = votes.size + trustedMembers(lease.record, sealRevision, reports).length;
   if (draft.evidence?.revision !== lease.revision || draft.evidence.count < count)
     draft.evidence = { revision: lease.revision, count, since: context.at };
   const decision = decideClaim({
     lease: lease.record,
     revision: lease.revision,
-    basis,
+    sealRevision,
     dataStore: draft.dataStore,
     regions: context.state.topology.regions,
     mode: context.state.topology.mode,
     member,
     reports,
-    fetchedWal: local.taken?.basis === basis ? local.taken : null,
+    fetchedWal: fetchedWalOf(local, sealRevision),
     votes,
     voters: votersOn(lease.record, context.state.topology),
     storeMs: new Map(
@@ -195,19 +216,19 @@ export function claimIfEligible(context: TransitionContext, draft: DataStoreDraf
     ),
     silent: new Set(votersOf(context.state.topology).filter((region) => !isAlive(context, region))),
     ...overdueHosts(context, draft, lease),
-    unsuited: unsuitedAfter(context, draft, lease.record),
+    unsuited: unsuitedFailoverRegions(context, draft, lease.record),
     drained: drainedRegions(context.state),
     leaseEndedAt: leaseEndedAt(draft) ?? context.at,
     evidenceAt: draft.evidence.since,
     now: context.at,
-    patienceMs: context.state.timing.patienceMs,
+    candidateDelayMs: context.state.timing.patienceMs,
     approval: approval ? { request: approval.id, allowDataLoss: approval.kind === "allow-data-loss" } : null,
   });
   if (decision.kind === "hold") {
     if (decision.because !== waitReasonOf(draft))
       note(context, "info", draft.dataStore.name, `not taking over yet: ${decision.because}`);
     setWaitReason(draft, decision.because);
-    draft.asked = decision.asks && { because: decision.because, ask: decision.asks };
+    setPendingDecision(draft, decision.because, decision.pendingDecision);
     if (decision.until !== null) wakeBy(draft, decision.until);
     return;
   }
@@ -229,8 +250,8 @@ export function claimIfEligible(context: TransitionContext, draft: DataStoreDraf
     phase: "claimed",
     holder: member,
     renewal: 0,
-    basis,
-    ...(decision.loses && { lossAt: decision.epoch, lossMaxMs: decision.loses.maxMs }),
+    basis: sealRevision,
+    ...(decision.dataLoss && { lossAt: decision.epoch, lossMaxMs: decision.dataLoss.maxMs }),
     ...withoutPromotion(lease.record, inspection.position, decision.epoch),
     ...(isRestoring(lease.record) && { restored: undefined }),
     because: decision.because,
@@ -239,7 +260,8 @@ export function claimIfEligible(context: TransitionContext, draft: DataStoreDraf
 
 /** SURVIVE-4. Missing heartbeats count only for periods in which this agent could write to the control store itself. */
 function overdueHosts({ at, state }: TransitionContext, draft: DataStoreDraft, { record }: SeenLease) {
-  const { agents, self, topology, own: heartbeat } = state;
+  const { agents, self, topology } = state;
+  const heartbeat = heartbeatOf(state);
   // Heartbeats are rarer during a planned change.
   const { leaseMs } = record.handover ? topology.profile : inForce(record, topology.profile);
   const lastHeartbeatAt = agents[self]?.seenAt ?? Number.NEGATIVE_INFINITY;
@@ -249,7 +271,7 @@ function overdueHosts({ at, state }: TransitionContext, draft: DataStoreDraft, {
     Math.max((agents[host]?.seenAt ?? state.startedAt) + leaseMs, othersDueAt) < lastHeartbeatAt;
   return {
     overdue: new Set(votersOf(topology).filter(isOverdue)),
-    rpoFrom: Math.max(leaseEndedAt(draft) ?? at, heartbeat.slowAt ?? state.startedAt) + leaseMs,
+    lossAllowedAt: Math.max(leaseEndedAt(draft) ?? at, heartbeat.slowAt ?? state.startedAt) + leaseMs,
   };
 }
 

@@ -2,14 +2,7 @@
 
 import type { HostName } from "../model/id.ts";
 import { type InstantMs, NEVER, type WallMs } from "../model/time.ts";
-import {
-  giveUpReasonOf,
-  givingUp,
-  heartbeatOf,
-  holderStateOf,
-  setHeartbeat,
-  setHolderState,
-} from "./accessors.ts";
+import { giveUpReasonOf, givingUp, heartbeatOf, patchHolderState, setHeartbeat } from "./accessors.ts";
 import type { Command, MemberOp } from "./command.ts";
 import type { AgentState, DataStoreState, Draft, HolderState, LocalMemberState } from "./state.ts";
 
@@ -48,11 +41,6 @@ export function resetWake(draft: DataStoreDraft): void {
 
 export function patchLocal(draft: DataStoreDraft, patch: Partial<LocalMemberState>): void {
   draft.local = { ...draft.local, ...patch };
-}
-
-export function patchHolderState(draft: DataStoreDraft, patch: Partial<HolderState>): void {
-  const holderState = holderStateOf(draft);
-  if (holderState) setHolderState(draft, { ...holderState, ...patch });
 }
 
 /** Stops renewing the lease. `relinquish.ts` then kills the member and writes the lease as vacant. */

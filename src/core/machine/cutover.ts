@@ -12,9 +12,9 @@
 
 import { hasFinalPosition } from "../decide/proof.ts";
 import { basisOf, type SeenLease } from "../lease/lease.ts";
-import type { CutoverOrder } from "../model/database/cutover.ts";
+import type { CutoverRequest } from "../model/database/cutover.ts";
 import { hostOf } from "../model/hosts.ts";
-import type { Cutover, LeaseRecord } from "../model/record.ts";
+import { type Cutover, diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { inspectionOf, markLeaseEnded, runningFencingOp, setWaitReason } from "./accessors.ts";
 import { type DataStoreDraft, isAlive, note, runOp, type TransitionContext, wakeBy } from "./context.ts";
@@ -57,11 +57,9 @@ export function isInPlannedPause({ cutover, lease }: DataStoreState, now: Instan
 }
 
 /** The switch that the local member still has to make, if any (CUTOVER-2). */
-export function pendingSwitch({
-  lease,
-  member,
-  local: { sight: inspection },
-}: DataStoreState): Cutover["members"][string] | undefined {
+export function pendingSwitch(state: DataStoreState): Cutover["members"][string] | undefined {
+  const { lease, member } = state;
+  const inspection = inspectionOf(state.local);
   const change = lease?.record.cutover?.members[member ?? ""];
   return change?.from === inspection?.incarnation && inspection?.state !== "absent" ? change : undefined;
 }
@@ -69,10 +67,10 @@ export function pendingSwitch({
 /** Returns true if the agent must not follow, seal or claim now. */
 export function advanceCutover(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): boolean {
   const { record } = lease;
-  const { local, cutover: order } = draft;
+  const { local, cutover: request } = draft;
   const inspection = inspectionOf(local);
   // A local primary must be killed first (FOLLOWER-1), and an outdated control store must not switch any data.
-  if (!inspection || inspection.state === "primary" || record.epoch < inspection.floor) return false;
+  if (!inspection || inspection.state === "primary" || record.epoch < diskEpochOf(inspection)) return false;
   const change = pendingSwitch(draft);
   const isIdle =
     !local.op && !runningFencingOp(local) && (local.failures === 0 || local.retryAt <= context.at);
@@ -80,7 +78,7 @@ export function advanceCutover(context: TransitionContext, draft: DataStoreDraft
   const isWaiting =
     awaitsFirstPrimary && record.cutover
       ? awaitMembers(context, draft, lease, record.cutover)
-      : order?.stopEpoch === record.epoch && awaitTarget(context, draft, lease, order);
+      : request?.stopEpoch === record.epoch && awaitTarget(context, draft, lease, request);
   if (!change && !isWaiting) return false;
   if (context.at < local.retryAt) wakeBy(draft, local.retryAt);
   // The incident starts here. Other members count from the end of the wait, so the former primary claims first.
@@ -105,7 +103,7 @@ function awaitTarget(
   context: TransitionContext,
   draft: DataStoreDraft,
   { record, seenAt }: SeenLease,
-  { id, pauseMaxMs, target }: CutoverOrder,
+  { id, pauseMaxMs, target }: CutoverRequest,
 ): boolean {
   const { primary, durable, epoch } = record;
   if (!primary || !isStoppedFor(record, id) || seenAt + pauseMaxMs <= context.at) return false;
@@ -113,17 +111,17 @@ function awaitTarget(
   const incarnation = target?.incarnations[primary.member];
   if (!target || !incarnation || draft.member !== primary.member || draft.write) return true;
   const reports = reportsOf(context, draft);
-  const copies = Object.entries(target.incarnations).map(([member, incarnation]) => ({
+  const staged = Object.entries(target.incarnations).map(([member, incarnation]) => ({
     member,
     incarnation,
   }));
   const members = Object.fromEntries(
-    copies.map(({ member, incarnation: to }) => [
+    staged.map(({ member, incarnation: to }) => [
       member,
       { from: reports.get(member)?.incarnation ?? "", to },
     ]),
   );
-  const standbys = copies.filter(({ member }) => member !== primary.member);
+  const standbys = staged.filter(({ member }) => member !== primary.member);
   const acknowledgements = Math.min(durable.acknowledgements, standbys.length);
   const intactSince = target.losesWrites ? epoch + 1 : (record.cutover?.intactSince ?? 0);
   writeLease(context, draft, "vacate", {

@@ -6,17 +6,16 @@
  *   stop too. In mode `auto` the same applies to a primary whose gate is down, because no client can reach it.
  */
 
-import { hostOfCopy } from "../model/hosts.ts";
+import { hostOfMember } from "../model/hosts.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import { lacksGate } from "../model/member-diagnostic.ts";
 import { type LeaseRecord, lowFreePercent } from "../model/record.ts";
-import { inspectionOf } from "./accessors.ts";
+import { holderStateOf, inspectionOf, patchHolderState } from "./accessors.ts";
 import {
   type DataStoreDraft,
   giveUpLease,
   isAlive,
   note,
-  patchHolderState,
   type TransitionContext,
   wakeBy,
 } from "./context.ts";
@@ -54,7 +53,8 @@ export function watchDiskAndGate(
   draft: DataStoreDraft,
   { durable }: LeaseRecord,
 ): void {
-  const { tenure: holderState, local } = draft;
+  const { local } = draft;
+  const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   if (!holderState) return;
   const isUnreachable = lacksGate(inspection) && context.state.topology.mode === "auto";
@@ -67,10 +67,10 @@ export function watchDiskAndGate(
   const until = since + context.state.timing.hungMs;
   if (context.at < until) return wakeBy(draft, until);
   const reports = reportsOf(context, draft);
-  const areStandbysHealthy = durable.standbys.every((copy) => {
-    const host = hostOfCopy(draft.dataStore, copy.member);
-    const report = reports.get(copy.member);
-    const isStreaming = report?.incarnation === copy.incarnation && report.streaming;
+  const areStandbysHealthy = durable.standbys.every((standby) => {
+    const host = hostOfMember(draft.dataStore, standby.member);
+    const report = reports.get(standby.member);
+    const isStreaming = report?.incarnation === standby.incarnation && report.streaming;
     const isHealthy = isStreaming && !report.full && !report.damaged && !lacksGate(report);
     return host !== undefined && isAlive(context, host) && isHealthy;
   });

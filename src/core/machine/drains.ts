@@ -10,7 +10,13 @@ import type { RegionName } from "../model/id.ts";
 import type { Scope } from "../model/scope.ts";
 import type { Service } from "../model/topology.ts";
 import { shortage } from "../model/traffic/capacity.ts";
-import { activeDrain, activeTrial, type Drain, type Trial, undrainedShare } from "../model/traffic/drain.ts";
+import {
+  activeCanary,
+  activeDrain,
+  type CanaryRelease,
+  type Drain,
+  undrainedShare,
+} from "../model/traffic/drain.ts";
 import type { AgentState } from "./state.ts";
 
 type DrainFacts = Pick<AgentState, "topology" | "routing" | "drains">;
@@ -19,8 +25,8 @@ export function drainsOf({ drains = {} }: Pick<AgentState, "drains">): readonly 
   return Object.values(drains).flatMap(({ record }) => activeDrain(record) ?? []);
 }
 
-export function trialsOf({ drains = {} }: Pick<AgentState, "drains">): readonly Trial[] {
-  return Object.values(drains).flatMap(({ record }) => activeTrial(record) ?? []);
+export function canariesOf({ drains = {} }: Pick<AgentState, "drains">): readonly CanaryRelease[] {
+  return Object.values(drains).flatMap(({ record }) => activeCanary(record) ?? []);
 }
 
 /** Regions that are drained as a whole, and hosts in maintenance. */
@@ -110,11 +116,11 @@ function shortageWith(state: DrainFacts, drains: readonly Drain[]) {
   for (const service of services) {
     const shares = service.endpoints
       .filter(({ region }) => service.allow.includes(region) && isReachable(state, service, region))
-      .map(({ region }) => ({ region, kept: undrainedShare(drains, service.name, region) }));
-    const steps = [...new Set(shares.map((share) => share.kept))].sort((a, b) => a - b);
+      .map(({ region }) => ({ region, undrained: undrainedShare(drains, service.name, region) }));
+    const steps = [...new Set(shares.map((share) => share.undrained))].sort((a, b) => a - b);
     let previousShare = 0;
     for (const [index, retained] of steps.entries()) {
-      const serving = shares.filter((share) => retained <= share.kept).map(({ region }) => region);
+      const serving = shares.filter((share) => retained <= share.undrained).map(({ region }) => region);
       // Services with the same regions count as one, since the search grows with their number.
       const key = serving.join(" ");
       const group = needed.get(key) ?? { regions: serving, rps: 0 };

@@ -1,6 +1,6 @@
 /** Events that an agent passes to its machine: one closed union. Each has the instant at which it happened on this host. */
 
-import type { CutoverOrder } from "../model/database/cutover.ts";
+import type { CutoverRequest } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { FeatureLevel, LocalProcessVersions } from "../model/formats.ts";
 import type { Epoch, MemberName, RegionName, Revision, ServiceName, StoreName } from "../model/id.ts";
@@ -87,7 +87,7 @@ export type AgentEventBody =
     }
   /** All data planes of this region have the table of this generation, or a later one. */
   | { readonly kind: "table-applied"; readonly generation: number }
-  | { readonly kind: "cutover-ordered"; readonly dataStore: StoreName; readonly order: CutoverOrder | null }
+  | { readonly kind: "cutover-ordered"; readonly dataStore: StoreName; readonly order: CutoverRequest | null }
   /** The reports of the local edges and fencers, or the list of unresponsive data planes, have changed. */
   | {
       readonly kind: "neighbours-heard";

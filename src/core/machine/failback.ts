@@ -13,16 +13,16 @@
 import { everyAgentReads } from "../model/formats.ts";
 import { hostOf } from "../model/hosts.ts";
 import { lacksGate, lacksGateText } from "../model/member-diagnostic.ts";
-import type { LeaseRecord, RequestRecord } from "../model/record.ts";
+import { isChosenByOperator, type LeaseRecord, type RequestRecord } from "../model/record.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import { failbackWaitText } from "../model/status.ts";
-import { publishedCopies } from "../model/survival.ts";
+import { standbysAndFollowers } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
 import { regionOf } from "../model/topology.ts";
 import { orderedLevel } from "../model/traffic/degradation.ts";
 import { votersOf } from "../model/voters.ts";
-import { holderStateOf, setWaitReason } from "./accessors.ts";
-import { type DataStoreDraft, isAlive, patchHolderState, type TransitionContext, wakeBy } from "./context.ts";
+import { healthySinceOf, holderStateOf, setHealthySince, setWaitReason } from "./accessors.ts";
+import { type DataStoreDraft, isAlive, type TransitionContext, wakeBy } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
 import { reportsOf } from "./reports.ts";
 import type { DataStoreState } from "./state.ts";
@@ -39,23 +39,25 @@ export function dueFailback(
   record: LeaseRecord,
 ): Omit<RequestRecord, "id"> | null {
   const { failback, mode } = context.state.topology;
-  const { dataStore, tenure: holderState } = draft;
+  const { dataStore } = draft;
+  const holderState = holderStateOf(draft);
   const preferred = dataStore.members.find(({ promotable }) => promotable);
   if (failback.mode !== "auto" || mode !== "auto" || !holderState || !preferred) return null;
   // A primary that an operator chose stays (FAILBACK-1).
-  if (preferred.region === regionOf(dataStore, record.holder) || record.primary?.asked) return null;
-  const { calmSince: wasHealthySince } = holderState;
+  if (preferred.region === regionOf(dataStore, record.holder) || isChosenByOperator(record.primary))
+    return null;
+  const wasHealthySince = healthySinceOf(holderState);
   const degradedReason = whyDegraded(context, draft, record, preferred);
   if (degradedReason !== "") {
     setWaitReason(
       draft,
       `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s: ${degradedReason}`,
     );
-    if (wasHealthySince !== null) patchHolderState(draft, { calmSince: null });
+    if (wasHealthySince !== null) setHealthySince(draft, null);
     return null;
   }
   const healthySince = wasHealthySince ?? context.at;
-  if (wasHealthySince === null) patchHolderState(draft, { calmSince: healthySince });
+  if (wasHealthySince === null) setHealthySince(draft, healthySince);
   const dueAt = healthySince + failback.stableForMs;
   if (context.at < dueAt) {
     setWaitReason(draft, `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s`);
@@ -118,7 +120,7 @@ function whyDegraded(
     if (report.storage && report.storage.condition !== "ok")
       return `the storage of ${name} is ${report.storage.condition}`;
     if (lacksGate(report)) return lacksGateText(name);
-    if (!publishedCopies(record.durable).some(({ member }) => member === name))
+    if (!standbysAndFollowers(record.durable).some(({ member }) => member === name))
       return `${name} is not published`;
   }
   const withoutPrimary = Object.values(dataStores).find(

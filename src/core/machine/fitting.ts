@@ -2,7 +2,7 @@
 import { withDelay } from "../lease/fit.ts";
 import { inForce } from "../lease/lease.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { heartbeatOf } from "./accessors.ts";
+import { heartbeatOf, holderStateOf, unconfirmedWritesOf } from "./accessors.ts";
 import type { TransitionContext } from "./context.ts";
 import type { AgentState } from "./state.ts";
 import { fittedTiming } from "./timing.ts";
@@ -43,11 +43,13 @@ function isMeasuring({ storeLoaded, startedAt }: AgentState, at: InstantMs): boo
 function delayOf({ at, state }: TransitionContext, before: AgentState): SpanMs {
   if (!isMeasuring(before, at)) return 0;
   let delayMs = 0;
-  for (const [name, { tenure: holderState }] of Object.entries(before.dataStores)) {
-    const renewedAt = state.dataStores[name]?.tenure?.renewedAt ?? Number.NEGATIVE_INFINITY;
+  for (const [name, previous] of Object.entries(before.dataStores)) {
+    const holderState = holderStateOf(previous);
+    const current = state.dataStores[name];
+    const renewedAt = (current && holderStateOf(current))?.renewedAt ?? Number.NEGATIVE_INFINITY;
     // Measured from the first attempt.
     if (holderState && holderState.renewedAt < renewedAt)
-      delayMs = Math.max(delayMs, at - (holderState.unanswered[0]?.sentAt ?? renewedAt));
+      delayMs = Math.max(delayMs, at - (unconfirmedWritesOf(holderState)[0]?.sentAt ?? renewedAt));
   }
   return delayMs;
 }

@@ -5,9 +5,9 @@ import type { SeenLease } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
-import type { MemberInspection } from "../model/inspection.ts";
-import { hasMuchToReplay } from "../model/promotion.ts";
-import type { LeaseRecord } from "../model/record.ts";
+import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
+import { hasLargeReplayBacklog } from "../model/promotion.ts";
+import { diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import { hasMultiHostRegion } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import { regionOf } from "../model/topology.ts";
@@ -48,8 +48,8 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
   }
   // The member's disk has a later epoch than the control store, so following would discard writes. A WAL copy is exempt: its
   // epoch may belong to another cluster, which it detects when it follows (WALCOPY-4).
-  if (inspection.floor > record.epoch && member !== draft.dataStore.walCopy?.name) {
-    const problem = `the control store is outdated: it knows epoch ${record.epoch}, but ${member} was already primary of epoch ${inspection.floor}; restore a newer copy of the store`;
+  if (diskEpochOf(inspection) > record.epoch && member !== draft.dataStore.walCopy?.name) {
+    const problem = `the control store is outdated: it knows epoch ${record.epoch}, but ${member} was already primary of epoch ${diskEpochOf(inspection)}; restore a newer copy of the store`;
     setWaitReason(draft, problem);
     // As part of the member's report, the problem also appears in other agents' status.
     if (local.problem !== problem) patchLocal(draft, { problem });
@@ -59,7 +59,8 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
   if (local.storage?.report.condition === "stalled") return;
   const reseed = acceptReseed(context, draft, record);
   // The usual case, ten times a second: the member streams from the right primary.
-  const isStreaming = inspection.state === "standby" && inspection.streaming && inspection.sealedBasis === 0;
+  const isStreaming =
+    inspection.state === "standby" && inspection.streaming && sealRevisionOf(inspection) === 0;
   const followsCurrentEpoch = isStreaming && inspection.epoch === record.epoch && !local.mustRejoin;
   const restart = followsCurrentEpoch ? dueStandbyRestart(context, draft) : null;
   if (restart !== null) {
@@ -77,7 +78,7 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
 
   switch (inspection.state) {
     case "stopped":
-      if (isTooSoon(record, member)) return;
+      if (shouldDelayRejoin(record, member)) return;
       return rejoin(context, draft, upstream);
     case "absent":
       return rejoin(context, draft, upstream);
@@ -85,7 +86,7 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
       return killIfHung(context, draft, timing.rejoinAfterMs);
     case "standby": {
       if (local.mustRejoin) return rejoin(context, draft, upstream);
-      if (inspection.epoch !== record.epoch || inspection.sealedBasis !== 0) {
+      if (inspection.epoch !== record.epoch || sealRevisionOf(inspection) !== 0) {
         disarm(context, draft, record.epoch);
         const promotedAt = local.failures === 0 ? knownPrefix(draft, lease, inspection) : null;
         const fork = promotedAt === null ? undefined : record.primary?.fork;
@@ -123,8 +124,8 @@ export function killIfHung(context: TransitionContext, draft: DataStoreDraft, af
  * The first writes of a new primary need its standbys, which may share processors, disks and links with this member. If the writes do
  * not wait for this member, it joins after the first renewal that follows the commit.
  */
-function isTooSoon({ renewal, durable }: LeaseRecord, member: MemberName): boolean {
-  return renewal < 2 && !durable.standbys.some((copy) => copy.member === member);
+function shouldDelayRejoin({ renewal, durable }: LeaseRecord, member: MemberName): boolean {
+  return renewal < 2 && !durable.standbys.some((standby) => standby.member === member);
 }
 
 /**
@@ -156,18 +157,18 @@ function knownPrefix(draft: DataStoreDraft, lease: SeenLease, inspection: Member
   if (!claim || claim.epoch !== lease.record.epoch || claim.position === null) return null;
   // Restored data may have a different history (RESTORE-5).
   if (lease.record.restored?.at === lease.record.epoch) return null;
-  if (!claim.final && claim.basis !== inspection.sealedBasis) return null;
+  if (!claim.final && claim.basis !== sealRevisionOf(inspection)) return null;
   // The member may have fetched WAL after its seal (PROOF-8).
   if (Math.max(inspection.position, claim.final ? 0 : inspection.sealedPosition) > claim.position)
     return null;
   // A member that was promoted itself, and gave up before it committed, has a different history under the same seal, perhaps
   // even with the same timeline number.
-  if (inspection.floor > claim.primaryEpoch) return null;
+  if (diskEpochOf(inspection) > claim.primaryEpoch) return null;
   const published = claim.standbys.some(
-    (copy) => copy.member === draft.member && copy.incarnation === inspection.incarnation,
+    (standby) => standby.member === draft.member && standby.incarnation === inspection.incarnation,
   );
   // A follower that was rolled back to an earlier epoch may have diverged (SURVIVE-2).
-  if (hasMultiHostRegion(draft.dataStore) && inspection.floor < claim.primaryEpoch) return null;
+  if (hasMultiHostRegion(draft.dataStore) && diskEpochOf(inspection) < claim.primaryEpoch) return null;
   return published ? lease.record.durable.position : null;
 }
 
@@ -185,11 +186,11 @@ function rejoin(
     draft.dataStore.name,
     `${draft.member} becomes a standby of ${upstream.member} (epoch ${upstream.epoch})${reseed === undefined ? "" : ", with a new copy"}`,
   );
-  const neighbour = seedSourceOf(context, draft, upstream);
+  const seedSource = seedSourceOf(context, draft, upstream);
   const op = {
     kind: "rejoin",
     upstream,
-    ...(neighbour && { neighbour }),
+    ...(seedSource && { neighbour: seedSource }),
     ...(reseed !== undefined && { reseed }),
   } as const;
   runOp(context, draft, op, context.state.timing.seedWithinMs);
@@ -212,7 +213,7 @@ function seedSourceOf(
       report?.streaming &&
       report.epoch === upstream.epoch &&
       !report.damaged &&
-      !hasMuchToReplay(report.replay?.behindBytes)
+      !hasLargeReplayBacklog(report.replay?.behindBytes)
     );
   });
   return found && { member: found.name, address: found.address, epoch: upstream.epoch };
@@ -234,6 +235,6 @@ function upstreamOf(
   const primary = dataStore.members.find((candidate) => candidate.name === holder);
   if (!primary) return null;
   const { name, address } = primary;
-  const coupled = reportOf(context, hostOf(primary), name)?.coupled?.has;
-  return { member: name, address, epoch, ...(coupled && { coupled }) };
+  const minimumSettings = reportOf(context, hostOf(primary), name)?.coupled?.has;
+  return { member: name, address, epoch, ...(minimumSettings && { coupled: minimumSettings }) };
 }

@@ -23,11 +23,14 @@ import {
   clearLeaseEnded,
   holderStateOf,
   inspectionOf,
+  lastStoreResponseAt,
   leaseEndedAt,
   markLeaseEnded,
+  nextFencingAttemptAt,
   runningFencingOp,
   setHolderState,
   setWaitReason,
+  stopReportOf,
   waitReasonOf,
 } from "./accessors.ts";
 import { adoptAgain, bootstrap, retryBootstrap } from "./bootstrap.ts";
@@ -66,9 +69,9 @@ export function advanceFollower(context: TransitionContext, draft: DataStoreDraf
     const previousWaitReason = waitReasonOf(draft);
     setWaitReason(draft, "");
     if (killIfPrimary(context, draft)) return;
-    const basis = reportedStopBasis(draft, lease);
-    if (basis !== null && inspection?.state === "standby")
-      return sealLocalMember(context, draft, lease, inspection, basis);
+    const sealRevision = reportedSealRevision(draft, lease);
+    if (sealRevision !== null && inspection?.state === "standby")
+      return sealLocalMember(context, draft, lease, inspection, sealRevision);
     if (lease.record.phase === "committed") return followPrimary(context, draft, lease);
     setWaitReason(draft, `${lease.record.holder} is taking over with epoch ${lease.record.epoch}`);
     if (waitReasonOf(draft) !== previousWaitReason) expectPrimary(context, draft, lease);
@@ -143,7 +146,8 @@ function withoutData(record: LeaseRecord): LeaseRecord {
 }
 
 /** The lease revision to seal against (`basis`), if the holder has reported directly that its primary stopped (FOLLOWER-6). */
-function reportedStopBasis({ toldEnd: stopReport }: DataStoreDraft, { record }: SeenLease): Revision | null {
+function reportedSealRevision(draft: DataStoreDraft, { record }: SeenLease): Revision | null {
+  const stopReport = stopReportOf(draft);
   const matchesLease =
     stopReport !== null &&
     record.phase === "committed" &&
@@ -160,7 +164,7 @@ function whyCannotVote(context: TransitionContext, draft: DataStoreDraft, lease:
     wakeBy(draft, draft.promisedUntil);
     return `this agent has promised ${lease.record.holder} to wait another ${Math.ceil(draft.promisedUntil - context.at)} ms`;
   }
-  const storeSilenceMs = context.at - context.state.storeHeardAt;
+  const storeSilenceMs = context.at - lastStoreResponseAt(context.state);
   if (storeSilenceMs > context.state.timing.storeLostMs)
     return `the control store has not answered the agent of ${context.state.self} for ${describeSpan(storeSilenceMs)}, so this agent lets no member take over: bring back the store, or the link to it`;
   return "";
@@ -168,7 +172,8 @@ function whyCannotVote(context: TransitionContext, draft: DataStoreDraft, lease:
 
 /** Closes the gate and discards the holder's state, after this agent has lost the lease. */
 function clearHolderState(context: TransitionContext, draft: DataStoreDraft): void {
-  const { tenure: holderState, member, lease } = draft;
+  const { member, lease } = draft;
+  const holderState = holderStateOf(draft);
   if (!holderState || !member) return;
   context.commands.push({
     kind: "gate",
@@ -200,8 +205,8 @@ function killIfPrimary(context: TransitionContext, draft: DataStoreDraft): boole
     (local.op?.op.kind === "restart" && local.op.op.as === "primary");
   if (state !== "primary" && !promoting) return false;
   if (runningFencingOp(local)?.op.kind === "end") return true;
-  if (context.at < local.guardRetryAt) {
-    wakeBy(draft, local.guardRetryAt);
+  if (context.at < nextFencingAttemptAt(local)) {
+    wakeBy(draft, nextFencingAttemptAt(local));
     return true;
   }
   runOp(context, draft, { kind: "end" }, context.state.timing.endWithinMs);

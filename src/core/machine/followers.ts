@@ -11,13 +11,19 @@
 import type { Lsn } from "../model/database/lsn.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { DurableSet, LeaseRecord, RpoBound } from "../model/record.ts";
-import { hasMultiHostRegion, publishedCopies } from "../model/survival.ts";
+import { hasMultiHostRegion, standbysAndFollowers } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
 import { regionOf, whyNotPermitted } from "../model/topology.ts";
-import { holderStateOf, inspectionOf, inspectionStartedAt } from "./accessors.ts";
+import {
+  holderStateOf,
+  inspectionOf,
+  inspectionStartedAt,
+  patchHolderState,
+  setWalSamples,
+} from "./accessors.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
-import { note, patchHolderState } from "./context.ts";
-import { orderGate, rpoBoundOf, suspendsQuorum } from "./guards.ts";
+import { note } from "./context.ts";
+import { rpoBoundOf, sendGateMode, suspendsQuorum } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
 import { nextPublication } from "./publication.ts";
 import { enforceRpo, rpoDueAt } from "./rpo.ts";
@@ -37,7 +43,7 @@ export function withFollowers(
   if (dataStore.replication === "asynchronous" || !hasMultiHostRegion(dataStore)) return withoutFollowers;
   const followers = dataStore.members.flatMap((one) => {
     if (durable.standbys.some(({ member }) => member === one.name)) return [];
-    const published = publishedCopies(lease.record.durable).find(({ member }) => member === one.name);
+    const published = standbysAndFollowers(lease.record.durable).find(({ member }) => member === one.name);
     const incarnation = streamOf(context, draft, one)?.report.incarnation ?? published?.incarnation;
     return incarnation ? [{ member: one.name, incarnation }] : [];
   });
@@ -54,7 +60,8 @@ export function advanceRemoteRpo(
   draft: DataStoreDraft,
   record: LeaseRecord,
 ): void {
-  const { dataStore, tenure: holderState, local } = draft;
+  const { dataStore, local } = draft;
+  const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   const { rpo } = record.durable;
   if (!holderState || !inspection || (!dataStore.survive && !rpo && holderState.frozen !== "rpo")) return;
@@ -93,14 +100,14 @@ function publishRpo(
   record: LeaseRecord,
   rpo: RpoBound | undefined,
 ): void {
-  if (!rpoBoundOf(draft)) patchHolderState(draft, { track: [], trackedAt: inspectionStartedAt(draft.local) });
+  if (!rpoBoundOf(draft)) setWalSamples(draft, [], inspectionStartedAt(draft.local));
   const durable = { ...record.durable, rpo, publication: nextPublication(context, draft, record) };
   writeLease(context, draft, "publish", {
     ...record,
     renewal: record.renewal + 1,
     durable: withFollowers(context, draft, durable),
   });
-  if (holderStateOf(draft)?.gateOpen) orderGate(context, draft);
+  if (holderStateOf(draft)?.gateOpen) sendGateMode(context, draft);
 }
 
 /** The members that may take over after the loss of the primary's region. */
@@ -122,11 +129,9 @@ function remotePosition(context: TransitionContext, draft: DataStoreDraft): Lsn 
 }
 
 /** Undefined unless the primary sees the member stream, and its agent reports this epoch. */
-function streamOf(
-  { state }: TransitionContext,
-  { local, tenure: holderState }: DataStoreDraft,
-  member: Member,
-) {
+function streamOf({ state }: TransitionContext, draft: DataStoreDraft, member: Member) {
+  const { local } = draft;
+  const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   const replica = inspection?.replicas.find((one) => one.member === member.name && one.streaming);
   const report = state.agents[hostOf(member)]?.record.members[member.name];

@@ -8,19 +8,20 @@
 import { holderDeadlines, inForce } from "../lease/lease.ts";
 import type { HostName } from "../model/id.ts";
 import type { LeaseProfile } from "../model/profile.ts";
-import type { RpoBound } from "../model/record.ts";
+import { diskEpochOf, type RpoBound } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import type { GateMode } from "../model/traffic/plane.ts";
-import { holderStateOf, inspectionOf } from "./accessors.ts";
 import {
-  type DataStoreDraft,
-  isGivingUp,
-  note,
+  holderStateOf,
+  inspectionOf,
+  nextFencingAttemptAt,
   patchHolderState,
-  runOp,
-  type TransitionContext,
-  wakeBy,
-} from "./context.ts";
+  runningFencingOp,
+  unconfirmedWritesOf,
+  walSampledAt,
+  walSamplesOf,
+} from "./accessors.ts";
+import { type DataStoreDraft, isGivingUp, note, runOp, type TransitionContext, wakeBy } from "./context.ts";
 import type { HolderState, PlannedChange } from "./state.ts";
 
 /** The instant from which the holder's deadlines count (HOLDER-4). */
@@ -35,7 +36,8 @@ export function profileOf(context: TransitionContext, { lease }: DataStoreDraft)
 
 export function freeze(context: TransitionContext, draft: DataStoreDraft, why: "lease" | "rpo"): void {
   const holderState = holderStateOf(draft);
-  const { guard: fencingOp, guardRetryAt: fencingRetryAt } = draft.local;
+  const fencingOp = runningFencingOp(draft.local);
+  const fencingRetryAt = nextFencingAttemptAt(draft.local);
   if (!holderState || holderState.frozen || fencingOp || draft.lease?.record.phase !== "committed") return;
   if (context.at < fencingRetryAt) return wakeBy(draft, fencingRetryAt);
   patchHolderState(draft, { frozen: why });
@@ -51,15 +53,16 @@ export function freeze(context: TransitionContext, draft: DataStoreDraft, why: "
 }
 
 /** Extends the deadlines of the fencer and the gate, after a confirmed renewal or extension (HOLDER-4). */
-export function renewGuards(context: TransitionContext, draft: DataStoreDraft): void {
+export function extendFencingDeadlines(context: TransitionContext, draft: DataStoreDraft): void {
   sendKeepalive(context, draft);
   const holderState = holderStateOf(draft);
   if (!holderState || isGivingUp(holderState) || draft.lease?.record.phase !== "committed") return;
-  if (gateModeOf(holderState) !== "closed") orderGate(context, draft);
+  if (gateModeOf(holderState) !== "closed") sendGateMode(context, draft);
 }
 
 export function sendKeepalive(context: TransitionContext, draft: DataStoreDraft): void {
-  const { tenure: holderState, member, local } = draft;
+  const { member, local } = draft;
+  const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   // ADOPT-2, HANDOVER-2: an armed fencer could kill a cluster that Holdfast does not manage yet.
   if (!holderState || !member || isGivingUp(holderState) || inspection?.adoptable || inspection?.follows)
@@ -81,7 +84,7 @@ export function disarm(
 ): void {
   const inspection = inspectionOf(local);
   if (!member) return;
-  const epoch = Math.max(leaseEpoch, inspection?.floor ?? 0, local.firedEpoch);
+  const epoch = Math.max(leaseEpoch, diskEpochOf(inspection), local.firedEpoch);
   context.commands.push({ kind: "disarm", member, epoch });
 }
 
@@ -94,8 +97,9 @@ export function gateModeOf(holderState: HolderState): "open" | "hold" | "closed"
   return drain && !drain.event.startsWith("undo") ? "hold" : "open";
 }
 
-export function orderGate(context: TransitionContext, draft: DataStoreDraft, mode?: GateMode): void {
-  const { tenure: holderState, member } = draft;
+export function sendGateMode(context: TransitionContext, draft: DataStoreDraft, mode?: GateMode): void {
+  const { member } = draft;
+  const holderState = holderStateOf(draft);
   if (!holderState || !member) return;
   const { freezeAt, stopAt } = holderDeadlines(confirmedAt(holderState), profileOf(context, draft));
   if (!Number.isFinite(stopAt) && mode !== "closed") return;
@@ -123,13 +127,10 @@ function lostHostsOf({ at, state }: TransitionContext): HostName[] {
 }
 
 /** The RPO bound that the primary must enforce, or null. An unconfirmed write may be in the store, so its bound counts too. */
-export function rpoBoundOf({
-  dataStore,
-  lease,
-  write,
-  tenure: holderState,
-}: DataStoreDraft): RpoBound | null {
-  const bounds = [lease, write, ...(holderState?.unanswered ?? [])].flatMap(
+export function rpoBoundOf(draft: DataStoreDraft): RpoBound | null {
+  const { dataStore, lease, write } = draft;
+  const holderState = holderStateOf(draft);
+  const bounds = [lease, write, ...unconfirmedWritesOf(holderState)].flatMap(
     (one) => one?.record.durable.rpo ?? [],
   );
   if (dataStore.replication === "asynchronous" && lease)
@@ -147,7 +148,8 @@ export function rpoBoundOf({
  * RPO is reserved for publishing and freezing.
  */
 export function rpoHoldAt(draft: DataStoreDraft): InstantMs {
-  const { dataStore, tenure: holderState, lease } = draft;
+  const { dataStore, lease } = draft;
+  const holderState = holderStateOf(draft);
   const bound = rpoBoundOf(draft);
   const hasNoStandby =
     dataStore.replication === "asynchronous" && lease?.record.durable.standbys.length === 0;
@@ -158,8 +160,8 @@ export function rpoHoldAt(draft: DataStoreDraft): InstantMs {
     (dataStore.replication === "synchronous" && lease?.record.phase !== "committed")
   )
     return Number.POSITIVE_INFINITY;
-  const oldestUnreplicated = holderState.track.find(([, lsn]) => lsn > bound.position);
-  return (oldestUnreplicated?.[0] ?? holderState.trackedAt) + bound.maxMs / 2;
+  const oldestUnreplicated = walSamplesOf(holderState).find(([, lsn]) => lsn > bound.position);
+  return (oldestUnreplicated?.[0] ?? walSampledAt(holderState)) + bound.maxMs / 2;
 }
 
 /** In the first step of a planned change, the primary writes its dirty buffers. It can last minutes, and the gate stays open. */

@@ -3,21 +3,22 @@
 import { fit } from "../lease/fit.ts";
 import { expiresAt, inForce } from "../lease/lease.ts";
 import { reportedVersions } from "../model/formats.ts";
-import type { MemberInspection } from "../model/inspection.ts";
+import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
 import type { PendingDecision } from "../model/pending-decision.ts";
 import type { AgentRecord, MemberReport } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import { edgesManagedBy } from "../model/voters.ts";
-import { heartbeatOf, setHeartbeat, waitReasonOf } from "./accessors.ts";
+import { heartbeatOf, pendingDecisionOf, setHeartbeat, waitReasonOf } from "./accessors.ts";
 import { nextId, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportedObservations } from "./observations.ts";
 import { localReport } from "./reports.ts";
-import { touchDistances } from "./routing.ts";
+import { invalidateOnLatencyChange } from "./routing.ts";
 
 export function advanceHeartbeat(context: TransitionContext): void {
-  const { own: heartbeat, timing } = context.state;
+  const { timing } = context.state;
+  const heartbeat = heartbeatOf(context.state);
   if (!context.state.storeLoaded || heartbeat.pending) return;
   if (!heartbeat.dirty && context.at < heartbeat.nextBeatAt) return;
   const until = Math.max(
@@ -64,7 +65,8 @@ function delayForSeal(context: TransitionContext): InstantMs {
  * trip to the store, that would affect every second vote. The heartbeat follows the vote or the next renewal.
  */
 function delayForExpiry(context: TransitionContext): InstantMs {
-  const { dataStores, own: heartbeat, topology } = context.state;
+  const { dataStores, topology } = context.state;
+  const heartbeat = heartbeatOf(context.state);
   // At most half a lease, so that a slow store does not make this agent look silent.
   const spanMs = 2 * (heartbeat.took.at(-1) ?? 0);
   let until = Number.NEGATIVE_INFINITY;
@@ -104,7 +106,8 @@ export function isDelayingHeartbeat(context: TransitionContext): boolean {
 }
 
 export function handleHeartbeatOutcome(context: TransitionContext, outcome: WriteOutcome): void {
-  const { own: heartbeat, self } = context.state;
+  const { self } = context.state;
+  const heartbeat = heartbeatOf(context.state);
   const written = heartbeat.pending?.record;
   if (outcome.kind === "succeeded" && written) {
     const revision = Math.max(heartbeat.revision, outcome.revision);
@@ -113,7 +116,7 @@ export function handleHeartbeatOutcome(context: TransitionContext, outcome: Writ
     );
     setHeartbeat(context.state, { ...heartbeat, pending: null, revision, took: latencies });
     const before = context.state.agents[self];
-    touchDistances(context, before?.record, written);
+    invalidateOnLatencyChange(context, before?.record, written);
     if (!before || before.revision < outcome.revision)
       context.state.agents = {
         ...context.state.agents,
@@ -157,7 +160,7 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
   const expired: Record<string, number> = {};
   const withoutPrimaryMs: Record<string, number> = {};
   const members: Record<string, MemberReport> = {};
-  const holdReasons: Record<string, string> = {};
+  const waitReasons: Record<string, string> = {};
   const pendingDecisions: Record<string, PendingDecision> = {};
   for (const current of Object.values(context.state.dataStores)) {
     const { name } = current.dataStore;
@@ -168,8 +171,9 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
     const report = current.member ? localReport({ ...current }) : null;
     if (report && current.member) members[current.member] = report;
     const why = waitReasonOf(current) || current.local.problem;
-    if (why) holdReasons[name] = why;
-    if (current.asked?.because === why) pendingDecisions[name] = current.asked.ask;
+    if (why) waitReasons[name] = why;
+    const pendingDecision = pendingDecisionOf(current, why);
+    if (pendingDecision) pendingDecisions[name] = pendingDecision;
   }
   return {
     schema: 1,
@@ -186,7 +190,7 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
     ...(roundTripMs && { roundTripMs }),
     ...(silentPlanes && { silentPlanes }),
     topology: context.state.topology.digest,
-    holding: holdReasons,
+    holding: waitReasons,
     ...(Object.keys(pendingDecisions).length > 0 && { asks: pendingDecisions }),
     ...(context.state.delays && { fit: fit(context.state.delays, context.at).because }),
   };
@@ -198,10 +202,13 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
  */
 export function isUrgentChange(before: MemberInspection | null, now: MemberInspection): boolean {
   if (before === null) return true;
-  const isNew = before.sealedBasis !== now.sealedBasis || before.sealedPosition !== now.sealedPosition;
-  return (isNew && now.sealedBasis !== 0) || lostByChange(before) !== lostByChange(now);
+  const isNew =
+    sealRevisionOf(before) !== sealRevisionOf(now) || before.sealedPosition !== now.sealedPosition;
+  return (isNew && sealRevisionOf(now) !== 0) || lostBySwitchover(before) !== lostBySwitchover(now);
 }
 
-function lostByChange({ remarks = [] }: MemberInspection): string {
-  return remarks.flatMap(({ isLostByChange, text }) => (isLostByChange ? [text] : [])).join();
+function lostBySwitchover({ remarks: diagnostics = [] }: MemberInspection): string {
+  return diagnostics
+    .flatMap(({ isLostByChange: isLostBySwitchover, text }) => (isLostBySwitchover ? [text] : []))
+    .join();
 }

@@ -14,7 +14,7 @@ import type { QuorumSet } from "../act/quorum.ts";
 import { holderDeadlines, observedMs, renewed } from "../lease/lease.ts";
 import { promotionOf } from "../lease/promotion-wal.ts";
 import type { Lsn } from "../model/database/lsn.ts";
-import type { CopyRef, LeaseRecord } from "../model/record.ts";
+import { isChosenByOperator, type LeaseRecord, type MemberRef } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import {
   clearLeaseEnded,
@@ -22,24 +22,25 @@ import {
   holderStateOf,
   inspectionOf,
   inspectionStartedAt,
+  nextFencingAttemptAt,
+  patchHolderState,
   runningFencingOp,
   setHolderState,
   setWaitReason,
 } from "./accessors.ts";
-import { whyForeign } from "./bootstrap.ts";
+import { whyDataUnusable } from "./bootstrap.ts";
 import {
   type DataStoreDraft,
   giveUpLease,
   isGivingUp,
   note,
-  patchHolderState,
   runOp,
   type TransitionContext,
   wakeBy,
 } from "./context.ts";
 import { watchDiskAndGate } from "./disk-space.ts";
 import { withFollowers } from "./followers.ts";
-import { confirmedAt, freeze, gateModeOf, orderGate, profileOf, sendKeepalive } from "./guards.ts";
+import { confirmedAt, freeze, gateModeOf, profileOf, sendGateMode, sendKeepalive } from "./guards.ts";
 import { initialQuorum } from "./initial-quorum.ts";
 import { requestExtensionIfDue } from "./lease-extension.ts";
 import { nextRenewalAt, writeLease } from "./lease-write.ts";
@@ -49,7 +50,7 @@ import { acceptReseed } from "./reseed.ts";
 import { isRestoring } from "./restore.ts";
 import { invalidateRouting } from "./routing.ts";
 import { rpoDueAt, trackUnreplicatedWrites } from "./rpo.ts";
-import { isBlockedByStorage, movesToRecord, stallIn, watchStorage } from "./storage.ts";
+import { isBlockedByStorage, movesToRecord, recordedStallOf, watchStorage } from "./storage.ts";
 import { advanceChange } from "./switchover.ts";
 
 export function initHolderState(
@@ -125,13 +126,14 @@ export function advanceHolder(context: TransitionContext, draft: DataStoreDraft)
 
 /** Gives up the lease if the member does not have the role that the lease implies (HOLDER-1). */
 function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
-  const { tenure: holderState, local } = draft;
+  const { local } = draft;
+  const holderState = holderStateOf(draft);
   const lease = draft.lease;
   if (!holderState || isGivingUp(holderState) || !lease) return;
   if (local.firedEpoch >= holderState.epoch)
     return giveUpLease(draft, `the fencer killed ${draft.member} in epoch ${holderState.epoch}`);
   // The lease already records a failover because of stalled storage (STORAGE-6).
-  const stall = stallIn(lease.record);
+  const stall = recordedStallOf(lease.record);
   if (stall) return giveUpLease(draft, stall.because);
   const inspection = inspectionOf(local);
   if (!inspection || inspection.state === "unknown" || isStopping(draft)) return;
@@ -193,7 +195,9 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
  * The position that the claim was proven for (HOLDER-5): an older data directory may be restored between claim and promotion.
  * After a restart the agent uses the position of its reported seal. Without one, nothing is proven.
  */
-function provenPosition({ proof, claim, tenure: holderState }: DataStoreDraft): Lsn {
+function provenPosition(draft: DataStoreDraft): Lsn {
+  const { proof, claim } = draft;
+  const holderState = holderStateOf(draft);
   if (proof?.epoch === holderState?.epoch) return proof?.position ?? Number.POSITIVE_INFINITY;
   return (claim?.epoch === holderState?.epoch ? claim?.position : null) ?? Number.POSITIVE_INFINITY;
 }
@@ -237,7 +241,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
   if (promoted) {
     if (draft.write) return;
     // Clients may authenticate while the commit is in flight.
-    orderGate(context, draft, "login");
+    sendGateMode(context, draft, "login");
     invalidateRouting(context);
     return writeLease(context, draft, "commit", {
       ...record,
@@ -270,7 +274,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
   sendKeepalive(context, draft);
   // The gate may still be open from an earlier epoch, which an agent forgets when it restarts. In this epoch it stays closed until
   // the commit.
-  orderGate(context, draft, "closed");
+  sendGateMode(context, draft, "closed");
   if (needsInitialization(record) && !advanceInitialization(context, draft, record)) return;
   const acknowledgements = Math.min(
     draft.dataStore.replication === "synchronous" ? draft.dataStore.acknowledgements : 0,
@@ -299,7 +303,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
 
 /** Whether an operator chose this primary (FAILBACK-1). The choice persists if the same member becomes primary again after a crash. */
 function wasChosenByOperator({ holder, handover, primary }: LeaseRecord): boolean {
-  return primary?.member === holder ? primary.asked === true : handover?.to === holder;
+  return primary?.member === holder ? isChosenByOperator(primary) : handover?.to === holder;
 }
 
 /** Whether the claim needs data that the member does not have yet: for a first primary, or for a restore. */
@@ -313,10 +317,11 @@ function advanceInitialization(
   draft: DataStoreDraft,
   record: LeaseRecord,
 ): boolean {
-  const { tenure: holderState, local, lease } = draft;
+  const { local, lease } = draft;
+  const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   if (!holderState || !inspection || !lease) return false;
-  const { state, epoch, position, incarnation, adoptable, follows } = inspection;
+  const { state, epoch, position, incarnation, adoptable, follows: externalPrimary } = inspection;
   const { initializeWithinMs } = context.state.timing;
   if (isRestoring(record) && state !== "primary") {
     const op = { kind: "initialize", epoch: record.epoch, adopts: true, restores: true } as const;
@@ -324,12 +329,12 @@ function advanceInitialization(
     return false;
   }
   if (
-    (state === "standby" && !follows) ||
+    (state === "standby" && !externalPrimary) ||
     (state === "primary" && epoch === holderState.epoch && holderState.adopted)
   )
     return true;
-  const foreignReason = whyForeign(inspection);
-  if (foreignReason !== "") giveUpLease(draft, foreignReason);
+  const unusableReason = whyDataUnusable(inspection);
+  if (unusableReason !== "") giveUpLease(draft, unusableReason);
   else if (state === "absent" || adoptable)
     runOp(
       context,
@@ -367,7 +372,8 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
   if (tracksRpo(context, draft, record)) trackUnreplicatedWrites(context, draft);
   const isStaleFreeze =
     holderState.frozen === "" && inspection.frozen && inspectionStartedAt(draft.local) > holderState.since;
-  const { guard: fencingOp, guardRetryAt: fencingRetryAt } = draft.local;
+  const fencingOp = runningFencingOp(draft.local);
+  const fencingRetryAt = nextFencingAttemptAt(draft.local);
   const hasNeedlessFreeze = (holderState.frozen === "lease" || isStaleFreeze) && isLeaseFresh && !fencingOp;
   // If the RPO requires it too, writes stay on hold, now for that reason.
   if (hasNeedlessFreeze && rpoDueAt(draft) <= context.at) patchHolderState(draft, { frozen: "rpo" });
@@ -379,7 +385,7 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
     note(context, "info", draft.dataStore.name, "writes continue: the lease is renewed");
   }
   if (isLeaseFresh && !holderState.gateOpen && gateModeOf(holderState) !== "closed")
-    orderGate(context, draft);
+    sendGateMode(context, draft);
   advanceQuorum(context, draft, record);
   advanceChange(context, draft, record);
   watchStorage(context, draft, record);
@@ -393,7 +399,8 @@ function isStopping({ local }: DataStoreDraft): boolean {
 }
 
 function renewIfDue(context: TransitionContext, draft: DataStoreDraft): void {
-  const { tenure: holderState, lease } = draft;
+  const { lease } = draft;
+  const holderState = holderStateOf(draft);
   if (!holderState || !lease) return;
   if (draft.write) return;
   if (context.at < holderState.nextRenewAt) return wakeBy(draft, holderState.nextRenewAt);
@@ -409,6 +416,6 @@ function renewIfDue(context: TransitionContext, draft: DataStoreDraft): void {
   wakeBy(draft, nextRenewAt);
 }
 
-function names(copies: readonly CopyRef[]): string[] {
-  return copies.map((copy) => copy.member);
+function names(standbys: readonly MemberRef[]): string[] {
+  return standbys.map((standby) => standby.member);
 }

@@ -1,6 +1,6 @@
 /** Records a change of primary that this agent performs: its incident timeline, its validation and the final report. */
 
-import { hostOfCopy } from "../model/hosts.ts";
+import { hostOfMember } from "../model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
@@ -12,7 +12,7 @@ import { reportsOf } from "./reports.ts";
 import { isRestoring } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { LeaseWrite, OpenIncident, PlannedChange } from "./state.ts";
-import { stallIn } from "./storage.ts";
+import { recordedStallOf } from "./storage.ts";
 import { completeRequest } from "./switchover.ts";
 
 export function openIncident(
@@ -21,7 +21,7 @@ export function openIncident(
   before: LeaseRecord | null,
   { record: claimed, sentAt }: LeaseWrite,
 ): void {
-  const stall = before ? stallIn(before) : undefined;
+  const stall = before ? recordedStallOf(before) : undefined;
   const stuckMs = stall?.stalledMs ?? stuckMsOf(before);
   const pauseMs = pauseMsIn(
     before?.phase === "vacant" ? before.because : giveUpReasonOf(holderStateOf(draft)),
@@ -99,8 +99,8 @@ function incidentKind(claimed: LeaseRecord, request: RequestRecord | undefined):
 function whyEnded(lease: LeaseRecord, { dataStore }: DataStoreDraft): string {
   const { phase, because, holder } = lease;
   if (phase === "vacant") return because;
-  const host = hostOfCopy(dataStore, holder) ?? holder;
-  const stall = stallIn(lease);
+  const host = hostOfMember(dataStore, holder) ?? holder;
+  const stall = recordedStallOf(lease);
   if (stall) return `${stall.because}; ${host} closed the gate of ${holder} and let its lease expire`;
   return `${host} did not renew its lease, and the deadlines of the fencer and the gate of ${holder} have passed`;
 }
@@ -146,8 +146,8 @@ function describeLostSlots(
 ): readonly string[] {
   const oldPrimary = before?.primary?.member;
   const reports = reportsOf(context, draft);
-  const copies = reports.get(claimed.holder)?.slotCopies ?? [];
-  const slots = (reports.get(oldPrimary ?? "")?.slots ?? []).filter((slot) => !copies.includes(slot));
+  const syncedSlots = reports.get(claimed.holder)?.slotCopies ?? [];
+  const slots = (reports.get(oldPrimary ?? "")?.slots ?? []).filter((slot) => !syncedSlots.includes(slot));
   if (oldPrimary === claimed.holder || slots.length === 0) return [];
   return [
     `${slots.join(", ")} of ${oldPrimary} did not move to the new primary: their consumers must start from a new snapshot`,
@@ -171,7 +171,8 @@ export function markStep(
 export function advanceIncident(context: TransitionContext, draft: DataStoreDraft): void {
   const incident = draft.incident;
   if (!incident || incident.pending !== null) return;
-  const { tenure: holderState, lease } = draft;
+  const { lease } = draft;
+  const holderState = holderStateOf(draft);
   if (!holderState || lease?.record.phase !== "committed" || holderState.epoch !== incident.record.epoch) {
     if (lease && lease.record.epoch > incident.record.epoch) draft.incident = null;
     return;
@@ -259,12 +260,14 @@ function declareMitigated(context: TransitionContext, draft: DataStoreDraft): vo
 
 /** Whether writes can be acknowledged: enough standbys stream, and confirm. */
 function isWritable(draft: DataStoreDraft): boolean {
-  const { tenure: holderState, local } = draft;
+  const { local } = draft;
+  const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   if (!holderState || holderState.frozen || inspection?.state !== "primary") return false;
-  const confirming = holderState.configured.standbys.filter((copy) =>
+  const confirming = holderState.configured.standbys.filter((standby) =>
     inspection.replicas.some(
-      ({ member, streaming, isMute }) => member === copy.member && streaming && !isMute,
+      ({ member, streaming, isMute: hasConfirmedNothing }) =>
+        member === standby.member && streaming && !hasConfirmedNothing,
     ),
   );
   return confirming.length >= holderState.configured.acknowledgements;

@@ -2,9 +2,10 @@
 
 import type { QuorumSet } from "../act/quorum.ts";
 import { basisOf } from "../lease/lease.ts";
-import { hostOfCopy } from "../model/hosts.ts";
-import type { CopyRef, LeaseRecord } from "../model/record.ts";
-import { publishedCopies, standbyRole } from "../model/survival.ts";
+import { hostOfMember } from "../model/hosts.ts";
+import { sealRevisionOf } from "../model/inspection.ts";
+import { diskEpochOf, isSealedAt, type LeaseRecord, type MemberRef } from "../model/record.ts";
+import { standbyRole, standbysAndFollowers } from "../model/survival.ts";
 import { inspectionOf } from "./accessors.ts";
 import { type DataStoreDraft, isAlive, type TransitionContext } from "./context.ts";
 import { caughtUpBytes } from "./followers.ts";
@@ -34,39 +35,42 @@ function initialStandbys(
   context: TransitionContext,
   draft: DataStoreDraft,
   before: LeaseRecord | null,
-): CopyRef[] {
+): MemberRef[] {
   const { lease, member, dataStore, local } = draft;
   const inspection = inspectionOf(local);
   if (!lease?.record.primary || isRestoring(lease.record)) return [];
   const { durable, primary } = lease.record;
-  const basis = basisOf(lease.record, lease.revision);
-  const sealedPosition = inspection?.sealedBasis ? inspection.position : 0;
+  const sealRevision = basisOf(lease.record, lease.revision);
+  const sealedPosition = inspection && sealRevisionOf(inspection) !== 0 ? inspection.position : 0;
   const walEnd = durable.final ? durable.position : sealedPosition;
-  const intact: CopyRef[] = [];
-  const damaged: CopyRef[] = [];
+  const intact: MemberRef[] = [];
+  const damaged: MemberRef[] = [];
   for (const { member: name, incarnation } of [
-    ...publishedCopies(durable),
+    ...standbysAndFollowers(durable),
     ...(durable.final ? [primary] : []),
   ]) {
-    const host = hostOfCopy(dataStore, name);
-    const isListed = [...intact, ...damaged].some((copy) => copy.member === name);
+    const host = hostOfMember(dataStore, name);
+    const isListed = [...intact, ...damaged].some((standby) => standby.member === name);
     if (name === member || !host || !isAlive(context, host) || isListed) continue;
     const report = reportOf(context, host, name);
-    if (report?.incarnation !== incarnation || report.floor > primary.epoch) continue;
-    const isFollower = durable.followers?.some((copy) => copy.member === name);
-    if (isFollower && (report.floor < primary.epoch || report.position + caughtUpBytes < walEnd)) continue;
+    if (report?.incarnation !== incarnation || diskEpochOf(report) > primary.epoch) continue;
+    const isFollower = durable.followers?.some((standby) => standby.member === name);
+    if (isFollower && (diskEpochOf(report) < primary.epoch || report.position + caughtUpBytes < walEnd))
+      continue;
     const isStoppedPrimary = durable.final && name === primary.member;
     if (!isStoppedPrimary && (report.state !== "standby" || name === before?.holder)) continue;
     // The member may have fetched WAL after its seal (PROOF-8).
-    const isSealed = report.seal?.basis === basis && report.seal.position <= walEnd;
+    const isSealed = isSealedAt(report, sealRevision) && report.seal.position <= walEnd;
     const isPrefix = report.position <= walEnd && (durable.final || isSealed);
     if (isPrefix) (report.damaged ? damaged : intact).push({ member: name, incarnation });
   }
   if (dataStore.replication === "asynchronous") return intact;
   // Prefer standbys outside the failure domain whose loss commits must survive (SURVIVE-1).
-  const withRole = (role: string, copies: readonly CopyRef[]) =>
-    copies.filter((copy) => standbyRole(context.state.topology, dataStore, member, copy.member) === role);
-  const counting = withRole("counts", intact);
-  if (counting.length < dataStore.acknowledgements) counting.push(...withRole("counts", damaged));
-  return counting.length > 0 ? counting : withRole("fallback", intact);
+  const withRole = (role: string, candidates: readonly MemberRef[]) =>
+    candidates.filter(
+      (standby) => standbyRole(context.state.topology, dataStore, member, standby.member) === role,
+    );
+  const preferred = withRole("counts", intact);
+  if (preferred.length < dataStore.acknowledgements) preferred.push(...withRole("counts", damaged));
+  return preferred.length > 0 ? preferred : withRole("fallback", intact);
 }

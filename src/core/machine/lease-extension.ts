@@ -13,44 +13,48 @@
 import { observedMs } from "../lease/lease.ts";
 import type { HostName } from "../model/id.ts";
 import { isPromiseQuorum, votersOf, votersOn } from "../model/voters.ts";
-import { holderStateOf } from "./accessors.ts";
 import {
-  type DataStoreDraft,
-  isGivingUp,
-  nextId,
+  extensionRequestsOf,
+  extensionScheduleOf,
+  holderStateOf,
+  lastStoreWriteAt,
   patchHolderState,
-  type TransitionContext,
-  wakeBy,
-} from "./context.ts";
-import { confirmedAt, renewGuards } from "./guards.ts";
+  setExtensionRequests,
+  unconfirmedWritesOf,
+} from "./accessors.ts";
+import { type DataStoreDraft, isGivingUp, nextId, type TransitionContext, wakeBy } from "./context.ts";
+import { confirmedAt, extendFencingDeadlines } from "./guards.ts";
 import { isDelayingHeartbeat } from "./heartbeat.ts";
 import type { HolderState } from "./state.ts";
 
-/** Limit on stored extension requests (`HolderState.asks`): enough to cover one lease. Responses to older ones could not extend it. */
+/** Limit on stored extension requests: enough to cover one lease. Responses to older ones could not extend it. */
 const requestsMax = 32;
 
 export function requestExtensionIfDue(context: TransitionContext, draft: DataStoreDraft): void {
-  const { tenure: holderState, lease } = draft;
+  const { lease } = draft;
+  const holderState = holderStateOf(draft);
   if (!holderState || !lease || isGivingUp(holderState) || holderState.renewedAt === Number.NEGATIVE_INFINITY)
     return;
   const { timing } = context.state;
+  const { firstAfterMs, intervalMs } = extensionScheduleOf(timing);
   const requestAt = Math.max(
-    holderState.renewedAt + timing.askAfterMs,
-    (holderState.asks.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY) + timing.askEveryMs,
+    holderState.renewedAt + firstAfterMs,
+    (extensionRequestsOf(holderState).at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY) + intervalMs,
   );
   if (context.at < requestAt) return wakeBy(draft, requestAt);
   // An active-active primary that is its lease's only voter needs no other agent's promise (VOTER-4).
   if (draft.dataStore.shared && isMajority(context, draft, holderState, [context.state.self])) {
     patchHolderState(draft, { extendedAt: context.at });
-    renewGuards(context, draft);
-    return wakeBy(draft, context.at + timing.askEveryMs);
+    extendFencingDeadlines(context, draft);
+    return wakeBy(draft, context.at + intervalMs);
   }
   const peers = votersOf(context.state.topology).filter((name) => name !== context.state.self);
   if (peers.length === 0) return;
   const id = nextId(context);
-  patchHolderState(draft, {
-    asks: [...holderState.asks, { id, sentAt: context.at, promised: [] }].slice(-requestsMax),
-  });
+  setExtensionRequests(
+    draft,
+    [...extensionRequestsOf(holderState), { id, sentAt: context.at, promised: [] }].slice(-requestsMax),
+  );
   context.commands.push({
     kind: "ask-peers",
     id,
@@ -60,7 +64,7 @@ export function requestExtensionIfDue(context: TransitionContext, draft: DataSto
     revision: lease.revision,
     timeoutMs: timing.storeTimeoutMs,
   });
-  wakeBy(draft, context.at + timing.askEveryMs);
+  wakeBy(draft, context.at + intervalMs);
 }
 
 export function handleExtensionResponse(
@@ -71,18 +75,19 @@ export function handleExtensionResponse(
   promised: boolean,
 ): void {
   const holderState = holderStateOf(draft);
-  const request = holderState?.asks.find((candidate) => candidate.id === id);
+  const request = holderState && extensionRequestsOf(holderState).find((candidate) => candidate.id === id);
   if (!holderState || isGivingUp(holderState) || !request || !promised || request.promised.includes(from))
     return;
   const granted = { ...request, promised: [...request.promised, from] };
-  patchHolderState(draft, {
-    asks: holderState.asks.map((candidate) => (candidate.id === id ? granted : candidate)),
-  });
+  setExtensionRequests(
+    draft,
+    extensionRequestsOf(holderState).map((candidate) => (candidate.id === id ? granted : candidate)),
+  );
   const promisingHosts = [context.state.self, ...granted.promised];
   if (!isMajority(context, draft, holderState, promisingHosts) || granted.sentAt <= confirmedAt(holderState))
     return;
   patchHolderState(draft, { extendedAt: granted.sentAt });
-  renewGuards(context, draft);
+  extendFencingDeadlines(context, draft);
 }
 
 /**
@@ -92,10 +97,10 @@ export function handleExtensionResponse(
 function isMajority(
   { state: { topology } }: TransitionContext,
   { lease, write }: DataStoreDraft,
-  { unanswered: unconfirmedWrites }: HolderState,
+  holderState: HolderState,
   promised: readonly HostName[],
 ): boolean {
-  const records = [lease, write, ...unconfirmedWrites].flatMap((one) => one?.record ?? []);
+  const records = [lease, write, ...unconfirmedWritesOf(holderState)].flatMap((one) => one?.record ?? []);
   return records.every((record) =>
     isPromiseQuorum(votersOn(record, topology), (host) => promised.includes(host)),
   );
@@ -112,7 +117,7 @@ export function handleExtensionRequest(
   const refuse = (because: string) =>
     context.commands.push({ kind: "answer-peer", id: request.id, promised: false, because });
   if (!context.state.storeLoaded || !lease) return void refuse("this agent has not read the store yet");
-  const storeSilenceMs = context.at - context.state.storeSeenAt;
+  const storeSilenceMs = context.at - lastStoreWriteAt(context.state);
   if (storeSilenceMs <= context.state.timing.storeLostMs || isDelayingHeartbeat(context))
     return void refuse(`this agent saw the store ${Math.round(storeSilenceMs)} ms ago`);
   if (lease.record.epoch !== request.epoch || lease.record.phase === "vacant")

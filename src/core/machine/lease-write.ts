@@ -12,15 +12,15 @@ import type { LeaseRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { loneVoterOf, votersNext } from "../model/voters.ts";
-import { holderStateOf, setUnknownOutcomeRevision } from "./accessors.ts";
 import {
-  type DataStoreDraft,
-  isAlive,
-  nextId,
+  holderStateOf,
   patchHolderState,
-  type TransitionContext,
-  wakeBy,
-} from "./context.ts";
+  setUnconfirmedWrites,
+  setUnknownOutcomeRevision,
+  unconfirmedWritesOf,
+  unknownOutcomeRevisionOf,
+} from "./accessors.ts";
+import { type DataStoreDraft, isAlive, nextId, type TransitionContext, wakeBy } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import { confirmedAt } from "./guards.ts";
 import type { LeaseWrite } from "./state.ts";
@@ -58,9 +58,11 @@ export function writeLease(
 /** The lease duration that the next write states (LEASE-8, LEASE-9). */
 function leaseDurationFor(
   context: TransitionContext,
-  { lease, tenure: holderState }: DataStoreDraft,
+  draft: DataStoreDraft,
   phase: LeaseRecord["phase"],
 ): SpanMs {
+  const { lease } = draft;
+  const holderState = holderStateOf(draft);
   const { startedAt, topology, delays } = context.state;
   const before = lease?.record;
   if (delays === undefined) return leaseMsToWrite(before, phase, topology.profile, context.at - startedAt);
@@ -121,8 +123,7 @@ export function handleLeaseOutcome(
     // after that renewal, which is safe because it vacates the lease of a member that has already stopped.
     setUnknownOutcomeRevision(draft, draft.lease?.revision ?? 0);
     const holderState = holderStateOf(draft);
-    if (holderState)
-      patchHolderState(draft, { unanswered: withoutOldest([...holderState.unanswered, write]) });
+    if (holderState) setUnconfirmedWrites(draft, withoutOldest([...unconfirmedWritesOf(holderState), write]));
     wakeBy(draft, context.at);
     return null;
   }
@@ -139,12 +140,10 @@ export function handleLeaseOutcome(
  * Whether an earlier write of this agent may have changed the lease in the store. This includes writes from before a restart, until a
  * renewal from after it is in the store.
  */
-export function hasUnconfirmedWrite({
-  write,
-  doubtful: unknownOutcomeRevision,
-  lease,
-  tenure: holderState,
-}: DataStoreDraft): boolean {
+export function hasUnconfirmedWrite(draft: DataStoreDraft): boolean {
+  const { write, lease } = draft;
+  const unknownOutcomeRevision = unknownOutcomeRevisionOf(draft);
+  const holderState = holderStateOf(draft);
   const isRestarted = holderState?.renewedAt === Number.NEGATIVE_INFINITY;
   const mayStillApply = unknownOutcomeRevision !== null && unknownOutcomeRevision >= (lease?.revision ?? 0);
   return write !== null || mayStillApply || isRestarted;
@@ -152,7 +151,7 @@ export function hasUnconfirmedWrite({
 
 /** Confirms a write that timed out, when the watch reports it after all. This is common with a distant store or a slow disk. */
 export function confirmTimedOutWrite(draft: DataStoreDraft, { stamp }: LeaseRecord): boolean {
-  const write = holderStateOf(draft)?.unanswered.find(({ record }) => record.stamp === stamp);
+  const write = unconfirmedWritesOf(holderStateOf(draft)).find(({ record }) => record.stamp === stamp);
   if (write) confirmRenewal(draft, write);
   return write !== undefined;
 }
@@ -162,7 +161,8 @@ export function confirmRenewal(draft: DataStoreDraft, write: LeaseWrite): void {
   const holderState = holderStateOf(draft);
   if (!holderState || holderState.epoch !== write.record.epoch) return;
   // All other unconfirmed writes expected an earlier revision, so none of them can succeed any more (TRAP-8).
-  patchHolderState(draft, { renewedAt: Math.max(holderState.renewedAt, write.sentAt), unanswered: [] });
+  patchHolderState(draft, { renewedAt: Math.max(holderState.renewedAt, write.sentAt) });
+  setUnconfirmedWrites(draft, []);
 }
 
 /**
@@ -177,7 +177,7 @@ export function nextRenewalAt(
   if (!state.alignsRenewals) return dueAt;
   // Less than half, so that of any two schedules at least one joins the other.
   const earliestAt = at + renewMs / 3;
-  for (const { tenure: holderState } of Object.values(state.dataStores))
+  for (const holderState of Object.values(state.dataStores).map(holderStateOf))
     if (holderState && earliestAt <= holderState.nextRenewAt)
       dueAt = Math.min(dueAt, holderState.nextRenewAt);
   return dueAt;

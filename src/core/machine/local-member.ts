@@ -3,9 +3,9 @@
 import { storagePolicyOf } from "../model/database/storage.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { MemberInspection } from "../model/inspection.ts";
-import { copiesIn } from "../model/topology.ts";
+import { membersAndWalCopy } from "../model/topology.ts";
 import { observeStorage } from "../observe/storage.ts";
-import { givingUp, holderStateOf, inspectionOf, inspectionStartedAt } from "./accessors.ts";
+import { givingUp, holderStateOf, inspectionOf, inspectionStartedAt, patchHolderState } from "./accessors.ts";
 import type { MemberOp } from "./command.ts";
 import {
   type DataStoreDraft,
@@ -13,7 +13,6 @@ import {
   isAlive,
   isGivingUp,
   note,
-  patchHolderState,
   patchLocal,
   requestHeartbeat,
   type TransitionContext,
@@ -46,9 +45,9 @@ export function handleInspection(
       draft.dataStore.name,
       `the copy of ${draft.member} is damaged: pages failed their checksum`,
     );
-  const heldBy = latest.replay?.heldBy ?? "";
-  if (heldBy !== "" && heldBy !== previous?.replay?.heldBy)
-    note(context, "warning", draft.dataStore.name, `replay of ${draft.member} is blocked by ${heldBy}`);
+  const blockedBy = latest.replay?.heldBy ?? "";
+  if (blockedBy !== "" && blockedBy !== previous?.replay?.heldBy)
+    note(context, "warning", draft.dataStore.name, `replay of ${draft.member} is blocked by ${blockedBy}`);
   if (latest.outdated && haveSamePasswords(context, draft, latest.passwords) && draft.member)
     context.commands.push({ kind: "renew-passwords", member: draft.member });
   logLowDiskSpace(context, draft, latest);
@@ -74,13 +73,11 @@ function lastResponsiveOf(
  * Whether all agents have the same passwords. Operators change the files region by region, and a member with the old password
  * must be able to stream and be promoted until it has the new one.
  */
-function haveSamePasswords(
-  context: TransitionContext,
-  { dataStore, member, lease, tenure: holderState }: DataStoreDraft,
-  passwords?: string,
-): boolean {
+function haveSamePasswords(context: TransitionContext, draft: DataStoreDraft, passwords?: string): boolean {
+  const { dataStore, member, lease } = draft;
+  const holderState = holderStateOf(draft);
   if (!holderState || isGivingUp(holderState) || lease?.record.phase !== "committed") return false;
-  return copiesIn(dataStore).every(({ name, ...location }) => {
+  return membersAndWalCopy(dataStore).every(({ name, ...location }) => {
     const reported = reportOf(context, hostOf(location), name)?.passwords;
     // A lost witness may be the reason for the change. A WAL copy that could not be opened has no report.
     const isExempt =

@@ -8,24 +8,30 @@
  *     change, the reply to a call that was given up (TRAP-9).
  */
 
-import { trustedCopies } from "../decide/proof.ts";
+import { trustedMembers } from "../decide/proof.ts";
 import { withSendTime } from "../lease/lease.ts";
 import type { FeatureLevel } from "../model/formats.ts";
-import { hostOfCopy } from "../model/hosts.ts";
+import { hostOfMember } from "../model/hosts.ts";
 import type { AgentRecord, LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys, splitKey } from "../model/record.ts";
 import type { SignedTable } from "../model/routing.ts";
-import { publishedCopies } from "../model/survival.ts";
+import { standbysAndFollowers } from "../model/survival.ts";
 import { NEVER } from "../model/time.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import { emptyWindow, observe } from "../observe/window.ts";
-import { clearLeaseEnded, heartbeatOf, setHeartbeat, setHolderState } from "./accessors.ts";
+import {
+  clearLeaseEnded,
+  heartbeatOf,
+  lastStoreResponseAt,
+  patchHolderState,
+  setHeartbeat,
+  setHolderState,
+} from "./accessors.ts";
 import type { Command } from "./command.ts";
 import {
   type DataStoreDraft,
   type Hasher,
-  patchHolderState,
   patchLocal,
   resetWake,
   type TransitionContext,
@@ -33,7 +39,7 @@ import {
 import type { AgentEvent, WriteOutcome } from "./event.ts";
 import { adaptTiming, measureLateness } from "./fitting.ts";
 import { advanceFollower } from "./follower.ts";
-import { renewGuards } from "./guards.ts";
+import { extendFencingDeadlines } from "./guards.ts";
 import { advanceHeartbeat, handleHeartbeatOutcome } from "./heartbeat.ts";
 import { advanceHolder, initHolderState } from "./holder.ts";
 import {
@@ -58,11 +64,11 @@ import {
   handleTable,
   handleTableApplied,
   handleTableOutcome,
+  invalidateOnLatencyChange,
   invalidateRouting,
+  invalidateRoutingThrottled,
   isBehind,
   nextTableAt,
-  touchDistances,
-  touchHealth,
 } from "./routing.ts";
 import type { AgentState, DataStoreState, LeaseWrite, SeenClaim } from "./state.ts";
 import { handleStepOutcome } from "./switchover.ts";
@@ -99,7 +105,7 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
       markStoreAvailable(context);
       return forAll(context, () => {});
     case "store-heard": {
-      const wasStoreLost = context.at - context.state.storeHeardAt > context.state.timing.storeLostMs;
+      const wasStoreLost = context.at - lastStoreResponseAt(context.state) > context.state.timing.storeLostMs;
       context.state.storeHeardAt = context.at;
       return wasStoreLost ? forAll(context, () => {}) : undefined;
     }
@@ -141,12 +147,16 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
       handleDirectReport(context, event.member, event.told);
       return forAll(context, (draft) => handleStopReport(draft, event.member, event.told));
     case "sighted":
-      return recordObservations(context, event.sees, event.unlisted) ? touchHealth(context) : undefined;
+      return recordObservations(context, event.sees, event.unlisted)
+        ? invalidateRoutingThrottled(context)
+        : undefined;
     case "probed": {
       const target = `${event.service}/${event.region}`;
       const window = observe(context.state.windows[target] ?? emptyWindow, event.ok);
       context.state.windows = { ...context.state.windows, [target]: window };
-      return recordObservations(context, { [target]: window.sight }) ? touchHealth(context) : undefined;
+      return recordObservations(context, { [target]: window.sight })
+        ? invalidateRoutingThrottled(context)
+        : undefined;
     }
     case "table-applied":
       handleTableApplied(context, event.generation);
@@ -211,8 +221,9 @@ function handleRecord(context: TransitionContext, key: string, revision: number,
         [name]: { record: agent, revision, seenAt: context.at, aliveSince },
       };
       const isSecondHeartbeat = before?.aliveSince === before?.seenAt;
-      if (isSecondHeartbeat || !before || observationsDiffer(before.record, agent)) touchHealth(context);
-      touchDistances(context, before?.record, agent);
+      if (isSecondHeartbeat || !before || observationsDiffer(before.record, agent))
+        invalidateRoutingThrottled(context);
+      invalidateOnLatencyChange(context, before?.record, agent);
       if (isBehind(context, agent.applied)) invalidateRouting(context);
       return forAll(context, () => {});
     }
@@ -275,23 +286,23 @@ function handleLeaseRecord(
   )
     invalidateRouting(context);
   if (isOwnWrite) confirmFromWatch(context, draft, revision, before ?? null);
-  else if (record && confirmTimedOutWrite(draft, record)) renewGuards(context, draft);
+  else if (record && confirmTimedOutWrite(draft, record)) extendFencingDeadlines(context, draft);
 }
 
 function summarizeClaim(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): SeenClaim {
-  const host = hostOfCopy(draft.dataStore, record.holder) ?? "";
+  const host = hostOfMember(draft.dataStore, record.holder) ?? "";
   const report = reportOf(context, host, record.holder);
   const { final } = record.durable;
   // If an operator accepted data loss, the claimant may never have been published.
   const reports = new Map(report && [[record.holder, report]]);
-  const sealed = trustedCopies(record, record.basis, reports)[0]?.position ?? null;
+  const sealed = trustedMembers(record, record.basis, reports)[0]?.position ?? null;
   return {
     epoch: record.epoch,
     basis: record.basis,
     primaryEpoch: record.primary?.epoch ?? 0,
     final,
     position: final ? record.durable.position : sealed,
-    standbys: publishedCopies(record.durable),
+    standbys: standbysAndFollowers(record.durable),
   };
 }
 
@@ -365,7 +376,7 @@ function applyConfirmedWrite(
       return purpose satisfies never;
   }
   draft.heardAt = context.at;
-  renewGuards(context, draft);
+  extendFencingDeadlines(context, draft);
 }
 
 function advance(context: TransitionContext, draft: DataStoreDraft): void {
@@ -418,7 +429,8 @@ function forMember(
 }
 
 function nextWakeAt(context: TransitionContext): number {
-  const { own: heartbeat, routing, storeLoaded, dataStores } = context.state;
+  const { routing, storeLoaded, dataStores } = context.state;
+  const heartbeat = heartbeatOf(context.state);
   let at = storeLoaded && !heartbeat.pending ? heartbeat.nextBeatAt : NEVER;
   at = Math.min(at, routing.applyAt, nextRequestRetryAt(context.state));
   if (storeLoaded && routing.stale && routing.pending === null) at = Math.min(at, nextTableAt(routing));

@@ -34,9 +34,11 @@ export function recordObservations(
     ([target, health]) => (before[target] ?? state.unlisted) !== health,
   );
   if (!hasChanged && defaultHealth === state.unlisted) return false;
-  const sees = Object.entries({ ...before, ...updates });
+  const healthByTarget = Object.entries({ ...before, ...updates });
   state.sees = Object.fromEntries(
-    defaultHealth === undefined ? sees : sees.filter(([, health]) => health !== defaultHealth),
+    defaultHealth === undefined
+      ? healthByTarget
+      : healthByTarget.filter(([, health]) => health !== defaultHealth),
   );
   if (defaultHealth !== undefined) state.unlisted = defaultHealth;
   // With thousands of services, changes wait for the next heartbeat. Otherwise each would cost a write that all agents read.
@@ -61,29 +63,30 @@ export function reportedObservations(context: TransitionContext): Observations {
 
 /** VERDICT-2 needs to know whether a vantage point sees everything down. It then lists every target, and omits `unlisted`. */
 function localObservations({ state }: TransitionContext): Observations {
-  const { topology, sees, unlisted } = state;
-  const hasUnlisted = unlisted !== undefined && Object.keys(sees).length < countTargets(topology);
-  return hasUnlisted ? { sees, unlisted } : { sees };
+  const { topology, sees: healthByTarget, unlisted } = state;
+  const hasUnlisted = unlisted !== undefined && Object.keys(healthByTarget).length < countTargets(topology);
+  return hasUnlisted ? { sees: healthByTarget, unlisted } : { sees: healthByTarget };
 }
 
 /** Expands `unlisted` into an entry for every target. */
 function allObservations(
   topology: Topology,
-  { sees, unlisted }: Pick<AgentRecord, "sees" | "unlisted">,
+  { sees: healthByTarget, unlisted }: Pick<AgentRecord, "sees" | "unlisted">,
 ): AgentRecord["sees"] {
-  if (unlisted === undefined) return sees;
+  if (unlisted === undefined) return healthByTarget;
   const targets = topology.services.flatMap(({ name, endpoints }) =>
     endpoints.map(({ region }) => `${name}/${region}`),
   );
-  return Object.fromEntries(targets.map((target) => [target, sees[target] ?? unlisted]));
+  return Object.fromEntries(targets.map((target) => [target, healthByTarget[target] ?? unlisted]));
 }
 
 /** The observations for the status: every target by name, unless there are thousands. */
 export function statusObservations(
-  { topology, self, agents, sees, unlisted }: AgentState,
+  { topology, self, agents, sees: healthByTarget, unlisted }: AgentState,
   region: RegionName,
 ) {
-  const reported = region === self ? { sees, unlisted, topology: topology.digest } : agents[region]?.record;
+  const reported =
+    region === self ? { sees: healthByTarget, unlisted, topology: topology.digest } : agents[region]?.record;
   if (reported === undefined) return {};
   const omitsHealthy = outgrowsFirstVersion(topology) || reported.topology !== topology.digest;
   return omitsHealthy ? reported.sees : allObservations(topology, reported);
@@ -107,7 +110,7 @@ export function vantageOf(context: TransitionContext, region: RegionName): Vanta
   if (region === self) return { region, fresh: true, ...localObservations(context) };
   const agent = agents[region];
   const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(context, region);
-  const { sees = {}, unlisted, topology: digest } = agent?.record ?? {};
+  const { sees: healthByTarget = {}, unlisted, topology: digest } = agent?.record ?? {};
   // `unlisted` has a meaning only if that agent has the same topology.
-  return { region, fresh, sees, ...(unlisted && digest === topology.digest && { unlisted }) };
+  return { region, fresh, sees: healthByTarget, ...(unlisted && digest === topology.digest && { unlisted }) };
 }

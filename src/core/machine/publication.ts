@@ -10,7 +10,7 @@
  * No step waits until members have saved the number: that takes milliseconds, and restoring a store takes longer.
  */
 import { highestSavedPublication } from "../decide/claim.ts";
-import type { LeaseRecord } from "../model/record.ts";
+import { diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import { inspectionOf } from "./accessors.ts";
 import { type DataStoreDraft, patchLocal, type TransitionContext } from "./context.ts";
 import { reportsOf } from "./reports.ts";
@@ -19,7 +19,7 @@ export function savePublication(context: TransitionContext, draft: DataStoreDraf
   const { lease, member, local } = draft;
   const inspection = inspectionOf(local);
   const { primary, durable } = lease?.record ?? {};
-  if (!member || !primary || !durable || inspection?.floor !== primary.epoch) return;
+  if (!member || !primary || !durable || !inspection || diskEpochOf(inspection) !== primary.epoch) return;
   const publication = durable.publication ?? 0;
   if (publication <= (inspection.publication ?? 0) || context.at < local.rememberAt) return;
   // An inspection shows whether the number is on disk. If not, the agent tries again.

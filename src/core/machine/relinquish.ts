@@ -8,17 +8,17 @@
  */
 import { observedMs, type SeenLease } from "../lease/lease.ts";
 import type { Revision } from "../model/id.ts";
-import { giveUpReasonOf, runningFencingOp, setWaitReason } from "./accessors.ts";
 import {
-  type DataStoreDraft,
-  note,
+  extensionScheduleOf,
+  giveUpReasonOf,
+  holderStateOf,
+  nextFencingAttemptAt,
   patchHolderState,
-  patchLocal,
-  runOp,
-  type TransitionContext,
-  wakeBy,
-} from "./context.ts";
-import { orderGate } from "./guards.ts";
+  runningFencingOp,
+  setWaitReason,
+} from "./accessors.ts";
+import { type DataStoreDraft, note, patchLocal, runOp, type TransitionContext, wakeBy } from "./context.ts";
+import { sendGateMode } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
 import { notifyPeers } from "./reports.ts";
 import { claimRestored, isRestoring } from "./restore.ts";
@@ -26,12 +26,13 @@ import type { HolderState } from "./state.ts";
 
 /** Performs the next step of giving up the lease (HOLDER-2). */
 export function relinquish(context: TransitionContext, draft: DataStoreDraft): void {
-  const { tenure: holderState, lease, member, local } = draft;
+  const { lease, member, local } = draft;
+  const holderState = holderStateOf(draft);
   if (!holderState || !lease || !member) return;
-  if (holderState.gateOpen) orderGate(context, draft, "closed");
+  if (holderState.gateOpen) sendGateMode(context, draft, "closed");
   if (!holderState.ended) {
     if (runningFencingOp(local)?.op.kind === "end") return;
-    if (context.at < local.guardRetryAt) return wakeBy(draft, local.guardRetryAt);
+    if (context.at < nextFencingAttemptAt(local)) return wakeBy(draft, nextFencingAttemptAt(local));
     note(
       context,
       "alarm",
@@ -46,7 +47,7 @@ export function relinquish(context: TransitionContext, draft: DataStoreDraft): v
   if (context.at < holderState.nextRenewAt && holderState.vacatedOn === lease.revision)
     return wakeBy(draft, holderState.nextRenewAt);
   patchHolderState(draft, {
-    nextRenewAt: context.at + context.state.timing.askEveryMs,
+    nextRenewAt: context.at + extensionScheduleOf(context.state.timing).intervalMs,
     vacatedOn: lease.revision,
   });
   // Supersede a renewal in flight. Waiting for it would double the delay with a distant store.
@@ -101,11 +102,11 @@ function mayBePrimaryElsewhere(
 function announceStop(
   context: TransitionContext,
   draft: DataStoreDraft,
-  { epoch, endBasis }: HolderState,
+  { epoch, endBasis: announcedRevision }: HolderState,
   revision: Revision,
 ): Revision {
-  const basis = endBasis ?? -revision;
-  patchHolderState(draft, { endBasis: basis });
-  notifyPeers(context, draft, { epoch, basis });
-  return basis;
+  const sealRevision = announcedRevision ?? -revision;
+  patchHolderState(draft, { endBasis: sealRevision });
+  notifyPeers(context, draft, { epoch, basis: sealRevision });
+  return sealRevision;
 }

@@ -10,20 +10,28 @@ import { inForce } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { storagePolicyOf } from "../model/database/storage.ts";
 import { everyAgentReads } from "../model/formats.ts";
-import { hostOf, hostOfCopy } from "../model/hosts.ts";
+import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
-import type { CopyRef, LeaseRecord } from "../model/record.ts";
+import type { LeaseRecord, MemberRef } from "../model/record.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import { standbyRole } from "../model/survival.ts";
 import { NEVER } from "../model/time.ts";
-import { copiesIn, type Member, regionOf, whyNotPermitted } from "../model/topology.ts";
-import { holderStateOf, inspectionOf, inspectionStartedAt, runningFencingOp } from "./accessors.ts";
+import { type Member, membersAndWalCopy, regionOf, whyNotPermitted } from "../model/topology.ts";
+import {
+  holderStateOf,
+  inspectionOf,
+  inspectionStartedAt,
+  lastStoreWriteAt,
+  patchHolderState,
+  runningFencingOp,
+  setUnderReplicatedUpTo,
+  underReplicatedUpTo,
+} from "./accessors.ts";
 import {
   type DataStoreDraft,
   isAlive,
   isGivingUp,
   note,
-  patchHolderState,
   runOp,
   type TransitionContext,
   wakeBy,
@@ -37,7 +45,8 @@ import { isReseedRequested } from "./reseed.ts";
 import { enforceRpo } from "./rpo.ts";
 
 export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { tenure: holderState, local } = draft;
+  const { local } = draft;
+  const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   if (!holderState || isGivingUp(holderState) || inspection?.state !== "primary") return;
   if (draft.dataStore.replication === "asynchronous") return advanceAsynchronous(context, draft, record);
@@ -55,7 +64,7 @@ export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft,
   const next = nextQuorumStep(published, holderState.configured, wanted);
   if (next.kind === "done") {
     // After a restart of this agent, or a manual change, PostgreSQL may wait for other standbys than the state says.
-    const expected = holderState.configured.standbys.map((copy) => copy.member);
+    const expected = holderState.configured.standbys.map((standby) => standby.member);
     const isInForce = inspectionStartedAt(local) > holderState.configuredAt;
     const hasOthers = !actual.standbys.every((name) => expected.includes(name));
     const differs =
@@ -65,22 +74,22 @@ export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft,
         hasOthers);
     // PostgreSQL's setting is weaker than the published one, which violates QUORUM-1.
     if (differs && (hasOthers || actual.acknowledgements < holderState.configured.acknowledgements)) {
-      if (holderState.looseTo !== Number.POSITIVE_INFINITY)
+      if (underReplicatedUpTo(holderState) !== Number.POSITIVE_INFINITY)
         note(
           context,
           "warning",
           draft.dataStore.name,
           `synchronous_standby_names was changed outside Holdfast: commits waited for ${actual.acknowledgements} standby(s)${hasOthers ? ` (${actual.standbys.join(", ")})` : ""}, and wait for ${holderState.configured.acknowledgements} again`,
         );
-      patchHolderState(draft, { looseTo: Number.POSITIVE_INFINITY });
-    } else if (isInForce && holderState.looseTo === Number.POSITIVE_INFINITY)
-      patchHolderState(draft, { looseTo: inspection.inserted });
+      setUnderReplicatedUpTo(draft, Number.POSITIVE_INFINITY);
+    } else if (isInForce && underReplicatedUpTo(holderState) === Number.POSITIVE_INFINITY)
+      setUnderReplicatedUpTo(draft, inspection.inserted);
     // An unconfirmed lease write may publish a stronger set, so wait for its outcome (TRAP-8).
     if (differs && !local.op && !hasUnconfirmedWrite(draft) && context.at >= local.retryAt)
       configure(context, draft, holderState.configured);
     // Publish a later position, so that a standby without the under-replicated writes is not trusted (PROOF-3).
     const hasUnderReplicatedWrites =
-      isInForce && record.durable.position < (holderStateOf(draft)?.looseTo ?? 0);
+      isInForce && record.durable.position < underReplicatedUpTo(holderStateOf(draft));
     if (differs || !(hasUnderReplicatedWrites || isOutdated(context, draft, record))) return;
   } else if (next.kind === "configure") {
     // TRAP-8: an unconfirmed publication may promise more than the lease that this agent has seen.
@@ -130,7 +139,7 @@ function configure(context: TransitionContext, draft: DataStoreDraft, set: Quoru
       kind: "set-quorum",
       epoch: holderState.epoch,
       acknowledgements: set.acknowledgements,
-      standbys: set.standbys.map((copy) => copy.member),
+      standbys: set.standbys.map((standby) => standby.member),
     },
     context.state.timing.endWithinMs,
   );
@@ -153,20 +162,21 @@ function configure(context: TransitionContext, draft: DataStoreDraft, set: Quoru
  *   to wait for its seal too.
  */
 function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): QuorumSet {
-  const { dataStore, local, tenure: holderState } = draft;
+  const { dataStore, local } = draft;
+  const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   const detachedSince: Record<string, number> = {};
-  const intact = { standbys: [] as CopyRef[], attached: 0 };
-  const spare = { standbys: [] as CopyRef[], attached: 0 };
-  const wal = { standbys: [] as CopyRef[], attached: 0 };
-  const fallback = { standbys: [] as CopyRef[], attached: 0 };
+  const intact = { standbys: [] as MemberRef[], attached: 0 };
+  const spare = { standbys: [] as MemberRef[], attached: 0 };
+  const wal = { standbys: [] as MemberRef[], attached: 0 };
+  const fallback = { standbys: [] as MemberRef[], attached: 0 };
   const inMaintenance = regionsInMaintenance(context.state);
   const excluded = regionsExcludedFromQuorum(context.state);
   const policy = storagePolicyOf(context.state.topology);
   // Heartbeats pass through the control store, so their absence means nothing while it is down.
-  const isStoreAvailable = context.at - context.state.storeSeenAt <= context.state.timing.silentMs;
+  const isStoreAvailable = context.at - lastStoreWriteAt(context.state) <= context.state.timing.silentMs;
   const lost = onLostHosts(context, draft, record);
-  for (const member of copiesIn(dataStore)) {
+  for (const member of membersAndWalCopy(dataStore)) {
     if (member.name === draft.member || lost.includes(member.name)) continue;
     const role = standbyRole(context.state.topology, dataStore, draft.member, member.name);
     if (role === "follows") continue;
@@ -192,7 +202,7 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     const healthTier = isPastGrace || hasBadStorage || isSpare(context, draft, member) ? spare : usualTier;
     if (role === "fallback" && healthTier === spare) continue;
     const tier = role === "fallback" ? fallback : healthTier;
-    const published = record.durable.standbys.find((copy) => copy.member === member.name);
+    const published = record.durable.standbys.find((standby) => standby.member === member.name);
     if (isAttached && report.incarnation) {
       tier.attached++;
       tier.standbys.push({ member: member.name, incarnation: report.incarnation });
@@ -206,9 +216,9 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
   const needed = dataStore.acknowledgements;
   const tiers = needed < intact.attached ? [intact] : [intact, wal];
   if (intact.attached + wal.attached < needed) tiers.push(spare);
-  const counting = tiers.flatMap((tier) => tier.standbys);
+  const preferred = tiers.flatMap((tier) => tier.standbys);
   // Standbys that would be lost together with the primary are the last resort (SURVIVE-1).
-  const standbys = counting.length > 0 ? counting : fallback.standbys;
+  const standbys = preferred.length > 0 ? preferred : fallback.standbys;
   const attached = tiers.reduce((sum, tier) => sum + tier.attached, 0);
   const acknowledgements = Math.min(dataStore.acknowledgements, standbys.length);
   if (dataStore.strict && attached < dataStore.acknowledgements)
@@ -225,11 +235,9 @@ function onLostHosts(
   draft: DataStoreDraft,
   record: LeaseRecord,
 ): readonly MemberName[] {
-  const {
-    dataStore,
-    tenure: holderState,
-    local: { sight: inspection },
-  } = draft;
+  const { dataStore } = draft;
+  const holderState = holderStateOf(draft);
+  const inspection = inspectionOf(draft.local);
   if (!dataStore.survive || dataStore.strict || !inspection) return [];
   const behind = inspection.replicas
     .filter(({ flushed }) => flushed < inspection.position)
@@ -240,7 +248,7 @@ function onLostHosts(
   patchHolderState(draft, { behind: Object.fromEntries(behind) });
   const { leaseMs } = inForce(record, context.state.topology.profile);
   return behind.flatMap(([member, { since }]) => {
-    const heartbeatAt = context.state.agents[hostOfCopy(dataStore, member) ?? ""]?.seenAt ?? since;
+    const heartbeatAt = context.state.agents[hostOfMember(dataStore, member) ?? ""]?.seenAt ?? since;
     return Math.max(since, heartbeatAt) + leaseMs < inspectionStartedAt(draft.local) ? [member] : [];
   });
 }
@@ -270,7 +278,7 @@ export function publishedPosition(draft: DataStoreDraft): Lsn {
   const primaryRegion = regionOf(draft.dataStore, draft.member ?? "");
   const remote = durable.standbys.filter(({ member }) => regionOf(draft.dataStore, member) !== primaryRegion);
   const flushed = (durable.acknowledgements === 0 && remote.length > 0 ? remote : durable.standbys)
-    .map((copy) => inspection.replicas.find((replica) => replica.member === copy.member)?.flushed ?? 0)
+    .map((standby) => inspection.replicas.find((replica) => replica.member === standby.member)?.flushed ?? 0)
     .sort((a, b) => b - a);
   return flushed[count - 1] ?? 0;
 }
@@ -278,17 +286,17 @@ export function publishedPosition(draft: DataStoreDraft): Lsn {
 /** Adds flush positions (PROOF-7). They only rise within an epoch, so a rolled-back standby counts again only after catching up. */
 export function withFlushed(
   { lease, local }: DataStoreDraft,
-  standbys: readonly CopyRef[],
-): readonly CopyRef[] {
+  standbys: readonly MemberRef[],
+): readonly MemberRef[] {
   const inspection = inspectionOf(local);
-  return standbys.map((copy) => {
-    const { member, incarnation } = copy;
+  return standbys.map((standby) => {
+    const { member, incarnation } = standby;
     const published = lease?.record.durable.standbys.find(
       (other) => other.member === member && other.incarnation === incarnation,
     );
     const stream = inspection?.replicas.find((replica) => replica.member === member);
     const flushed = Math.max(published?.flushed ?? 0, stream?.flushed ?? 0);
-    return flushed > 0 ? { ...copy, flushed } : copy;
+    return flushed > 0 ? { ...standby, flushed } : standby;
   });
 }
 
@@ -297,11 +305,12 @@ function asynchronousStandbys(
   context: TransitionContext,
   draft: DataStoreDraft,
   record: LeaseRecord,
-): readonly CopyRef[] {
-  const { dataStore, local, tenure: holderState } = draft;
+): readonly MemberRef[] {
+  const { dataStore, local } = draft;
+  const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
-  const intact: CopyRef[] = [];
-  const damaged: CopyRef[] = [];
+  const intact: MemberRef[] = [];
+  const damaged: MemberRef[] = [];
   let intactStreams = false;
   for (const member of dataStore.members) {
     if (member.name === draft.member) continue;
@@ -310,7 +319,7 @@ function asynchronousStandbys(
     const streaming = inspection?.replicas.some(
       (replica) => replica.member === member.name && replica.streaming,
     );
-    const published = record.durable.standbys.find((copy) => copy.member === member.name);
+    const published = record.durable.standbys.find((standby) => standby.member === member.name);
     if (streaming && report?.incarnation && report.epoch === holderState?.epoch) {
       standbys.push({ member: member.name, incarnation: report.incarnation });
       intactStreams ||= !report.damaged;

@@ -10,13 +10,13 @@
  * REPORT-2. A newer record of the agent in the store replaces its direct report.
  */
 
-import { hostOf, hostOfCopy } from "../model/hosts.ts";
+import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName } from "../model/id.ts";
-import type { MemberInspection } from "../model/inspection.ts";
-import type { DirectReport, MemberReport } from "../model/record.ts";
+import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
+import { type DirectReport, diskEpochOf, type MemberReport } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { copiesIn } from "../model/topology.ts";
-import { inspectionOf } from "./accessors.ts";
+import { membersAndWalCopy } from "../model/topology.ts";
+import { heartbeatOf, inspectionOf } from "./accessors.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
 
 /** Notifies the other agents that the local standby is sealed, or that the local primary has stopped (FOLLOWER-6). */
@@ -27,8 +27,9 @@ export function notifyPeers(
 ): void {
   const report = localReport(draft);
   if (!draft.member || !report) return;
-  const others = copiesIn(draft.dataStore).filter(({ name }) => name !== draft.member);
-  const { boot, own: heartbeat } = context.state;
+  const others = membersAndWalCopy(draft.dataStore).filter(({ name }) => name !== draft.member);
+  const { boot } = context.state;
+  const heartbeat = heartbeatOf(context.state);
   context.commands.push({
     kind: "tell-seal",
     regions: [...new Set(others.map(hostOf))],
@@ -68,7 +69,7 @@ export function reportOf(
 /** The latest reports of all members and the WAL copy. */
 export function reportsOf(context: TransitionContext, draft: DataStoreDraft): Map<string, MemberReport> {
   const reports = new Map<string, MemberReport>();
-  for (const member of copiesIn(draft.dataStore)) {
+  for (const member of membersAndWalCopy(draft.dataStore)) {
     const report =
       member.name === draft.member ? localReport(draft) : reportOf(context, hostOf(member), member.name);
     if (report) reports.set(member.name, report);
@@ -100,12 +101,12 @@ export function localReport(draft: DataStoreDraft): MemberReport | null {
     timeline: inspection.timeline,
     position: inspection.position,
     epoch: inspection.epoch,
-    floor: inspection.floor,
+    floor: diskEpochOf(inspection),
     ...(inspection.publication && { publication: inspection.publication }),
     seal:
-      inspection.sealedBasis === 0
+      sealRevisionOf(inspection) === 0
         ? null
-        : { basis: inspection.sealedBasis, position: inspection.sealedPosition },
+        : { basis: sealRevisionOf(inspection), position: inspection.sealedPosition },
     streaming: inspection.streaming,
     // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
     ...(inspection.state === "primary" && inspection.waitsFor && { streamsTo: streamingFrom(inspection) }),
@@ -185,5 +186,5 @@ export function lastHeartbeatAt(
   name: MemberName,
 ): InstantMs {
   if (name === member) return context.at;
-  return context.state.agents[hostOfCopy(dataStore, name) ?? ""]?.seenAt ?? Number.NEGATIVE_INFINITY;
+  return context.state.agents[hostOfMember(dataStore, name) ?? ""]?.seenAt ?? Number.NEGATIVE_INFINITY;
 }

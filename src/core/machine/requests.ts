@@ -10,6 +10,7 @@ import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import { NEVER } from "../model/time.ts";
+import { pendingUpdateOf } from "./accessors.ts";
 import { type DataStoreDraft, nextId, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import type { SeenRequest } from "./state.ts";
@@ -45,14 +46,12 @@ function send(context: TransitionContext, { record, revision }: SeenRequest): vo
 
 /** Handles the outcome of a request update. Returns false if `id` belongs to another write. */
 export function handleRequestOutcome(context: TransitionContext, id: number, outcome: WriteOutcome): boolean {
-  const seen = Object.values(context.state.requests).find(
-    ({ answer: pendingUpdate }) => pendingUpdate?.id === id,
-  );
-  if (!seen) return false;
-  const { record, revision } = seen;
+  const cached = Object.values(context.state.requests).find((request) => pendingUpdateOf(request)?.id === id);
+  if (!cached) return false;
+  const { record, revision } = cached;
   // REQUEST-1. After a conflict the watch reports the current record.
   if (outcome.kind === "unknown")
-    cacheRequest(context, { ...seen, answer: { id, retryAt: context.at + context.state.timing.retryMs } });
+    cacheRequest(context, { ...cached, answer: { id, retryAt: context.at + context.state.timing.retryMs } });
   else
     cacheRequest(context, { record, revision: outcome.kind === "succeeded" ? outcome.revision : revision });
   return true;
@@ -60,21 +59,22 @@ export function handleRequestOutcome(context: TransitionContext, id: number, out
 
 /** Resends the updates whose outcome is unknown (REQUEST-1). */
 export function retryRequestUpdates(context: TransitionContext): void {
-  for (const seen of Object.values(context.state.requests))
-    if (seen.answer && seen.answer.retryAt <= context.at) send(context, seen);
+  for (const cached of Object.values(context.state.requests))
+    if (updateRetryAt(cached) <= context.at) send(context, cached);
 }
 
 export function nextRequestRetryAt({ requests }: TransitionContext["state"]): InstantMs {
-  return Math.min(
-    NEVER,
-    ...Object.values(requests).map(({ answer: pendingUpdate }) => pendingUpdate?.retryAt ?? NEVER),
-  );
+  return Math.min(NEVER, ...Object.values(requests).map(updateRetryAt));
 }
 
-function cacheRequest(context: TransitionContext, seen: SeenRequest): void {
-  const { id } = seen.record;
+function updateRetryAt(request: SeenRequest): InstantMs {
+  return pendingUpdateOf(request)?.retryAt ?? NEVER;
+}
+
+function cacheRequest(context: TransitionContext, cached: SeenRequest): void {
+  const { id } = cached.record;
   const seenAt = context.state.requests[id]?.seenAt ?? context.at;
-  context.state.requests = { ...context.state.requests, [id]: { ...seen, seenAt } };
+  context.state.requests = { ...context.state.requests, [id]: { ...cached, seenAt } };
 }
 
 const isApproval = ({ kind }: RequestRecord) => kind === "approve" || kind === "allow-data-loss";

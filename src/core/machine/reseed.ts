@@ -7,6 +7,7 @@ import { decideReseed } from "../decide/reseed.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { isTargetOf } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
+import { pendingUpdateOf } from "./accessors.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import type { MemberOutcome } from "./event.ts";
 import { awaitReadiness } from "./planned-change.ts";
@@ -23,16 +24,16 @@ export function acceptReseed(
   lease: LeaseRecord,
 ): string | null {
   const { dataStore } = draft;
-  for (const seen of Object.values(context.state.requests)) {
-    const { record: request, revision } = seen;
+  for (const cached of Object.values(context.state.requests)) {
+    const { record: request, revision } = cached;
     if (request.kind !== "reseed" || request.status !== "pending" || request.dataStore !== dataStore.name)
       continue;
     const responsibleMember = dataStore.members.find((one) => isTargetOf(request, one))?.name ?? lease.holder;
     if (responsibleMember !== draft.member) continue;
     const decision = decideReseed({ request, lease, dataStore, reports: reportsOf(context, draft) });
     if (decision.kind === "reseed") return request.id;
-    if (decision.kind === "wait" && (decision.because === "" || seen.answer)) continue;
-    if (decision.kind === "wait" && awaitReadiness(context, draft, seen, lease, decision.because)) continue;
+    if (decision.kind === "wait" && (decision.because === "" || pendingUpdateOf(cached))) continue;
+    if (decision.kind === "wait" && awaitReadiness(context, draft, cached, lease, decision.because)) continue;
     writeRequest(context, request, revision, "refused", decision.because);
   }
   return null;

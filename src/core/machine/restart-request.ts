@@ -3,8 +3,8 @@ import { withMemberRestart } from "../decide/restart.ts";
 import type { MemberName } from "../model/id.ts";
 import type { LeaseRecord, MemberRestart, RestartProgress } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { holderStateOf, setWaitReason } from "./accessors.ts";
-import { type DataStoreDraft, patchHolderState, type TransitionContext, wakeBy } from "./context.ts";
+import { holderStateOf, patchHolderState, setWaitReason } from "./accessors.ts";
+import { type DataStoreDraft, type TransitionContext, wakeBy } from "./context.ts";
 import { writeRequest } from "./requests.ts";
 import type { SeenRequest } from "./state.ts";
 
@@ -55,22 +55,22 @@ export function assignMemberRestart(
 
 export function finishMemberRestart(
   context: TransitionContext,
-  seen: SeenRequest,
+  cached: SeenRequest,
   progress: RestartProgress,
   member: MemberName,
 ): void {
   const done = [...progress.done.filter((name) => name !== member), member];
-  write(context, seen, { ...progress, done, turn: null });
+  write(context, cached, { ...progress, done, turn: null });
 }
 
 /** Cancels the current member's restart, so that the next member is chosen again. */
 export function cancelMemberRestart(
   context: TransitionContext,
-  seen: SeenRequest,
+  cached: SeenRequest,
   progress: RestartProgress,
   why: string,
 ): void {
-  write(context, seen, { ...progress, turn: null }, why);
+  write(context, cached, { ...progress, turn: null }, why);
 }
 
 function write(
@@ -109,16 +109,16 @@ export function stepSince(
 export function waitFor(
   context: TransitionContext,
   draft: DataStoreDraft,
-  seen: SeenRequest,
+  cached: SeenRequest,
   because: string,
   withinMs: SpanMs,
 ): boolean {
-  const since = stepSince(context, draft, seen);
+  const since = stepSince(context, draft, cached);
   const until = since + withinMs;
   if (until <= context.at) return false;
   wakeBy(draft, until);
   setWaitReason(draft, `the rolling restart waits: ${because}`);
-  const { record, revision } = seen;
+  const { record, revision } = cached;
   const { restart = null } = record;
   if (restart?.turn?.how === "start") return true;
   const why = `waits: ${because}`;

@@ -10,7 +10,7 @@ import { decideRestart, describeMember, describeSkipped, membersToRestart } from
 import { isUpdateRestart } from "../model/package-update.ts";
 import type { LeaseRecord, MemberRestart, RequestRecord, RestartProgress } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
-import { holderStateOf, leaseEndedAt, setWaitReason } from "./accessors.ts";
+import { holderStateOf, leaseEndedAt, pendingUpdateOf, setWaitReason } from "./accessors.ts";
 import { type DataStoreDraft, note, type TransitionContext, wakeBy } from "./context.ts";
 import type { MemberOutcome } from "./event.ts";
 import { evaluateSwitchover } from "./planned-change.ts";
@@ -41,45 +41,45 @@ export function advanceRestart(
   draft: DataStoreDraft,
   lease: LeaseRecord,
 ): string | null {
-  const seen = restartOf(context, draft);
-  if (!seen) return null;
+  const cached = restartOf(context, draft);
+  if (!cached) return null;
   // The last primary failed during its in-place restart. Closing that incident must not complete the request (RESTART-3).
-  if (draft.incident?.request === seen.record.id) draft.incident = { ...draft.incident, request: "" };
+  if (draft.incident?.request === cached.record.id) draft.incident = { ...draft.incident, request: "" };
   // An update of the request is still in flight.
-  if (seen.answer) return null;
-  const { record: request } = seen;
+  if (pendingUpdateOf(cached)) return null;
+  const { record: request } = cached;
   const progress = request.restart ?? null;
   if (request.status === "pending" || progress === null) {
-    begin(context, draft, seen, lease);
+    begin(context, draft, cached, lease);
     return null;
   }
   refuseOthers(context, draft, request.id);
   const { turn: current } = progress;
-  if (current === null) continueRestart(context, draft, seen, lease, progress);
+  if (current === null) continueRestart(context, draft, cached, lease, progress);
   // An update would overwrite a value that only a newer version understands (FORMAT-2).
   else if (current.how === "unknown")
     setWaitReason(
       draft,
       `the rolling restart waits: the restart of ${current.member} is in a step that only a newer version knows; upgrade this agent`,
     );
-  else if (current.member !== lease.holder) awaitReturn(context, draft, seen, lease, progress, current);
+  else if (current.member !== lease.holder) awaitReturn(context, draft, cached, lease, progress, current);
   // The member was to restart as a standby, but is the primary now, so it comes last.
   else if (current.how === "start")
-    cancelMemberRestart(context, seen, progress, `${current.member} is the primary now`);
+    cancelMemberRestart(context, cached, progress, `${current.member} is the primary now`);
   // The member was killed during its restart and is primary again, so another restart would only pause writes.
   else if (request.ifEpoch !== 0 && request.ifEpoch < lease.epoch)
-    finishMemberRestart(context, seen, progress, current.member);
+    finishMemberRestart(context, cached, progress, current.member);
   else if (current.how === "in-place") return request.id;
-  else handOver(context, draft, seen, lease, progress);
+  else handOver(context, draft, cached, lease, progress);
   return null;
 }
 
 /** Returns the ID of the request if the local standby must restart now, or null. */
 export function dueStandbyRestart(context: TransitionContext, draft: DataStoreDraft): string | null {
-  const seen = restartOf(context, draft);
-  const current = seen?.record.restart?.turn;
-  const isLocalMember = seen?.record.status === "running" && current?.member === draft.member;
-  return isLocalMember && !seen.answer && current?.how === "start" ? seen.record.id : null;
+  const cached = restartOf(context, draft);
+  const current = cached?.record.restart?.turn;
+  const isLocalMember = cached?.record.status === "running" && current?.member === draft.member;
+  return isLocalMember && !pendingUpdateOf(cached) && current?.how === "start" ? cached.record.id : null;
 }
 
 /** Records the outcome of the local member's restart. */
@@ -89,11 +89,11 @@ export function recordRestartOutcome(
   id: string,
   outcome: MemberOutcome,
 ): void {
-  const seen = context.state.requests[id];
-  const progress = seen?.record.restart;
+  const cached = context.state.requests[id];
+  const progress = cached?.record.restart;
   // Meanwhile the request may have finished, or moved on to another member.
-  if (!draft.member || seen?.record.status !== "running" || progress?.turn?.member !== draft.member) return;
-  if (outcome.kind === "succeeded") return finishMemberRestart(context, seen, progress, draft.member);
+  if (!draft.member || cached?.record.status !== "running" || progress?.turn?.member !== draft.member) return;
+  if (outcome.kind === "succeeded") return finishMemberRestart(context, cached, progress, draft.member);
   // The primary was lost meanwhile. The next holder continues the request (RESTART-3).
   if (
     holderStateOf(draft) === null &&
@@ -102,7 +102,7 @@ export function recordRestartOutcome(
     return;
   fail(
     context,
-    seen,
+    cached,
     `the restart of ${draft.member} ${outcome.kind === "failed" ? "failed" : "has an unknown outcome"}: ${outcome.because}`,
   );
 }
@@ -110,10 +110,10 @@ export function recordRestartOutcome(
 function begin(
   context: TransitionContext,
   draft: DataStoreDraft,
-  seen: SeenRequest,
+  cached: SeenRequest,
   lease: LeaseRecord,
 ): void {
-  const { record: request, revision } = seen;
+  const { record: request, revision } = cached;
   const { dataStore } = draft;
   const refuse = (because: string) => writeRequest(context, request, revision, "refused", because);
   if (request.ifEpoch !== 0 && request.ifEpoch !== lease.epoch)
@@ -130,13 +130,13 @@ function begin(
   });
   if (decision.kind === "refuse") return refuse(`${decision.because}; bring it back first`);
   if (decision.kind === "wait") {
-    if (waitFor(context, draft, seen, decision.because, beginWithinMs)) return;
+    if (waitFor(context, draft, cached, decision.because, beginWithinMs)) return;
     return refuse(`${decision.because}; try again when "holdfast status" no longer shows this problem`);
   }
   if (decision.kind === "finished")
     return refuse(isAfterUpdate ? "no member needs a restart" : "no member runs");
   const members = membersToRestart({ dataStore, reports, isAfterUpdate });
-  assignMemberRestart(context, seen, { members, done: [], turn: null }, decision.turn, lease);
+  assignMemberRestart(context, cached, { members, done: [], turn: null }, decision.next, lease);
   note(
     context,
     "info",
@@ -148,7 +148,7 @@ function begin(
 function continueRestart(
   context: TransitionContext,
   draft: DataStoreDraft,
-  seen: SeenRequest,
+  cached: SeenRequest,
   lease: LeaseRecord,
   progress: RestartProgress,
 ): void {
@@ -157,23 +157,25 @@ function continueRestart(
     lease,
     reports: confirmedReports(context, draft),
     progress,
-    spares: draft.dataStore.members.filter((one) => isSpare(context, draft, one)).map(({ name }) => name),
-    canHandOver: canHandOver(context, draft, seen.record, lease),
-    isAfterUpdate: isUpdateRestart(seen.record),
-    isSettled: isSettled(context, draft, seen),
+    spareStandbys: draft.dataStore.members
+      .filter((one) => isSpare(context, draft, one))
+      .map(({ name }) => name),
+    canHandOver: canHandOver(context, draft, cached.record, lease),
+    isAfterUpdate: isUpdateRestart(cached.record),
+    isWarmedUp: isWarmedUp(context, draft, cached),
   };
   const decision = decideRestart(facts);
-  if (decision.kind === "turn") {
-    if (decision.turn.how === "hand-over" && !facts.isSettled) return;
-    return assignMemberRestart(context, seen, progress, decision.turn, lease);
+  if (decision.kind === "restart") {
+    if (decision.next.how === "hand-over" && !facts.isWarmedUp) return;
+    return assignMemberRestart(context, cached, progress, decision.next, lease);
   }
   if (decision.kind === "wait" || decision.kind === "refuse")
-    return waitOrFail(context, draft, seen, decision.because);
+    return waitOrFail(context, draft, cached, decision.because);
   const { done } = progress;
   const skipped = facts.isAfterUpdate ? "" : describeSkipped(facts, done);
   const restarted = `${done.join(", ")} ${done.length === 1 ? "has" : "have"} restarted`;
   const detail = `${restarted}; ${lease.holder} is the primary of epoch ${lease.epoch}${skipped && `; ${skipped}`}`;
-  writeRequest(context, seen.record, seen.revision, "succeeded", detail);
+  writeRequest(context, cached.record, cached.revision, "succeeded", detail);
   note(context, skipped === "" ? "info" : "warning", draft.dataStore.name, detail);
 }
 
@@ -181,8 +183,8 @@ function continueRestart(
  * Whether the last restarted standby has warmed up. With cold caches a switchover takes up to 2.3 times as long; after 5 s it
  * takes the usual time.
  */
-function isSettled(context: TransitionContext, draft: DataStoreDraft, seen: SeenRequest): boolean {
-  const at = stepSince(context, draft, seen) + context.state.timing.settledAfterMs;
+function isWarmedUp(context: TransitionContext, draft: DataStoreDraft, cached: SeenRequest): boolean {
+  const at = stepSince(context, draft, cached) + context.state.timing.settledAfterMs;
   if (context.at < at) wakeBy(draft, at);
   return at <= context.at;
 }
@@ -191,30 +193,30 @@ function isSettled(context: TransitionContext, draft: DataStoreDraft, seen: Seen
 function awaitReturn(
   context: TransitionContext,
   draft: DataStoreDraft,
-  seen: SeenRequest,
+  cached: SeenRequest,
   lease: LeaseRecord,
   progress: RestartProgress,
   { member, how }: MemberRestart,
 ): void {
   const report = confirmedReports(context, draft).get(member);
   const isStreaming = report?.state === "standby" && report.streaming && report.epoch === lease.epoch;
-  if (isStreaming && how !== "start") return finishMemberRestart(context, seen, progress, member);
+  if (isStreaming && how !== "start") return finishMemberRestart(context, cached, progress, member);
   // RESTART-4: the member was unreachable before its restart began.
-  if (report === undefined && lastHeartbeatAt(context, draft, member) <= stepSince(context, draft, seen))
-    return cancelMemberRestart(context, seen, progress, `${member} is ${describeMember(report)}`);
+  if (report === undefined && lastHeartbeatAt(context, draft, member) <= stepSince(context, draft, cached))
+    return cancelMemberRestart(context, cached, progress, `${member} is ${describeMember(report)}`);
   const because = `${member} has not come back from its restart: it is ${describeMember(report)}`;
-  waitOrFail(context, draft, seen, because);
+  waitOrFail(context, draft, cached, because);
 }
 
 /** Creates a separate request for the handover, so that it is carried out and recorded like any planned change. */
 function handOver(
   context: TransitionContext,
   draft: DataStoreDraft,
-  seen: SeenRequest,
+  cached: SeenRequest,
   lease: LeaseRecord,
   progress: RestartProgress,
 ): void {
-  const { record: request } = seen;
+  const { record: request } = cached;
   // A handover of an earlier epoch says nothing about this one.
   const id = `${request.id}-hand-over-${lease.epoch}`;
   const change = context.state.requests[id]?.record;
@@ -233,8 +235,8 @@ function handOver(
       detail: "",
     });
   if (change.status === "pending" || change.status === "running") return;
-  if (change.status === "succeeded") return finishMemberRestart(context, seen, progress, lease.holder);
-  fail(context, seen, `${lease.holder} could not hand over: ${change.detail}`);
+  if (change.status === "succeeded") return finishMemberRestart(context, cached, progress, lease.holder);
+  fail(context, cached, `${lease.holder} could not hand over: ${change.detail}`);
   note(
     context,
     "warning",
@@ -258,9 +260,9 @@ function canHandOver(
 function waitOrFail(
   context: TransitionContext,
   draft: DataStoreDraft,
-  seen: SeenRequest,
+  cached: SeenRequest,
   because: string,
 ): void {
-  if (!waitFor(context, draft, seen, because, context.state.timing.restartWithinMs))
-    fail(context, seen, because);
+  if (!waitFor(context, draft, cached, because, context.state.timing.restartWithinMs))
+    fail(context, cached, because);
 }

@@ -10,7 +10,7 @@
  *   only after it has rejoined.
  */
 import { basisOf, type SeenLease } from "../lease/lease.ts";
-import type { LeaseRecord } from "../model/record.ts";
+import { diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import { inspectionOf } from "./accessors.ts";
 import { type DataStoreDraft, patchLocal, type TransitionContext } from "./context.ts";
 import { writeLease } from "./lease-write.ts";
@@ -18,7 +18,7 @@ import { reportsOf } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
 
 /** The ID of the request whose restored data is staged on this host, or null. */
-export function readyRestore(context: TransitionContext, { local }: DataStoreDraft): string | null {
+export function stagedRestoreRequest(context: TransitionContext, { local }: DataStoreDraft): string | null {
   const inspection = inspectionOf(local);
   const { restored } = inspection ?? {};
   const request = restored?.isReady ? context.state.requests[restored.request]?.record : undefined;
@@ -46,8 +46,8 @@ export function claimRestored(
   record: LeaseRecord,
   request: string,
 ): void {
-  const floors = [...reportsOf(context, draft).values()].map(({ floor }) => floor);
-  const epoch = Math.max(record.epoch, ...floors) + 1;
+  const diskEpochs = [...reportsOf(context, draft).values()].map(diskEpochOf);
+  const epoch = Math.max(record.epoch, ...diskEpochs) + 1;
   // Skip the usual restart delay after a switchover, because no other member takes over.
   patchLocal(draft, { retryAt: context.at });
   writeLease(context, draft, "claim", {
@@ -73,7 +73,11 @@ export function failRestore(
 }
 
 /** Completes a request whose restore is committed, if the agent crashed before recording that. */
-export function settleRestores(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
+export function completeCommittedRestores(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+): void {
   for (const { record: request, revision } of Object.values(context.state.requests))
     if (
       request.kind === "restore" &&

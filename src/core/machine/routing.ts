@@ -16,10 +16,10 @@ import { isSameJson } from "../traffic/canonical.ts";
 import { compileTable, type RoutingFacts, type StoreFact } from "../traffic/compile.ts";
 import { roundTripsIn } from "../traffic/distance/round-trips.ts";
 import { outgrowsFirstVersion } from "../traffic/size.ts";
-import { holderStateOf, setHeartbeat } from "./accessors.ts";
+import { heartbeatOf, holderStateOf, setHeartbeat } from "./accessors.ts";
 import { isAlive, isGivingUp, nextId, type TransitionContext } from "./context.ts";
 import { extraHoldMs } from "./cutover.ts";
-import { drainsOf, trialsOf } from "./drains.ts";
+import { canariesOf, drainsOf } from "./drains.ts";
 import type { WriteOutcome } from "./event.ts";
 import { vantageOf } from "./observations.ts";
 import type { DataStoreState, Routing } from "./state.ts";
@@ -73,7 +73,8 @@ export function handleDrain(
 }
 
 export function handleTableApplied(context: TransitionContext, generation: number): void {
-  const { routing, own: heartbeat, timing } = context.state;
+  const { routing, timing } = context.state;
+  const heartbeat = heartbeatOf(context.state);
   if (generation <= routing.applied) return;
   const applyAt = generation >= (routing.signed?.table.generation ?? 0) ? NEVER : routing.applyAt;
   context.state.routing = { ...routing, applied: generation, applyAt };
@@ -112,7 +113,7 @@ export function handleTableOutcome(context: TransitionContext, outcome: WriteOut
 }
 
 export function advanceRouting(context: TransitionContext): void {
-  watchTrials(context);
+  watchCanaries(context);
   deliverTable(context);
   publishIfDue(context);
 }
@@ -121,9 +122,9 @@ export function advanceRouting(context: TransitionContext): void {
  * Tracks whether every serving region has a live agent, which a canary requires (TRIAL-1). This runs in every transition,
  * because no event signals that heartbeats have stopped.
  */
-function watchTrials(context: TransitionContext): void {
+function watchCanaries(context: TransitionContext): void {
   const { topology, routing } = context.state;
-  if (trialsOf(context.state).length === 0) return;
+  if (canariesOf(context.state).length === 0) return;
   const areAllRegionsAlive = topology.regions.every(
     ({ name, role, agent }) =>
       role === "witness" ||
@@ -273,7 +274,9 @@ function factsOf(context: TransitionContext): RoutingFacts {
   });
   const trusted = credibleVantages(vantages);
   const suspected = new Set(
-    trusted.flatMap(({ sees }) => Object.keys(sees).filter((target) => sees[target] !== "up")),
+    trusted.flatMap(({ sees: healthByTarget }) =>
+      Object.keys(healthByTarget).filter((target) => healthByTarget[target] !== "up"),
+    ),
   );
   const health: Record<string, Record<string, "down">> = {};
   for (const { name, endpoints } of topology.services) {
@@ -288,8 +291,8 @@ function factsOf(context: TransitionContext): RoutingFacts {
     }
   }
   // A table includes canaries only if every agent reads that format (FORMAT-3).
-  const supportedTrials = everyAgentReads(context.state, "versions") ? trialsOf(context.state) : [];
-  const trials = supportedTrials.filter(({ percent }) => routing.isWhole === true || percent === 100);
+  const supportedCanaries = everyAgentReads(context.state, "versions") ? canariesOf(context.state) : [];
+  const canaries = supportedCanaries.filter(({ percent }) => routing.isWhole === true || percent === 100);
   const levels = Object.fromEntries(
     Object.entries(context.state.levels).map(([service, { record }]) => [service, orderedLevel(record)]),
   );
@@ -300,7 +303,7 @@ function factsOf(context: TransitionContext): RoutingFacts {
     modes: {},
     levels,
     drains: drainsOf(context.state),
-    trials,
+    trials: canaries,
     roundTripOf: roundTripsIn(topology, context.state.agents),
   };
 }
@@ -312,17 +315,17 @@ export function invalidateRouting(context: TransitionContext): void {
 }
 
 /** Like `invalidateRouting`, but rate-limited for large tables: the loss of a region changes the health of thousands of services. */
-export function touchHealth(context: TransitionContext): void {
+export function invalidateRoutingThrottled(context: TransitionContext): void {
   if (!context.state.routing.stale) context.state.routing = { ...context.state.routing, stale: true };
 }
 
 /** The distances in an agent's record decide where services are served. */
-export function touchDistances(
+export function invalidateOnLatencyChange(
   context: TransitionContext,
   before: AgentRecord | undefined,
   now: AgentRecord,
 ): void {
-  if (!isSameJson(before?.roundTripMs, now.roundTripMs)) touchHealth(context);
+  if (!isSameJson(before?.roundTripMs, now.roundTripMs)) invalidateRoutingThrottled(context);
 }
 
 /** The earliest time of the next compilation. */

@@ -2,48 +2,47 @@
 
 import type { Lsn } from "../model/database/lsn.ts";
 import type { InstantMs } from "../model/time.ts";
-import { holderStateOf, inspectionOf, inspectionStartedAt } from "./accessors.ts";
 import {
-  type DataStoreDraft,
-  isGivingUp,
+  holderStateOf,
+  inspectionOf,
+  inspectionStartedAt,
+  nextFencingAttemptAt,
   patchHolderState,
-  runOp,
-  type TransitionContext,
-  wakeBy,
-} from "./context.ts";
-import { freeze, gateModeOf, orderGate, rpoBoundOf, suspendsQuorum } from "./guards.ts";
-import type { HolderState } from "./state.ts";
+  runningFencingOp,
+  setWalSamples,
+  walSampledAt,
+  walSamplesOf,
+} from "./accessors.ts";
+import { type DataStoreDraft, isGivingUp, runOp, type TransitionContext, wakeBy } from "./context.ts";
+import { freeze, gateModeOf, rpoBoundOf, sendGateMode, suspendsQuorum } from "./guards.ts";
+import type { WalSamples } from "./state.ts";
 
 const samplesMax = 600;
 
 /** Records when unreplicated writes may have been acknowledged. Must run before the steps that enforce the RPO. */
 export function trackUnreplicatedWrites(context: TransitionContext, draft: DataStoreDraft): void {
-  const { local, tenure: holderState } = draft;
+  const { local } = draft;
+  const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   if (!holderState || isGivingUp(holderState) || inspection?.state !== "primary") return;
   const bound = rpoBoundOf(draft);
   if (!bound) return;
   // New writes count from the previous inspection, because they may have been acknowledged right after it (P3).
   const samples = withSample(
-    holderState.track,
-    holderState.trackedAt,
+    walSamplesOf(holderState),
+    walSampledAt(holderState),
     inspection.position,
     bound.maxMs / samplesMax,
   ).filter(([, lsn]) => lsn > bound.position);
-  const isNewInspection = holderState.trackedAt < inspectionStartedAt(local);
-  patchHolderState(draft, { track: samples, trackedAt: inspectionStartedAt(local) });
+  const isNewInspection = walSampledAt(holderState) < inspectionStartedAt(local);
+  setWalSamples(draft, samples, inspectionStartedAt(local));
   // The gate uses the latest measurement.
   if (isNewInspection && holderState.gateOpen && gateModeOf(holderState) === "open")
-    orderGate(context, draft);
+    sendGateMode(context, draft);
 }
 
 /** The oldest entry decides when writes are held, so none is dropped. Instead, new writes join the last entry and count as that old. */
-function withSample(
-  samples: HolderState["track"],
-  since: InstantMs,
-  position: Lsn,
-  stepMs: number,
-): HolderState["track"] {
+function withSample(samples: WalSamples, since: InstantMs, position: Lsn, stepMs: number): WalSamples {
   const last = samples.at(-1);
   if (last && position <= last[1]) return samples;
   if (last && (since < last[0] + stepMs || samplesMax <= samples.length))
@@ -54,7 +53,8 @@ function withSample(
 /** When writes must be held. Half of the RPO is reserved for publishing and freezing. */
 export function rpoDueAt(draft: DataStoreDraft): InstantMs {
   const bound = rpoBoundOf(draft);
-  const oldestUnreplicated = bound && holderStateOf(draft)?.track.find(([, lsn]) => lsn > bound.position);
+  const oldestUnreplicated =
+    bound && walSamplesOf(holderStateOf(draft)).find(([, lsn]) => lsn > bound.position);
   return bound && oldestUnreplicated ? oldestUnreplicated[0] + bound.maxMs / 2 : Number.POSITIVE_INFINITY;
 }
 
@@ -76,7 +76,8 @@ export function enforceRpo(context: TransitionContext, draft: DataStoreDraft, re
   if (suspendsQuorum(holderState)) return;
   if (holdAt <= context.at) freeze(context, draft, "rpo");
   else wakeBy(draft, holdAt);
-  const { guard: fencingOp, guardRetryAt: fencingRetryAt } = draft.local;
+  const fencingOp = runningFencingOp(draft.local);
+  const fencingRetryAt = nextFencingAttemptAt(draft.local);
   if (context.at < holdAt && holderState.frozen === "rpo" && !fencingOp) {
     if (context.at < fencingRetryAt) return wakeBy(draft, fencingRetryAt);
     patchHolderState(draft, { frozen: "" });

@@ -6,10 +6,10 @@
 import type { QuorumSet } from "../act/quorum.ts";
 import type { SagaEntry } from "../act/saga.ts";
 import type { FetchedWal } from "../decide/proof.ts";
-import type { StorageHold } from "../decide/storage.ts";
+import type { StorageMoveBlocker } from "../decide/storage.ts";
 import { type Delays, delaysFrom, type StoredDelays } from "../lease/fit.ts";
 import type { SeenLease } from "../lease/lease.ts";
-import type { CutoverOrder } from "../model/database/cutover.ts";
+import type { CutoverRequest } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { StorageMove } from "../model/database/storage.ts";
 import type { LocalProcessVersions, Readers } from "../model/formats.ts";
@@ -28,16 +28,16 @@ import type { MemberInspection } from "../model/inspection.ts";
 import type { PendingDecision } from "../model/pending-decision.ts";
 import type {
   AgentRecord,
-  CopyRef,
   DirectReport,
   LeaseRecord,
+  MemberRef,
   RequestRecord,
   TimelineFork,
 } from "../model/record.ts";
 import type { SignedTable } from "../model/routing.ts";
 import type { LossyLinks } from "../model/status.ts";
 import { type InstantMs, NEVER, type SpanMs } from "../model/time.ts";
-import { copiesIn, type DataStore, type Topology } from "../model/topology.ts";
+import { type DataStore, membersAndWalCopy, type Topology } from "../model/topology.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import type { VersionInfo } from "../model/version.ts";
@@ -182,7 +182,7 @@ export interface DataStoreState {
   /** The last claim that this agent saw, with the claimant's position at that time. */
   readonly claim: SeenClaim | null;
   /** The cutover that a feature has requested, if any. */
-  readonly cutover?: CutoverOrder | null;
+  readonly cutover?: CutoverRequest | null;
   /** The last direct report that a primary has stopped (FOLLOWER-6), with the `boot` of its agent. */
   readonly toldEnd: { readonly boot: string; readonly epoch: Epoch; readonly basis: Revision } | null;
   /** This agent's last claim: the member's proven position, and the ID of the approving request, which may be empty. */
@@ -225,7 +225,7 @@ export interface SeenClaim {
   /** The claimant's WAL position, or null if unknown. */
   readonly position: Lsn | null;
   /** The standbys that the previous primary published. */
-  readonly standbys: readonly CopyRef[];
+  readonly standbys: readonly MemberRef[];
 }
 
 export interface LeaseWrite {
@@ -266,7 +266,7 @@ export interface HolderState {
   /** Changes of primary caused by storage, with their ages at `since`. */
   readonly storageMoves?: readonly StorageMove[];
   /** The last decision about stalled or slow storage. Absent while storage is healthy. */
-  readonly storageDecision?: StorageHold | "fail-over" | "switch-over" | undefined;
+  readonly storageDecision?: StorageMoveBlocker | "fail-over" | "switch-over" | undefined;
   /** The member has adopted an existing cluster, and awaits promotion (ADOPT-3). */
   readonly adopted?: true;
   readonly promoted: {
@@ -303,12 +303,14 @@ export interface HolderState {
    * Samples of the primary's unreplicated WAL positions with their times, oldest first. Recorded only while an RPO is
    * enforced.
    */
-  readonly track: readonly (readonly [InstantMs, Lsn])[];
+  readonly track: WalSamples;
   /** When the position was last measured. */
   readonly trackedAt: InstantMs;
   /** The highest position of a standby in another region, and when it last advanced. Only with `survive: zone`. */
   readonly remote?: { readonly position: Lsn; readonly since: InstantMs };
 }
+
+export type WalSamples = readonly (readonly [InstantMs, Lsn])[];
 
 export interface ExtensionRequest {
   readonly id: number;
@@ -393,7 +395,7 @@ export function initialState(options: {
   for (const dataStore of topology.dataStores) {
     dataStores[dataStore.name] = {
       dataStore,
-      member: copiesIn(dataStore).find((copy) => hostOf(copy) === self)?.name ?? null,
+      member: membersAndWalCopy(dataStore).find((member) => hostOf(member) === self)?.name ?? null,
       lease: null,
       leaseRevision: 0,
       claim: null,

@@ -10,21 +10,20 @@
 
 import { decideStorage, type StorageDecision } from "../decide/storage.ts";
 import { type StorageMove, storagePolicyOf } from "../model/database/storage.ts";
-import { hostOfCopy } from "../model/hosts.ts";
+import { hostOfMember } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { hasMultiHostRegion } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { isVoteQuorum, votersOn } from "../model/voters.ts";
-import { holderStateOf, inspectionOf, setWaitReason } from "./accessors.ts";
 import {
-  type DataStoreDraft,
-  isGivingUp,
-  note,
+  holderStateOf,
+  inspectionOf,
   patchHolderState,
-  type TransitionContext,
-  wakeBy,
-} from "./context.ts";
+  setPendingDecision,
+  setWaitReason,
+} from "./accessors.ts";
+import { type DataStoreDraft, isGivingUp, note, type TransitionContext, wakeBy } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
 import { automaticRequester } from "./failback.ts";
 import { reportsOf } from "./reports.ts";
@@ -53,7 +52,7 @@ export function watchStorage(context: TransitionContext, draft: DataStoreDraft, 
   const { because } = decision;
   setWaitReason(draft, because);
   if (isStalled && code === "mode" && context.state.topology.mode === "approve")
-    draft.asked = { because, ask: { kind: "approval", awaits: [] } };
+    setPendingDecision(draft, because, { kind: "approval", awaits: [] });
   if (isNew) note(context, isStalled ? "alarm" : "warning", draft.dataStore.name, because);
 }
 
@@ -75,7 +74,7 @@ export function isBlockedByStorage(
 }
 
 /** The failover that the holder of this epoch has recorded (STORAGE-6). */
-export function stallIn({ storageMoves, epoch }: LeaseRecord): StorageMove | undefined {
+export function recordedStallOf({ storageMoves, epoch }: LeaseRecord): StorageMove | undefined {
   return storageMoves?.find((move) => move.epoch === epoch && move.cause === "stalled");
 }
 
@@ -132,7 +131,8 @@ export function movesToRecord(
   return record.storageMoves ? { storageMoves: undefined } : {};
 }
 
-function recentMoves({ tenure: holderState }: DataStoreDraft, at: InstantMs): readonly StorageMove[] {
+function recentMoves(draft: DataStoreDraft, at: InstantMs): readonly StorageMove[] {
+  const holderState = holderStateOf(draft);
   if (!holderState?.storageMoves) return [];
   return holderState.storageMoves
     .map((move) => ({ ...move, ageMs: Math.round(move.ageMs + at - holderState.since) }))
@@ -173,7 +173,7 @@ function decide(
     position: inspection.position,
     reports: new Map(
       [...reportsOf(context, draft)].filter(([name]) =>
-        hasRecentHeartbeat(hostOfCopy(dataStore, name) ?? self),
+        hasRecentHeartbeat(hostOfMember(dataStore, name) ?? self),
       ),
     ),
     hasVotes: isVoteQuorum(voters, hasRecentHeartbeat),

@@ -5,11 +5,18 @@
 
 import { nextSagaStep, type SagaEntry, type SagaStep } from "../act/saga.ts";
 import type { SwitchoverDecision } from "../decide/switchover.ts";
-import { hostOfCopy } from "../model/hosts.ts";
+import { hostOfMember } from "../model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import type { NextPrimary } from "../model/session.ts";
 import { regionOf } from "../model/topology.ts";
-import { holderStateOf, inspectionOf, runningFencingOp, setWaitReason } from "./accessors.ts";
+import {
+  holderStateOf,
+  inspectionOf,
+  patchHolderState,
+  pendingUpdateOf,
+  runningFencingOp,
+  setWaitReason,
+} from "./accessors.ts";
 import {
   type DataStoreDraft,
   giveUpLease,
@@ -17,19 +24,18 @@ import {
   isGivingUp,
   nextId,
   note,
-  patchHolderState,
   runOp,
   type TransitionContext,
   wakeBy,
 } from "./context.ts";
 import type { MemberOutcome } from "./event.ts";
 import { dueFailback } from "./failback.ts";
-import { awaitsCheckpoint, isPreparing, orderGate } from "./guards.ts";
+import { awaitsCheckpoint, isPreparing, sendGateMode } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
 import { awaitReadiness, evaluateSwitchover, wantedRegion } from "./planned-change.ts";
 import { refuseStaleApprovals, writeRequest } from "./requests.ts";
 import { advanceRestart, recordRestartOutcome } from "./restart.ts";
-import { isRestored, readyRestore, settleRestores } from "./restore.ts";
+import { completeCommittedRestores, isRestored, stagedRestoreRequest } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { PlannedChange } from "./state.ts";
 import { countSwitchover, dueStorageSwitchover, movesToRecord } from "./storage.ts";
@@ -91,8 +97,8 @@ function startNextChange(context: TransitionContext, draft: DataStoreDraft, reco
   if (inspection?.state !== "primary" || draft.write || draft.local.op) return;
   // STORAGE-5: an approval may be meant for this stall.
   if (draft.local.storage?.report.condition !== "stalled") refuseStaleApprovals(context, draft, record);
-  for (const seen of Object.values(context.state.requests)) {
-    const { record: request, revision } = seen;
+  for (const cached of Object.values(context.state.requests)) {
+    const { record: request, revision } = cached;
     // A request that this agent has just created cannot be updated before it is in the store.
     if (request.dataStore !== draft.dataStore.name || revision === 0) continue;
     if (request.kind !== "switchover" && request.kind !== "failback") continue;
@@ -104,14 +110,15 @@ function startNextChange(context: TransitionContext, draft: DataStoreDraft, reco
       continue;
     }
     // This agent's last update of the request must be confirmed first.
-    if (request.status !== "pending" || seen.answer) continue;
+    if (request.status !== "pending" || pendingUpdateOf(cached)) continue;
     const decision = evaluateSwitchover(context, draft, record, request);
     if (decision.kind === "hand-over") return handOver(context, draft, request, revision, decision);
-    if (decision.kind === "wait" && awaitReadiness(context, draft, seen, record, decision.because)) continue;
+    if (decision.kind === "wait" && awaitReadiness(context, draft, cached, record, decision.because))
+      continue;
     writeRequest(context, request, revision, "refused", decision.because);
   }
-  settleRestores(context, draft, record);
-  const restore = readyRestore(context, draft);
+  completeCommittedRestores(context, draft, record);
+  const restore = stagedRestoreRequest(context, draft);
   if (restore !== null)
     return beginChange(context, draft, { request: restore, to: record.holder, inPlace: "restore" });
   if (draft.cutover?.stopEpoch === record.epoch)
@@ -243,7 +250,7 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
     case "stop":
       if (draft.local.op) return;
       logStep(context, draft, step, "started");
-      orderGate(context, draft, "closed");
+      sendGateMode(context, draft, "closed");
       if (change.inPlace === "restart")
         return runOp(
           context,
@@ -258,13 +265,15 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
 /** Returns why the target can no longer take over, or an empty string. Other candidates and clients would wait for it in vain. */
 function whyTargetUnavailable(
   context: TransitionContext,
-  { dataStore, cutover, local: { sight: inspection } }: DataStoreDraft,
+  draft: DataStoreDraft,
   { to, inPlace, request }: PlannedChange,
 ): string {
+  const { dataStore, cutover } = draft;
+  const inspection = inspectionOf(draft.local);
   if (inPlace === "cutover" && cutover?.id !== request) return "the upgrade was cancelled";
   // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
   if (inPlace || !inspection?.waitsFor) return "";
-  const host = hostOfCopy(dataStore, to);
+  const host = hostOfMember(dataStore, to);
   if (host !== undefined && !isAlive(context, host)) return `the agent of ${host} is silent`;
   const streams = inspection.replicas.some(({ member, streaming }) => member === to && streaming);
   return streams ? "" : `${to} does not stream any more`;
@@ -318,7 +327,7 @@ function undoStep(
   switch (step) {
     case "drain":
       logStep(context, draft, step, "undo-started");
-      orderGate(context, draft, "open");
+      sendGateMode(context, draft, "open");
       logStep(context, draft, step, "undo-succeeded");
       return wakeBy(draft, context.at);
     case "announce":

@@ -1,5 +1,5 @@
 /** Computes all time limits of an agent from its lease profile. All formulas are here. */
-import { fittedTo, type LeaseProfile } from "../model/profile.ts";
+import { type LeaseProfile, profileForLease } from "../model/profile.ts";
 import type { SpanMs } from "../model/time.ts";
 
 export interface Timing {
@@ -106,7 +106,7 @@ export function timing(profile: LeaseProfile, storeTimeoutMs?: SpanMs): Timing {
  */
 export function fittedTiming(profile: LeaseProfile, shortestMs: SpanMs): Timing {
   const { storeTimeoutMs, storeLostMs, askAfterMs, askEveryMs, beatMs, patienceMs } = timing(
-    fittedTo(shortestMs),
+    profileForLease(shortestMs),
   );
   return { ...timing(profile), storeTimeoutMs, storeLostMs, askAfterMs, askEveryMs, beatMs, patienceMs };
 }

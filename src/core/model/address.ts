@@ -12,6 +12,6 @@ export function hostIn(url = ""): string {
 }
 
 /** Removes the credentials from a URL, so that it can be displayed. */
-export function withoutLogin(url: string): string {
+export function withoutCredentials(url: string): string {
   return url.replace(/^(https?:\/\/)[^/?#]*@/i, "$1");
 }

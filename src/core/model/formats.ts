@@ -162,12 +162,12 @@ export function reportedVersions(
     ((!edgeFormats.has(name) && !certificateFormats.has(name)) ||
       edges.every((edge) => localProcesses[`edge ${edge}`]?.reads.includes(name) === true)) &&
     !(newerFencerFormats.has(name) && hasFirstVersionFencer);
-  const awaits = pendingRestartsOf(localProcesses);
+  const pendingRestarts = pendingRestartsOf(localProcesses);
   return {
     version: agentVersion.version,
     reads: agentVersion.reads.filter(isSupported),
     beside: versionsOf(localProcesses),
-    ...(Object.keys(awaits).length > 0 && { awaits }),
+    ...(Object.keys(pendingRestarts).length > 0 && { awaits: pendingRestarts }),
   };
 }
 
@@ -176,7 +176,9 @@ export function pendingRestartsOf(
   localProcesses: LocalProcessVersions,
 ): Readonly<Record<string, readonly string[]>> {
   return Object.fromEntries(
-    Object.entries(localProcesses).flatMap(([name, { awaits }]) => (awaits?.length ? [[name, awaits]] : [])),
+    Object.entries(localProcesses).flatMap(([name, { awaits: pendingRestarts }]) =>
+      pendingRestarts?.length ? [[name, pendingRestarts]] : [],
+    ),
   );
 }
 

@@ -4,7 +4,7 @@
  */
 
 import type { HostName, MemberName, RegionName } from "./id.ts";
-import { copiesIn, type DataStore, type Host, type Placed, type Region } from "./topology.ts";
+import { type DataStore, type Host, type HostLocation, membersAndWalCopy, type Region } from "./topology.ts";
 
 /** The part of a topology that names its hosts. */
 export interface Regions {
@@ -42,32 +42,36 @@ export function listsHosts({ regions }: Regions): boolean {
   return regions.some(({ hosts }) => hosts !== undefined);
 }
 
-export function hostOf({ region, hostName }: Placed): HostName {
+export function hostOf({ region, hostName }: HostLocation): HostName {
   return hostName ?? region;
 }
 
 /** The host of a member or WAL copy, or undefined if the topology lacks it. */
-export function hostOfCopy(
+export function hostOfMember(
   dataStore: Pick<DataStore, "members" | "walCopy">,
   name: MemberName,
 ): HostName | undefined {
-  const copy = copiesIn(dataStore).find((one) => one.name === name);
-  return copy && hostOf(copy);
+  const member = membersAndWalCopy(dataStore).find((one) => one.name === name);
+  return member && hostOf(member);
 }
 
 /** The largest failure domain that separates two things on different hosts. */
-export function separationOf(topology: Regions, a: Placed, b: Placed): "host" | "zone" | "region" {
+export function separationOf(
+  topology: Regions,
+  a: HostLocation,
+  b: HostLocation,
+): "host" | "zone" | "region" {
   if (a.region !== b.region) return "region";
   return hostNamed(topology, hostOf(a))?.zone === hostNamed(topology, hostOf(b))?.zone ? "host" : "zone";
 }
 
 /** Extracts only the location fields. */
-export function placeOf({ region, hostName }: Placed): Placed {
+export function hostLocationOf({ region, hostName }: HostLocation): HostLocation {
   return hostName === undefined || hostName === region ? { region } : { region, hostName };
 }
 
 /** The host of `location`, its zone and its region, each with the hosts that fail with it. */
-export function failureScopes(topology: Regions, location: Placed) {
+export function failureScopes(topology: Regions, location: HostLocation) {
   const host = hostOf(location);
   const { zone = location.region } = hostNamed(topology, host) ?? {};
   const regionHosts = hostsIn(topology, location.region);

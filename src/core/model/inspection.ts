@@ -50,3 +50,8 @@ export interface ReplicaInspection {
   /** End of the last whole record that is flushed there: what the replica still has after a restart. */
   readonly flushed: Lsn;
 }
+
+/** The lease revision that the member is sealed against, or 0 if it is not sealed. */
+export function sealRevisionOf(inspection: MemberInspection): Revision {
+  return inspection.sealedBasis;
+}

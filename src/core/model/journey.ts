@@ -3,7 +3,7 @@
 import { urlOf } from "./address.ts";
 import { hostOf, regionOfHost } from "./hosts.ts";
 import type { HostName } from "./id.ts";
-import type { Edge, Journey, Topology } from "./topology.ts";
+import type { Edge, SyntheticCheck, Topology } from "./topology.ts";
 
 type HttpEndpoint = { readonly edge: Edge; readonly url: string } | null;
 
@@ -26,6 +26,6 @@ export function nearestHttpEndpoint(topology: Topology, host: HostName): HttpEnd
 }
 
 /** Whether the check uses only safe HTTP methods. */
-export function isReadOnlyCheck({ steps }: Journey): boolean {
+export function isReadOnlyCheck({ steps }: SyntheticCheck): boolean {
   return steps.every(({ method }) => ["GET", "HEAD", "OPTIONS"].includes(method.toUpperCase()));
 }

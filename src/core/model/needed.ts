@@ -9,16 +9,22 @@
 import { hostOf } from "./hosts.ts";
 import { groupBy } from "./primitives/group-by.ts";
 import { isHostScope, isInAnyScope, isInScope, type Scope, scopeView, scopeViews } from "./scope.ts";
-import { copiesOf, type DataStoreView, hostViews, type RegionView, type StatusView } from "./status.ts";
-import type { Placed } from "./topology.ts";
+import {
+  type DataStoreView,
+  hostViews,
+  memberAndWalCopyViews,
+  type RegionView,
+  type StatusView,
+} from "./status.ts";
+import type { HostLocation } from "./topology.ts";
 import { countVotes, majorityOf } from "./voters.ts";
 
 export interface ShutdownBlocker {
   readonly because: string;
   /** True if waiting does not help, because the topology has too few members. */
-  readonly isLasting: boolean;
+  readonly isPermanent: boolean;
   /** Set if an operator can waive this need by letting the primary run without a standby. */
-  readonly isCopy?: true;
+  readonly isWaivable?: true;
   /** The data store whose primary is in the scope: a switchover removes this need. */
   readonly primaryOf?: string;
 }
@@ -60,7 +66,7 @@ function votingBlockers(
   const remainingText =
     voters.length < hosts.length ? `region${plural} would vote` : `agent${plural} would be alive`;
   const because = `${votes} ${remainingText}${maintenanceText}, but a failover needs ${needed}`;
-  return [{ because, isLasting: count(others) < needed }];
+  return [{ because, isPermanent: count(others) < needed }];
 }
 
 export function scopesInMaintenance(view: Pick<StatusView, "regions">): readonly Scope[] {
@@ -121,28 +127,28 @@ function dataStoreBlockers(
   const { name, primary, durable, members, walCopy, partOf } = store;
   // The other active-active regions accept its writes.
   if (partOf !== undefined) return [];
-  if (primary === null) return [{ because: `${name} has no primary`, isLasting: false }];
+  if (primary === null) return [{ because: `${name} has no primary`, isPermanent: false }];
   if (isInScope(scope, primary))
-    return [{ because: `the primary of ${name} is there`, isLasting: false, primaryOf: name }];
+    return [{ because: `the primary of ${name} is there`, isPermanent: false, primaryOf: name }];
   const primaryScope = [...offline].find((other) => isInScope(other, primary));
   if (primaryScope !== undefined)
     return [
       {
         because: `the primary of ${name} is in ${primaryScope}, which is in maintenance`,
-        isLasting: false,
+        isPermanent: false,
       },
     ];
   const hasQuorumWalCopy = walCopy && isInScope(scope, walCopy) && durable.standbys.includes(walCopy.name);
   if (!hasQuorumWalCopy && !members.some((member) => isInScope(scope, member))) return [];
   // SURVIVE-1: standbys in the primary's region and those in other regions do not replace each other.
-  const quorumStandbys = copiesOf(store).filter(
-    (copy) => durable.acknowledgements > 0 && durable.standbys.includes(copy.name),
+  const quorumStandbys = memberAndWalCopyViews(store).filter(
+    (standby) => durable.acknowledgements > 0 && durable.standbys.includes(standby.name),
   );
-  const isInPrimaryRegion = ({ region }: Placed) => region === primary.region;
-  const mayCount = (copy: Placed) =>
+  const isInPrimaryRegion = ({ region }: HostLocation) => region === primary.region;
+  const mayCount = (standby: HostLocation) =>
     quorumStandbys.length === 0 ||
-    quorumStandbys.some((one) => isInPrimaryRegion(one) === isInPrimaryRegion(copy));
-  const elsewhere = copiesOf(store).filter(
+    quorumStandbys.some((one) => isInPrimaryRegion(one) === isInPrimaryRegion(standby));
+  const elsewhere = memberAndWalCopyViews(store).filter(
     (member) => !isInScope(scope, member) && member.name !== primary.member && mayCount(member),
   );
   const healthy = elsewhere.filter(
@@ -159,8 +165,8 @@ function dataStoreBlockers(
   return [
     {
       because: `${name} would have ${remainingText}${elsewhere.some((member) => isInAnyScope(offline, member)) ? maintenanceText : ""}`,
-      isLasting: elsewhere.length < needed,
-      isCopy: true,
+      isPermanent: elsewhere.length < needed,
+      isWaivable: true,
     },
   ];
 }
@@ -173,9 +179,9 @@ export function quorumStandbysIn(
   // Asynchronous standbys stay published while they are down.
   const synchronous = dataStores.filter(({ durable }) => durable.acknowledgements > 0);
   return synchronous.flatMap((store) =>
-    copiesOf(store)
-      .filter((copy) => isInScope(scope, copy) && store.durable.standbys.includes(copy.name))
-      .map(({ name }) => ({ because: `commits may still wait for ${name}`, isLasting: false })),
+    memberAndWalCopyViews(store)
+      .filter((standby) => isInScope(scope, standby) && store.durable.standbys.includes(standby.name))
+      .map(({ name }) => ({ because: `commits may still wait for ${name}`, isPermanent: false })),
   );
 }
 
@@ -185,14 +191,14 @@ export function notReadyReason(view: StatusView, scope: Scope): string {
   const hostsInMaintenance = new Set(
     scopesInMaintenance(view).filter((other) => other !== scope && isHostScope(other)),
   );
-  for (const copy of view.dataStores.flatMap(copiesOf))
+  for (const standby of view.dataStores.flatMap(memberAndWalCopyViews))
     if (
-      isInScope(scope, copy) &&
-      !isInAnyScope(hostsInMaintenance, copy) &&
-      copy.role !== "primary" &&
-      !copy.streaming
+      isInScope(scope, standby) &&
+      !isInAnyScope(hostsInMaintenance, standby) &&
+      standby.role !== "primary" &&
+      !standby.streaming
     )
-      return `${copy.name} does not stream yet`;
+      return `${standby.name} does not stream yet`;
   const down = view.services.filter((service) => service.down?.some((outage) => outage.region === scope));
   return down.length === 0 ? "" : `${down.map(({ name }) => name).join(", ")} does not answer there`;
 }

@@ -22,11 +22,11 @@ export interface OrderRecord<T extends TimedOrder> {
   readonly schema: 1;
   /** The latest order, which may have ended. */
   readonly order: T;
-  /** Orders before that, the newest first; at most `ordersKept`. */
+  /** Orders before that, the newest first; at most `orderHistoryMax`. */
   readonly before: readonly T[];
 }
 
-export const ordersKept = 50;
+export const orderHistoryMax = 50;
 
 /** Adds `order` to the record. If the previous order is still active, it ends with the reason `because`. */
 export function withOrder<T extends TimedOrder, R extends OrderRecord<T>>(
@@ -35,5 +35,5 @@ export function withOrder<T extends TimedOrder, R extends OrderRecord<T>>(
   because: string,
 ): R {
   const last = { ...record.order, ended: record.order.ended ?? { at: order.at, because } };
-  return { ...record, order, before: [last, ...record.before].slice(0, ordersKept) };
+  return { ...record, order, before: [last, ...record.before].slice(0, orderHistoryMax) };
 }

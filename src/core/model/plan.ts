@@ -8,8 +8,8 @@ import type { SpanMs, WallMs } from "./time.ts";
 export type PlanCase = "planned" | "unplanned";
 
 /** What a step does. */
-export type StepAct =
-  | DrainAct
+export type StepAction =
+  | DrainAction
   /** `from` is the region that the primary must leave, or null for any but `toRegion`. If `toRegion` is null, the agents choose. */
   | {
       readonly kind: "switchover";
@@ -31,7 +31,7 @@ export type StepAct =
   | { readonly kind: "approval"; readonly text: string }
   | { readonly kind: "wait"; readonly for: Condition };
 
-export interface DrainAct {
+export interface DrainAction {
   readonly kind: "drain" | "undrain";
   readonly region: RegionName;
   /** Default: all services of the region. */
@@ -125,7 +125,7 @@ export interface DataCheck {
 export interface PlanStep {
   /** Unique within the plan, such as `requests`, or `move/requests` in a nested plan. */
   readonly id: string;
-  readonly act: StepAct;
+  readonly act: StepAction;
   /** Steps that must finish before this one starts. */
   readonly after: readonly string[];
   /** Restricts the step to one case. By default the step runs in both cases. */

@@ -49,7 +49,7 @@ export const leaseProfiles: Readonly<Record<ProfileName, LeaseProfile>> = {
 export const shortestFittedMs: SpanMs = 1900;
 
 /** The timing of a fitted lease of this length, interpolated between `fast` and the longest fitted lease. */
-export function fittedTo(leaseMs: SpanMs): LeaseProfile {
+export function profileForLease(leaseMs: SpanMs): LeaseProfile {
   const share = Math.min(1, Math.max(0, (leaseMs - fast.leaseMs) / (longestFitted.leaseMs - fast.leaseMs)));
   const between = (span: "leaseMs" | "renewMs" | "freezeMs" | "stopMs") =>
     fast[span] + share * (longestFitted[span] - fast[span]);

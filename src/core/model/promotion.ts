@@ -8,22 +8,22 @@ import type { DataStore } from "./topology.ts";
 import { regionOf } from "./topology.ts";
 
 /** PROOF-1. Any this many of the published standbys together have every acknowledged write. */
-export function copiesNeeded(durable: { acknowledgements: number; standbys: readonly unknown[] }): number {
+export function sealsNeeded(durable: { acknowledgements: number; standbys: readonly unknown[] }): number {
   return durable.standbys.length - durable.acknowledgements + 1;
 }
 
 /** CLAIM-2. Whether a standby must replay WAL before it can be promoted in time. */
-export function hasMuchToReplay(behindBytes = 0): boolean {
+export function hasLargeReplayBacklog(behindBytes = 0): boolean {
   return replayLeftMaxBytes < behindBytes;
 }
 
 export interface Candidate {
   readonly isAvoided: boolean;
   readonly replayBytes: number | undefined;
-  /** See `placeRank`. */
-  readonly place: number;
+  /** See `locationRank`. */
+  readonly locationRank: number;
   /** Whether the standby may lack acknowledged writes. Its WAL position then matters more than its region. */
-  readonly mayLose: boolean;
+  readonly mayLackWrites: boolean;
   readonly position: number;
   /** How long a write to the control store takes from its region. A claim and a commit each wait for one. */
   readonly storeMs: SpanMs;
@@ -33,9 +33,9 @@ export interface Candidate {
 export function compareCandidates(a: Candidate, b: Candidate): number {
   return (
     Number(a.isAvoided) - Number(b.isAvoided) ||
-    Number(hasMuchToReplay(a.replayBytes)) - Number(hasMuchToReplay(b.replayBytes)) ||
-    (a.mayLose ? b.position - a.position : 0) ||
-    a.place - b.place ||
+    Number(hasLargeReplayBacklog(a.replayBytes)) - Number(hasLargeReplayBacklog(b.replayBytes)) ||
+    (a.mayLackWrites ? b.position - a.position : 0) ||
+    a.locationRank - b.locationRank ||
     b.position - a.position ||
     a.storeMs - b.storeMs
   );
@@ -59,7 +59,7 @@ export function isAvoided(
  * Ranks a member's location (CLAIM-3, CLAIM-4). The rank is 0 in the region of the last primary, 1 in another region, and
  * 2 in a region that lacks capacity or is too far away.
  */
-export function placeRank(
+export function locationRank(
   dataStore: DataStore,
   { primary }: { readonly primary: { readonly member: MemberName } | null },
   unsuited: ReadonlySet<RegionName>,

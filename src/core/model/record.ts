@@ -6,7 +6,12 @@
 import type { ActiveActiveReport } from "./database/active-active.ts";
 import type { DivergedWrites } from "./database/loss.ts";
 import type { Lsn } from "./database/lsn.ts";
-import type { AsyncCommits, ConnectionCount, CoupledReport, PendingSetting } from "./database/postgres.ts";
+import type {
+  AsyncCommits,
+  ConnectionCount,
+  HotStandbySettings,
+  PendingSetting,
+} from "./database/postgres.ts";
 import type { StorageMove, StorageReport } from "./database/storage.ts";
 import type {
   Epoch,
@@ -99,7 +104,7 @@ export interface LeaseRecord {
  */
 export interface DurableSet {
   readonly acknowledgements: number;
-  readonly standbys: readonly CopyRef[];
+  readonly standbys: readonly MemberRef[];
   /** All WAL up to here is on that many standbys. It only rises within an epoch, and a standby below it is not trusted. */
   readonly position: Lsn;
   /** Whether the primary shut down cleanly at `position`. One standby at that position is then sufficient proof. */
@@ -113,7 +118,7 @@ export interface DurableSet {
    * Members that have streamed in this epoch, and that commits do not wait for (SURVIVE-2). The field is absent if no
    * follower is published.
    */
-  readonly followers?: readonly CopyRef[] | undefined;
+  readonly followers?: readonly MemberRef[] | undefined;
   /**
    * Bounds the writes that a follower may lack (SURVIVE-3). The field is absent if synchronous replication sets no such
    * limit.
@@ -136,7 +141,7 @@ export interface TimelineFork {
   readonly at: Lsn;
 }
 
-export interface CopyRef {
+export interface MemberRef {
   readonly member: MemberName;
   readonly incarnation: Incarnation;
   /** The standby's flush position, as the primary last saw it (PROOF-7). */
@@ -262,7 +267,7 @@ export interface MemberFacts {
   readonly refused?: string | undefined;
   /** Settings that need a restart, ten at most. */
   readonly pending?: readonly PendingSetting[] | undefined;
-  readonly coupled?: CoupledReport | undefined;
+  readonly coupled?: HotStandbySettings | undefined;
   /** On a primary: roles, databases and subscriptions whose commits bypass synchronous replication. */
   readonly early?: readonly AsyncCommits[] | undefined;
   /** The five newest sets of diverged writes that were saved when the member rejoined. */
@@ -446,7 +451,7 @@ export const recordKeys = {
   /** The latest alert: see `notification.ts`. Read only by `features/alerts/controller.ts`. */
   alarm: "alarm",
   /** A region's evidence about an alert, and its review: see `review.ts`. Read only by `agent/history/reviews.ts`. */
-  evidence: (alarm: string, region: RegionName) => `evidence/${alarm}/${region}`,
+  evidence: (alertId: string, region: RegionName) => `evidence/${alertId}/${region}`,
   review: (id: string) => `review/${id}`,
   /** Which losses of writes are settled: see `loss.ts`. Read by `agent/history/losses.ts` alone. */
   losses: "losses",
@@ -463,7 +468,7 @@ export const recordKeys = {
   traffic: (region: RegionName) => `traffic/${region}`,
   evacuations: "evacuations",
   /** The state of an archive destination: see `archive.ts`. Read only by `features/archive/`. */
-  archive: (store: StoreName, place: string) => `archive/${store}/${place}`,
+  archive: (store: StoreName, destination: string) => `archive/${store}/${destination}`,
   /** See `database/major-upgrade.ts`. Read by `features/major-upgrade/` alone. */
   majorUpgrade: (store: StoreName) => `upgrade/${store}`,
   /** A run of a plan: see `model/run.ts`. Read only by `features/plans/`. */
@@ -476,7 +481,24 @@ export const recordKeys = {
 } as const;
 
 /** Parts of a key: `lease/orders-db` -> ["lease", "orders-db"]. */
-export function splitKey(key: string): readonly [room: string, name: string] {
+export function splitKey(key: string): readonly [prefix: string, name: string] {
   const slash = key.indexOf("/");
   return slash < 0 ? [key, ""] : [key.slice(0, slash), key.slice(slash + 1)];
+}
+
+/** The highest epoch on a member's disk, or 0 if nothing is known of the member. */
+export function diskEpochOf(member: MemberFacts | null | undefined): Epoch {
+  return member?.floor ?? 0;
+}
+
+export function isChosenByOperator(primary: LeaseRecord["primary"]): boolean {
+  return primary?.asked === true;
+}
+
+/** Whether the member is sealed against this revision of the lease. */
+export function isSealedAt(
+  report: MemberReport | undefined,
+  revision: Revision,
+): report is MemberReport & { readonly seal: Seal } {
+  return report?.seal?.basis === revision;
 }

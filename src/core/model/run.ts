@@ -61,13 +61,13 @@ export interface StepProgress {
   readonly question?: "person" | "approval" | "failed" | "unknown" | undefined;
 }
 
-export const runAnswers = ["done", "approve", "again", "skip", "undo", "stop"] as const;
+export const runResponses = ["done", "approve", "again", "skip", "undo", "stop"] as const;
 /** `undo` rolls back all steps in reverse order. `stop` leaves everything as it is. */
-export type RunAnswer = (typeof runAnswers)[number];
+export type RunResponse = (typeof runResponses)[number];
 
 export interface OperatorResponse {
   readonly step: string;
-  readonly answer: RunAnswer;
+  readonly answer: RunResponse;
   readonly by: string;
   readonly why: string;
   readonly at: WallMs;
@@ -84,10 +84,10 @@ export interface RunBody {
   readonly why: string;
 }
 
-export interface AnswerBody {
+export interface RunResponseBody {
   /** Default: the only step that awaits a response. `undo` and `stop` apply to the whole run. */
   readonly step?: string | undefined;
-  readonly answer: RunAnswer;
+  readonly answer: RunResponse;
   readonly by: string;
   readonly why: string;
 }
@@ -106,7 +106,7 @@ export interface RunStepView extends Pick<PlanStepView, "id" | "after" | "text" 
   readonly endedAt: WallMs | null;
   readonly because: string;
   /** The responses that are valid now. */
-  readonly answers: readonly RunAnswer[];
+  readonly answers: readonly RunResponse[];
 }
 
 /** The summary of an active run in the status. */

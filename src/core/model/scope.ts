@@ -5,7 +5,7 @@
 import { hostOf } from "./hosts.ts";
 import type { HostName, RegionName } from "./id.ts";
 import type { RegionView, StatusView } from "./status.ts";
-import type { Placed } from "./topology.ts";
+import type { HostLocation } from "./topology.ts";
 
 /**
  * Drain records and plans store a scope in their field `region`. Routes name only regions, so draining a host's scope moves
@@ -25,7 +25,7 @@ export const isHostScope = (scope: Scope) => scope.includes(":");
 
 export const regionOfScope = (scope: Scope): RegionName => scope.split(":")[0] ?? scope;
 
-export const scopeOf = (location: Placed): Scope => `${location.region}:${hostOf(location)}`;
+export const scopeOf = (location: HostLocation): Scope => `${location.region}:${hostOf(location)}`;
 
 /** Returns the scope of exactly this host, which is the region's name if that region lists no hosts. */
 export function hostScope({ regions }: RegionList, hostName: HostName): Scope {
@@ -33,11 +33,11 @@ export function hostScope({ regions }: RegionList, hostName: HostName): Scope {
   return region ? scopeOf({ region: region.name, hostName }) : hostName;
 }
 
-export function isInScope(scope: Scope, location: Placed): boolean {
+export function isInScope(scope: Scope, location: HostLocation): boolean {
   return scope === location.region || scope === scopeOf(location);
 }
 
-export function isInAnyScope(scopes: ReadonlySet<Scope>, location: Placed): boolean {
+export function isInAnyScope(scopes: ReadonlySet<Scope>, location: HostLocation): boolean {
   return scopes.size > 0 && (scopes.has(location.region) || scopes.has(scopeOf(location)));
 }
 

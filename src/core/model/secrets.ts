@@ -139,7 +139,7 @@ export interface SecretsView {
  * The tokens and keys that an agent instructs an edge to accept. The notice must be signed with a key that the edge
  * already trusts, so that the token alone cannot grant the right to sign tables.
  */
-export interface TrustNotice {
+export interface TrustedCredentials {
   /** The number of the secrets change. An edge rejects older ones. */
   readonly number: number;
   /** The hexadecimal SHA-256 of each token. An edge only verifies tokens, so it needs no clear text. */
@@ -149,7 +149,7 @@ export interface TrustNotice {
 }
 
 export interface SignedTrust {
-  /** A `TrustNotice`: JSON, as it was signed. */
+  /** A `TrustedCredentials`: JSON, as it was signed. */
   readonly trust: string;
   readonly keyId: string;
   readonly signature: string;
@@ -212,7 +212,7 @@ export interface SecretGenerators {
   readonly token: () => string;
   /** Private, PEM. */
   readonly signingKey: () => string;
-  readonly publicHalf: (signingKey: string) => string;
+  readonly publicKeyOf: (signingKey: string) => string;
   /** Private key and certificate, PEM. */
   readonly authority: () => string;
   readonly certificateOf: (authority: string) => string;

@@ -39,7 +39,7 @@ export interface RoleKeys {
 }
 
 /** What edges need to move a data store's sessions to a new primary. */
-export interface MoveTerms extends RoleKeys {
+export interface SessionMoveSettings extends RoleKeys {
   /** Whether acknowledged writes survive a failover, so that sessions may continue across it. */
   readonly isSynchronous: boolean;
 }

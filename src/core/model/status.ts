@@ -23,7 +23,7 @@ import type { RegionState } from "./routing.ts";
 import type { RunSummary } from "./run.ts";
 import type { SituationView } from "./situation.ts";
 import type { SpanMs, WallMs } from "./time.ts";
-import type { Placed, PolicyMode } from "./topology.ts";
+import type { HostLocation, PolicyMode } from "./topology.ts";
 import type { LevelOrder } from "./traffic/degradation.ts";
 import type { DrainOrder } from "./traffic/drain.ts";
 import type { TrafficView } from "./traffic/traffic-failover.ts";
@@ -96,7 +96,7 @@ export interface StatusView {
   /** Whether all notifiers fail, so that the next fault would page no operator. */
   readonly isMute?: boolean;
   /** The last scheduled run of each synthetic check through this region's edge. */
-  readonly journeys?: readonly JourneyView[];
+  readonly journeys?: readonly SyntheticCheckView[];
   /** This region's latest checks of external dependencies. */
   readonly dependencies?: readonly DependencyView[];
   /** Measurements of real client requests. */
@@ -121,7 +121,7 @@ export interface StatusView {
   readonly requests: readonly RequestRecord[];
 }
 
-export interface JourneyView {
+export interface SyntheticCheckView {
   readonly service: ServiceName;
   readonly name: string;
   readonly at: WallMs;
@@ -191,7 +191,7 @@ export interface DataStoreView {
   readonly epoch: Epoch;
   /** `none`: there is no lease record yet. */
   readonly phase: "none" | LeaseRecord["phase"];
-  readonly primary: ({ readonly member: MemberName } & Placed) | null;
+  readonly primary: ({ readonly member: MemberName } & HostLocation) | null;
   readonly holder: MemberName | null;
   /** The remaining lease time by this agent's clock, or null if the lease has no holder or has not been timed yet. */
   readonly leaseLeftMs: SpanMs | null;
@@ -232,7 +232,7 @@ export interface DataStoreView {
 }
 
 /** The members and the WAL copy. */
-export function copiesOf({ members, walCopy }: DataStoreView): readonly MemberView[] {
+export function memberAndWalCopyViews({ members, walCopy }: DataStoreView): readonly MemberView[] {
   return walCopy ? [...members, walCopy] : members;
 }
 
@@ -276,7 +276,7 @@ export interface TakeoverView {
 }
 
 /** A member's status, including the separate diagnostic fields of 0.2.0. */
-export interface MemberView extends DiagnosticFields, Placed {
+export interface MemberView extends DiagnosticFields, HostLocation {
   readonly name: MemberName;
   readonly state: MemberState;
   readonly role: "primary" | "standby" | "none";
@@ -485,7 +485,7 @@ export function lacksPrimary({ primary, phase }: Pick<DataStoreView, "primary" |
 }
 
 /** Drains all requests of a region indefinitely. */
-export const wholeDrain: DrainBody = {
+export const fullDrain: DrainBody = {
   service: null,
   percent: 100,
   forMs: 0,

@@ -10,10 +10,10 @@ import type { Regions } from "./hosts.ts";
 import { separationOf } from "./hosts.ts";
 import type { MemberName } from "./id.ts";
 import { describeSpan } from "./primitives/describe.ts";
-import type { CopyRef, DurableSet, RequestRecord } from "./record.ts";
+import type { DurableSet, MemberRef, RequestRecord } from "./record.ts";
 import type { SurvivalView } from "./status.ts";
-import type { DataStore, Member, Placed } from "./topology.ts";
-import { copiesIn } from "./topology.ts";
+import type { DataStore, HostLocation, Member } from "./topology.ts";
+import { membersAndWalCopy } from "./topology.ts";
 
 /** SURVIVE-1. `fallback`: the standby would be lost together with the primary. */
 export function standbyRole(
@@ -22,7 +22,9 @@ export function standbyRole(
   primary: MemberName | null,
   standby: MemberName,
 ): "counts" | "fallback" | "follows" {
-  const [from, to] = [primary, standby].map((name) => copiesIn(dataStore).find((copy) => copy.name === name));
+  const [from, to] = [primary, standby].map((name) =>
+    membersAndWalCopy(dataStore).find((member) => member.name === name),
+  );
   if (!from || !to || dataStore.shared) return "counts";
   const separation = separationOf(topology, from, to);
   if (separation === (dataStore.survive ?? "region")) return "counts";
@@ -31,12 +33,14 @@ export function standbyRole(
 
 /** Whether a region has copies of the data store on several hosts. */
 export function hasMultiHostRegion(dataStore: DataStore): boolean {
-  const copies = copiesIn(dataStore);
-  return copies.some((a) => a.hostName !== undefined && copies.some((b) => a !== b && a.region === b.region));
+  const members = membersAndWalCopy(dataStore);
+  return members.some(
+    (a) => a.hostName !== undefined && members.some((b) => a !== b && a.region === b.region),
+  );
 }
 
 /** The standbys and the followers: every copy whose position can be compared with the primary's. */
-export function publishedCopies({ standbys, followers }: DurableSet): readonly CopyRef[] {
+export function standbysAndFollowers({ standbys, followers }: DurableSet): readonly MemberRef[] {
   return followers ? [...standbys, ...followers] : standbys;
 }
 
@@ -50,7 +54,7 @@ export function isTargetOf(
 
 /** The name by which `--to` selects exactly this member. */
 export function targetName(
-  { members }: { readonly members: readonly Placed[] },
+  { members }: { readonly members: readonly HostLocation[] },
   member: Pick<Member, "name" | "region">,
 ): string {
   return members.filter(({ region }) => region === member.region).length === 1 ? member.region : member.name;

@@ -36,7 +36,7 @@ export interface Topology {
   /** The default is `defaultStoragePolicy`. */
   readonly storageFailover?: StoragePolicy;
   /** Scheduled switchover drills, if configured. */
-  readonly rehearse?: RehearsePolicy;
+  readonly rehearse?: DrillSchedule;
   /** If this field is absent, tracing is off. */
   readonly tracing?: {
     /** `http://10.1.0.9:4318` */
@@ -52,7 +52,7 @@ export interface Topology {
   readonly services: readonly Service[];
   readonly edges: readonly Edge[];
   /** Third-party data planes. Absent in older recordings. */
-  readonly routers?: readonly ForeignRouter[];
+  readonly routers?: readonly ThirdPartyRouter[];
   readonly dnsZones?: readonly DnsZone[];
   readonly notifiers?: readonly Notifier[];
   readonly guardrails?: readonly Guardrail[];
@@ -73,7 +73,7 @@ export interface FailbackPolicy {
 }
 
 /** The schedule of drills that switch primaries over and back. */
-export interface RehearsePolicy {
+export interface DrillSchedule {
   /** The hour of the day in UTC, 0 to 23. */
   readonly hour: number;
   /** A drill is due when no primary has moved for this long. */
@@ -120,7 +120,7 @@ export interface Host {
 }
 
 /** The location of a component that runs on one host. */
-export interface Placed {
+export interface HostLocation {
   readonly region: RegionName;
   /** The host's name; read it with `hostOf`. The default is the host that is named after the region. */
   readonly hostName?: HostName;
@@ -165,7 +165,7 @@ export interface DataStore extends PostgresConfig {
   /** Named queries that validate the data at the end of a plan. */
   readonly checks?: Readonly<Record<string, DataCheck>>;
   /** Set if this is one region's part of an active-active data store. */
-  readonly shared?: SharedPart;
+  readonly shared?: ActiveActivePart;
   /** The members in order of preference. The first one becomes the initial primary. */
   readonly members: readonly Member[];
 }
@@ -196,7 +196,7 @@ export function tcpRoutesAt({ dataStores }: Pick<Topology, "dataStores">, edge: 
 }
 
 /** Stores the newest WAL in a region without a member. It can acknowledge commits, but is never promoted. */
-export interface WalCopy extends Placed {
+export interface WalCopy extends HostLocation {
   /** Used wherever a member's name is. */
   readonly name: MemberName;
   /** The address of its agent's host. */
@@ -206,7 +206,7 @@ export interface WalCopy extends Placed {
 }
 
 /** Links one region's part to its active-active data store. */
-export interface SharedPart {
+export interface ActiveActivePart {
   /** The data store's name in the topology file. */
   readonly of: StoreName;
   /** Conflict rules by table name. Unqualified names are in the schema `public`. */
@@ -216,7 +216,7 @@ export interface SharedPart {
 }
 
 /** The required local base backups of a data store. */
-export interface BackupPolicy extends Placed {
+export interface BackupPolicy extends HostLocation {
   /** The region of the member whose host takes, stores and tests the backups. */
   readonly region: RegionName;
   /** An absolute path, with one subdirectory per data store. */
@@ -251,7 +251,7 @@ export interface ArchiveDestination {
   readonly to: ArchiveDirectory | ArchiveBucket;
 }
 
-export interface ArchiveDirectory extends Placed {
+export interface ArchiveDirectory extends HostLocation {
   readonly kind: "folder";
   /** The region of the member whose host has the directory. */
   readonly region: RegionName;
@@ -291,7 +291,7 @@ export function hasSameLocalPath(
 }
 
 /** The members and the WAL copy. */
-export function copiesIn({
+export function membersAndWalCopy({
   members,
   walCopy,
 }: Pick<DataStore, "members" | "walCopy">): readonly Pick<Member, "name" | "region" | "hostName">[] {
@@ -303,7 +303,7 @@ export function regionOf(
   dataStore: Pick<DataStore, "members" | "walCopy">,
   name: MemberName,
 ): RegionName | undefined {
-  return copiesIn(dataStore).find((copy) => copy.name === name)?.region;
+  return membersAndWalCopy(dataStore).find((member) => member.name === name)?.region;
 }
 
 /** Returns why the topology forbids this member to become primary, or an empty string. */
@@ -320,7 +320,7 @@ export function whyNotPermitted(
   return `${region.name} is in jurisdiction ${region.jurisdiction}; ${dataStore} may only be in ${jurisdictions.join(", ")}`;
 }
 
-export interface Member extends Placed {
+export interface Member extends HostLocation {
   readonly name: MemberName;
   /** Where PostgreSQL itself listens: for replication peers and its own agent. */
   readonly address: Address;
@@ -353,7 +353,7 @@ export interface Service {
   readonly grpc?: GrpcMethods;
   /** If this field is absent, requests select the service by its name. */
   readonly routes?: readonly HttpRoute[];
-  readonly journeys: readonly Journey[];
+  readonly journeys: readonly SyntheticCheck[];
   readonly dependencies?: readonly Dependency[];
   readonly rules: ServiceRules;
   readonly traffic?: TrafficRules;
@@ -384,11 +384,11 @@ export interface Endpoint extends InstanceGroup {
 }
 
 /** A synthetic check: a sequence of requests that every region sends through its edge. All must pass. */
-export interface Journey {
+export interface SyntheticCheck {
   readonly name: string;
   readonly everyMs: SpanMs;
   readonly timeoutMs: SpanMs;
-  readonly steps: readonly JourneyStep[];
+  readonly steps: readonly SyntheticCheckStep[];
 }
 
 /** An external dependency of a service, such as a payment provider. Every region checks it. */
@@ -400,7 +400,7 @@ export interface Dependency {
   readonly timeoutMs: SpanMs;
 }
 
-export interface JourneyStep {
+export interface SyntheticCheckStep {
   readonly method: string;
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
@@ -408,7 +408,7 @@ export interface JourneyStep {
   readonly expectStatus: number;
 }
 
-export interface Edge extends EdgeServing, Placed {
+export interface Edge extends EdgeServerSettings, HostLocation {
   readonly name: EdgeName;
   /** The plain HTTP listener, or null if the edge serves only SQL or HTTPS. */
   readonly http: Address | null;
@@ -445,7 +445,7 @@ export interface SqlListenerAddress extends Address {
 }
 
 /** An edge's settings for serving clients. An absent field comes from the edge's local file, or its default. */
-export interface EdgeServing {
+export interface EdgeServerSettings {
   /** The number of processes that serve clients; `auto` starts one per core. */
   readonly processes?: number | "auto";
   readonly tls?: EdgeCertificates & { readonly listen: Address };
@@ -468,7 +468,7 @@ export interface EdgeServing {
 }
 
 /** A third-party data plane, which its region's agent configures from the same routing tables as edges. */
-export interface ForeignRouter extends Placed {
+export interface ThirdPartyRouter extends HostLocation {
   readonly name: EdgeName;
   readonly kind: "haproxy";
   /** The HTTP listener for clients. */
@@ -496,13 +496,13 @@ export interface DnsZone {
   /** The maximum TTL of a service's records while one of its regions is failing or drained. */
   readonly failingTtlMs: SpanMs;
   /** Proximity rules. Without them, no region is preferred for any client. */
-  readonly near?: readonly NearRule[];
+  readonly near?: readonly ProximityRule[];
   /** The absolute path of a zone file with the zone's other records. */
   readonly file?: string;
   readonly secondaries?: readonly Secondary[];
   readonly dnssec?: SigningRules;
   /** Third-party DNS servers that receive dynamic updates. */
-  readonly updates?: readonly UpdatedServer[];
+  readonly updates?: readonly DynamicUpdateServer[];
   /** DNS providers that are updated through an HTTP API. */
   readonly providers?: readonly DnsProvider[];
 }
@@ -516,7 +516,7 @@ export interface NameServer {
 }
 
 /** The first matching rule applies. */
-export interface NearRule {
+export interface ProximityRule {
   /** The network of the clients or their resolvers. */
   readonly network: string;
   /** The nearest first. */
@@ -534,7 +534,7 @@ export interface Secondary {
 }
 
 /** A DNS server that accepts dynamic updates (RFC 2136). */
-export interface UpdatedServer {
+export interface DynamicUpdateServer {
   readonly address: Address;
   readonly keyFile: string;
   /** The enclosing zone on that server, if the domain is not a zone of its own. */

@@ -7,7 +7,7 @@
 import { compareSeverity, type Diagnostic } from "../model/diagnostic.ts";
 import { alertJson } from "../model/diagnostic-json.ts";
 import type { Urgency } from "../model/notification.ts";
-import { copiesOf, type StatusView } from "../model/status.ts";
+import { memberAndWalCopyViews, type StatusView } from "../model/status.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { isCovered } from "./conditions/services.ts";
 import { conditionsOf } from "./conditions.ts";
@@ -79,7 +79,7 @@ export function watch(
 export function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: string): boolean {
   return dataStores.some((store) => {
     const { name, primary } = store;
-    const copy = copiesOf(store).find((member) => key === `not-streaming/${member.name}`);
+    const copy = memberAndWalCopyViews(store).find((member) => key === `not-streaming/${member.name}`);
     if (primary === null || isStoreLost) return key === `unprotected/${name}` || copy !== undefined;
     // It is stopped, or rejoins.
     return copy !== undefined && !copy.streaming && copy.name !== primary.member;

@@ -7,10 +7,10 @@
  */
 
 import type { RegionName, StoreName } from "../model/id.ts";
-import { lostByChange } from "../model/planned-change.ts";
+import { lostBySwitchover } from "../model/planned-change.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import type { CrashFault, FaultBody, RequestFault } from "../model/review/fault.ts";
-import { copiesOf, hostViews, otherHealthyRegions, type StatusView } from "../model/status.ts";
+import { hostViews, memberAndWalCopyViews, otherHealthyRegions, type StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { Objectives, Topology } from "../model/topology.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
@@ -66,9 +66,9 @@ function refuseCrash(fault: CrashFault, region: RegionName, facts: DrillFacts): 
     return refuse("moved", `${name} has no primary of epoch ${fault.epoch} in ${region}`);
   if (declared.replication !== "synchronous" || declared.shared || store.durable.acknowledgements === 0)
     return refuse("data-loss", `commits of ${name} do not wait for a standby, so a crash could lose writes`);
-  const [lost] = [...lostByChange(store), ...(store.early ? [store.early] : [])];
+  const [lost] = [...lostBySwitchover(store), ...(store.early ? [store.early] : [])];
   if (lost !== undefined) return refuse("data-loss", lost);
-  if (declared.strict && copiesOf(store).length - 2 < declared.acknowledgements)
+  if (declared.strict && memberAndWalCopyViews(store).length - 2 < declared.acknowledgements)
     return refuse("redundancy", `${name} is strict, so its writes would wait for the killed member`);
   return null;
 }
@@ -116,7 +116,7 @@ export function missingReplica(name: StoreName, { dataStores }: StatusView): str
     const { primary, takeover, stalled } = store;
     if (primary === null) return `${name} has no primary`;
     if (stalled) return stalled;
-    const behind = copiesOf(store).find((one) => one.name !== primary.member && !one.streaming);
+    const behind = memberAndWalCopyViews(store).find((one) => one.name !== primary.member && !one.streaming);
     if (behind) return `${behind.name} does not stream from the primary`;
     if (takeover?.needs !== "nothing") return `no region can take ${name} over by itself`;
   }

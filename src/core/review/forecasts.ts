@@ -5,8 +5,8 @@ import { type Diagnostic, diagnostic, type Severity } from "../model/diagnostic.
 import type { RegionName, StoreName } from "../model/id.ts";
 import { describeNames, describeSize, describeSpan } from "../model/primitives/describe.ts";
 import { percentile } from "../model/primitives/percentile.ts";
-import { fittedTo } from "../model/profile.ts";
-import { type Forecast, lostAlready } from "../model/review/readiness.ts";
+import { profileForLease } from "../model/profile.ts";
+import { alreadyLostSuffix, type Forecast } from "../model/review/readiness.ts";
 import type { RegionOutlook } from "../model/review/recent.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
 import { survivalText } from "../model/survival.ts";
@@ -117,7 +117,7 @@ export function lossOf(
     ...drill,
     text:
       severity === "gone"
-        ? `${name} ${lostAlready}`
+        ? `${name} ${alreadyLostSuffix}`
         : `${name} lost now: ${[
             isStop ? effects[0] : led.length === 0 ? "writes continue" : pauseText(pauseMs, count),
             ...(isStop || led.length === 0 ? [] : [lossText(facts.topology, led)]),
@@ -280,7 +280,7 @@ function pauseIn(incident: IncidentRecord, topology: Topology): readonly SpanMs[
   if (writableMs === null || ttdMs === null || incident.request)
     return writableMs === null ? [] : [writableMs];
   if (!isSilence(incident, topology)) return [writableMs - ttdMs + noticeMs];
-  const { renewMs } = topology.profile.name === "fitted" ? fittedTo(ttdMs) : topology.profile;
+  const { renewMs } = topology.profile.name === "fitted" ? profileForLease(ttdMs) : topology.profile;
   return [writableMs - renewMs / 2];
 }
 

@@ -2,7 +2,7 @@
 import { hostsOf, regionOfHost } from "../model/hosts.ts";
 import type { RegionName } from "../model/id.ts";
 import type { StatusView } from "../model/status.ts";
-import { copiesIn, type Topology } from "../model/topology.ts";
+import { membersAndWalCopy, type Topology } from "../model/topology.ts";
 
 /** As for the placement of services. */
 const farFromMs = 8;
@@ -35,7 +35,9 @@ export function latencyAfterLoss(
         .map(({ region }) => roundTripMs(region, next))
         .sort((a, b) => a - b);
     const waitsForRegions = store.replication === "synchronous" && !store.survive;
-    const commitMs = waitsForRegions ? (distancesOf(copiesIn(store))[store.acknowledgements - 1] ?? 0) : 0;
+    const commitMs = waitsForRegions
+      ? (distancesOf(membersAndWalCopy(store))[store.acknowledgements - 1] ?? 0)
+      : 0;
     const farthestMs = users.length === 0 ? 0 : (distancesOf(topology.edges).at(-1) ?? 0);
     const unit = placements.some(({ regions }) => regions.length === 0) ? "query" : "request";
     const costs = [];

@@ -1,24 +1,24 @@
 /** Moves of primaries that Holdfast makes to prove that it can: when one may begin, and what came of it. */
 
-import { lostByChange } from "../model/planned-change.ts";
+import { lostBySwitchover } from "../model/planned-change.ts";
 import type { DrillBody } from "../model/review/drill.ts";
 import type { OutlookView } from "../model/review/recent.ts";
 import type { Run } from "../model/run.ts";
 import type { SituationView } from "../model/situation.ts";
 import type { StatusView } from "../model/status.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import type { RehearsePolicy } from "../model/topology.ts";
+import type { DrillSchedule } from "../model/topology.ts";
 import type { IncidentRecord } from "./incident.ts";
 
 const hourMs: SpanMs = 3_600_000;
 
-export function isQuietHour({ hour }: RehearsePolicy, now: WallMs): boolean {
+export function isQuietHour({ hour }: DrillSchedule, now: WallMs): boolean {
   return Math.floor(now / hourMs) % 24 === hour;
 }
 
 /** A failover, or a change that a person wanted, has proven the same. */
 export function isScheduledDrillDue(
-  { everyMs }: RehearsePolicy,
+  { everyMs }: DrillSchedule,
   incidents: readonly Pick<IncidentRecord, "impactAt">[],
   now: WallMs,
 ): boolean {
@@ -45,7 +45,7 @@ export function scheduledDrillRefusal(
     view.inForce?.onItsWay ??
     (drained && `${drained.name} is drained`) ??
     (missed && `if ${missed.region} failed, ${missed.effects[0]}`) ??
-    view.dataStores.flatMap(lostByChange)[0] ??
+    view.dataStores.flatMap(lostBySwitchover)[0] ??
     ""
   );
 }

@@ -16,13 +16,13 @@ import { describeNames } from "../model/primitives/describe.ts";
 import type { OutlookView, RegionOutlook } from "../model/review/recent.ts";
 import type { SituationView, Todo } from "../model/situation.ts";
 import {
-  copiesOf,
   type DataStoreView,
   diskFullText,
   failbackWaitText,
   hostViews,
   lacksPrimary,
   type MemberView,
+  memberAndWalCopyViews,
   type StatusView,
 } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
@@ -154,7 +154,9 @@ function missedRegions(view: StatusView): readonly RegionName[] {
     ({ durable, takeover }) => takeover?.needs === "repair" && durable.acknowledgements === 0,
   );
   const awaited = (store: DataStoreView) =>
-    copiesOf(store).flatMap(({ name, region }) => (store.durable.standbys.includes(name) ? [region] : []));
+    memberAndWalCopyViews(store).flatMap(({ name, region }) =>
+      store.durable.standbys.includes(name) ? [region] : [],
+    );
   return view.regions
     .map(({ name }) => name)
     .filter(
@@ -268,7 +270,7 @@ function returningOf({ members, primary, epoch }: DataStoreView, view: StatusVie
 function mendingKeys(store: DataStoreView, view: StatusView): readonly string[] {
   const returning = returningOf(store, view);
   const heard = liveRegions(hostViews(view));
-  const isAll = copiesOf(store).every(
+  const isAll = memberAndWalCopyViews(store).every(
     (copy) => heard.includes(hostOf(copy)) && (isWhole(copy, store) || returning.includes(copy)),
   );
   return returning.length > 0 && isAll ? [`unprotected/${store.name}`] : [];

@@ -19,7 +19,7 @@ import type {
 } from "../model/routing.ts";
 import type { WallMs } from "../model/time.ts";
 import type { DataStore, Service, Topology } from "../model/topology.ts";
-import { type Drain, drainName, type Trial, undrainedShare } from "../model/traffic/drain.ts";
+import { type CanaryRelease, type Drain, drainName, undrainedShare } from "../model/traffic/drain.ts";
 import { responseTimeoutOf } from "../model/traffic/rules.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
 import { type Digest, digestOf } from "./accept.ts";
@@ -48,7 +48,7 @@ export interface RoutingFacts {
   /** Regions that people have drained. Absent: none. */
   readonly drains?: readonly Drain[];
   /** Versions of services that get a part of a region's requests. Absent: none. */
-  readonly trials?: readonly Trial[];
+  readonly trials?: readonly CanaryRelease[];
   /** Absent: all regions are neighbours. */
   readonly roundTripOf?: RoundTripOf;
 }

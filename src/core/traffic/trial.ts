@@ -10,14 +10,14 @@
 import type { RegionName } from "../model/id.ts";
 import type { RegionState, Target } from "../model/routing.ts";
 import type { Service } from "../model/topology.ts";
-import type { Trial } from "../model/traffic/drain.ts";
+import type { CanaryRelease } from "../model/traffic/drain.ts";
 import { targetOf } from "./endpoints/instances.ts";
 
 /** `targets`: of the service, one for each region. `isLost`: whether a region serves it less than it should. */
 export function tryVersions(
   service: Service,
   targets: readonly Target[],
-  trials: readonly Trial[],
+  trials: readonly CanaryRelease[],
   isLost: (region: RegionName) => boolean,
 ): readonly Target[] {
   const own = trials.filter((trial) => trial.service === service.name);

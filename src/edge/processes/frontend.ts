@@ -1,7 +1,7 @@
 /** The part of an edge that serves clients: this process itself, or several others (`workers.ts`). */
 
 import type { RoutingTable } from "../../core/model/routing.ts";
-import type { MoveTerms } from "../../core/model/session.ts";
+import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import type { PathsView } from "../../core/traffic/distance/link-health.ts";
@@ -29,7 +29,7 @@ export interface Frontend {
   /** Lets clients log in to a local member before a table names it as the primary; null cancels that. */
   expectPrimary(store: string, expected: ExpectedPrimary | null): void;
   /** Sets the roles with which sessions of a data store can move (LOGIN-1). */
-  setRoles(store: string, roleKeys: MoveTerms): void;
+  setRoles(store: string, roleKeys: SessionMoveSettings): void;
   /** Sets the fault of a drill for one service. */
   injectFault(fault: TimedFault): void;
   updatePaths(view: PathsView, linkKey: string): void;

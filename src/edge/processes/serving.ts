@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import type { RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
-import type { MoveTerms } from "../../core/model/session.ts";
+import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { version } from "../../core/model/version.ts";
 import { concurrencyRules } from "../../core/traffic/concurrency.ts";
@@ -214,7 +214,7 @@ export class Serving implements Frontend {
     return this.#sql.cancel(request);
   }
 
-  setRoles(store: string, roleKeys: MoveTerms): void {
+  setRoles(store: string, roleKeys: SessionMoveSettings): void {
     this.#sql.setRoleKeys(store, roleKeys);
   }
 

@@ -158,7 +158,7 @@ export class SharedGate implements GateControl {
   /** Resolves when every worker has applied the call or has exited (SHAREDGATE-1). */
   async #callAndConfirm<M extends GateMethod>(method: M, args: Args<M>): Promise<void> {
     const call = { member: this.config.member, method, args };
-    await Promise.all([this.#hasPort.promise, ...this.#workers().map((worker) => worker.orderGate(call))]);
+    await Promise.all([this.#hasPort.promise, ...this.#workers().map((worker) => worker.sendGateMode(call))]);
   }
 }
 

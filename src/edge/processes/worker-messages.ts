@@ -1,6 +1,6 @@
 /** The messages between the main process of an edge and its workers. */
 
-import type { MoveTerms } from "../../core/model/session.ts";
+import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { WorkerShare } from "../../core/traffic/worker-share.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
@@ -40,7 +40,7 @@ export type ToWorker =
   | { readonly kind: "cache-invalidated"; readonly keys: readonly string[] }
   /** `expected` is null when no new primary is expected any more. */
   | { readonly kind: "expect-primary"; readonly store: string; readonly expected: ExpectedPrimary | null }
-  | { readonly kind: "roles"; readonly store: string; readonly roleKeys: MoveTerms }
+  | { readonly kind: "roles"; readonly store: string; readonly roleKeys: SessionMoveSettings }
   | { readonly kind: "fault"; readonly fault: TimedFault }
   | { readonly kind: "paths"; readonly view: PathsView; readonly linkKey: string }
   | { readonly kind: "check-services"; readonly id: number }

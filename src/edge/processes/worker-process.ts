@@ -116,7 +116,7 @@ export class WorkerProcess {
   }
 
   /** Resolves only when the worker has applied the order or has exited (WORKER-7). */
-  async orderGate(call: GateCall): Promise<void> {
+  async sendGateMode(call: GateCall): Promise<void> {
     const order = { checks: 0 };
     this.#unconfirmed.add(order);
     await this.#request((id) => ({ kind: "gate-call", id, ...call }), null);

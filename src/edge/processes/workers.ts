@@ -17,7 +17,7 @@
 
 import cluster from "node:cluster";
 import type { RoutingTable } from "../../core/model/routing.ts";
-import type { MoveTerms } from "../../core/model/session.ts";
+import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { version } from "../../core/model/version.ts";
@@ -96,7 +96,7 @@ export class Workers implements Frontend, WorkerOwner {
   readonly #failures: number[];
   readonly #restarts = new Map<number, NodeJS.Timeout>();
   readonly #waiters = new Waiters();
-  readonly #roles = new Map<string, MoveTerms>();
+  readonly #roles = new Map<string, SessionMoveSettings>();
   readonly #gates = new Map<string, SharedGate>();
   #config: WorkersOptions["config"];
   /** The addresses chosen in place of port 0, by listener. */
@@ -198,7 +198,7 @@ export class Workers implements Frontend, WorkerOwner {
     if (credentials) worker.send({ kind: "trust", texts: credentials.texts, isRequired });
   }
 
-  setRoles(store: string, roleKeys: MoveTerms): void {
+  setRoles(store: string, roleKeys: SessionMoveSettings): void {
     this.#roles.set(store, roleKeys);
     for (const worker of this.#initialized) worker.send({ kind: "roles", store, roleKeys });
   }

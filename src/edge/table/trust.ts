@@ -1,5 +1,5 @@
 /**
- * The tokens and signing keys that an edge accepts. They come from its configuration, or from a later update (`TrustNotice`)
+ * The tokens and signing keys that an edge accepts. They come from its configuration, or from a later update (`TrustedCredentials`)
  * by an agent, so that they can rotate without a restart.
  * - TRUST-1. An accepted key must sign each update: the token alone is not enough to add a key.
  * - TRUST-2. An edge refuses an update that is older than its last one.
@@ -12,7 +12,7 @@ import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
-import type { SignedTrust, TrustNotice } from "../../core/model/secrets.ts";
+import type { SignedTrust, TrustedCredentials } from "../../core/model/secrets.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import { type PublicKeys, sha256, verifyText } from "./signature.ts";
 import { textOf } from "./table-loader.ts";
@@ -48,9 +48,9 @@ export class Trust {
   readonly #directory: string;
   /** Digest of the configured token and keys, which the update replaces. */
   readonly #configDigest: string;
-  #current: TrustNotice;
+  #current: TrustedCredentials;
   /** The update that is on disk. */
-  #saved: TrustNotice;
+  #saved: TrustedCredentials;
   /** Serializes writes, so that an older update never overwrites a newer one. */
   #saving: Promise<string> = Promise.resolve("");
   #allKnownKeys: PublicKeys;
@@ -116,7 +116,7 @@ export class Trust {
   async applyUpdate({ trust: text, keyId, signature }: SignedTrust): Promise<string> {
     const signatureError = verifyText(text, keyId, signature, this.keys);
     if (signatureError !== "") return signatureError;
-    const update = readAs<TrustNotice>(updateSchema, text);
+    const update = readAs<TrustedCredentials>(updateSchema, text);
     if (update === null) return "the body is not a valid trust update";
     if (update.number < this.number)
       return `the update belongs to secrets change ${update.number}, but this edge is at change ${this.number}`;

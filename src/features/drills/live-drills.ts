@@ -3,7 +3,7 @@
 import { z } from "zod";
 import type { Seen } from "../../core/model/decision.ts";
 import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
-import { hostOf, placeOf } from "../../core/model/hosts.ts";
+import { hostLocationOf, hostOf } from "../../core/model/hosts.ts";
 import type { MemberName, RegionName } from "../../core/model/id.ts";
 import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -139,7 +139,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
         : topology.edges.find((edge) => edge.region === where && (edge.http || edge.tls));
     const host = place?.hostName ?? where;
     return {
-      ...placeOf({ region: where, hostName: host }),
+      ...hostLocationOf({ region: where, hostName: host }),
       boot: options.state().agents[host]?.record.boot ?? "",
     };
   };

@@ -8,7 +8,7 @@ import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import { updateRestartPrefix, updateStateOf } from "../../core/model/package-update.ts";
 import type { RequestBody, StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import { copiesIn, type DataStore } from "../../core/model/topology.ts";
+import { type DataStore, membersAndWalCopy } from "../../core/model/topology.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { storeTimeoutMs } from "../../runtime/writes.ts";
 import { decideUpdateRestart, type UpdateDecision } from "./decisions.ts";
@@ -42,7 +42,7 @@ export function startPackageUpdates(
     const { agents, requests, timing, topology } = options.state();
     const now = clock.now();
     const reports = new Map(
-      copiesIn(dataStore).map((copy) => {
+      membersAndWalCopy(dataStore).map((copy) => {
         const agent = agents[hostOf(copy)];
         return [
           copy.name,

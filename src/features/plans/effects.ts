@@ -2,9 +2,9 @@
 
 import { once } from "node:events";
 import type { AgentState } from "../../core/machine/state.ts";
-import { withoutLogin } from "../../core/model/address.ts";
+import { withoutCredentials } from "../../core/model/address.ts";
 import { regionOfHost } from "../../core/model/hosts.ts";
-import type { PlanStep, StepAct } from "../../core/model/plan.ts";
+import type { PlanStep, StepAction } from "../../core/model/plan.ts";
 import type { Run } from "../../core/model/run.ts";
 import type { DrainBody, LevelBody, RequestBody, StatusView } from "../../core/model/status.ts";
 import { describeNetworkError, wasNeverSent } from "../../host/network/failure.ts";
@@ -55,7 +55,11 @@ const noteWithinMs = 1000;
 const followEveryMs = 200;
 
 /** Why this agent cannot do it; empty: it can. */
-export function localRefusal({ region: host, state, commands }: EffectParts, run: Run, act: StepAct): string {
+export function localRefusal(
+  { region: host, state, commands }: EffectParts,
+  run: Run,
+  act: StepAction,
+): string {
   if (act.kind !== "command") return "";
   const region = regionOfHost(state().topology, host);
   if (act.region !== null && act.region !== region)
@@ -172,7 +176,7 @@ function ordered(clock: Clock, order: () => Promise<Ordered>): Promise<Effect> {
   });
 }
 
-type Change = Extract<StepAct, { kind: "switchover" | "failback" | "approve" }>;
+type Change = Extract<StepAction, { kind: "switchover" | "failback" | "approve" }>;
 
 /** Each request is for the epoch that it changes. So one that arrives late, or twice, moves nothing again. */
 function change(
@@ -211,7 +215,7 @@ function change(
 
 async function send(
   clock: Clock,
-  act: Extract<StepAct, { kind: "request" }>,
+  act: Extract<StepAction, { kind: "request" }>,
   key: string,
   signal: AbortSignal,
 ): Promise<Effect> {
@@ -223,7 +227,7 @@ async function send(
     "idempotency-key": key,
     ...(token !== null && { authorization: `Bearer ${token}` }),
   };
-  const what = `${act.method} ${withoutLogin(act.url)}`;
+  const what = `${act.method} ${withoutCredentials(act.url)}`;
   // Most agents never need it.
   const { externalFetch } = await import("../../host/network/external-fetch.ts");
   const attempt = async (): Promise<Effect | string> => {

@@ -1,6 +1,6 @@
 /** Measures what the status does not tell: journeys, a Prometheus, rows, and whether customers are really served. */
 
-import { withoutLogin } from "../../core/model/address.ts";
+import { withoutCredentials } from "../../core/model/address.ts";
 import { hostOf, listsHosts, regionOfHost } from "../../core/model/hosts.ts";
 import { httpEndpointOf, isReadOnlyCheck, nearestHttpEndpoint } from "../../core/model/journey.ts";
 import type { Condition } from "../../core/model/plan.ts";
@@ -333,16 +333,18 @@ async function askPrometheus(
   // Prometheus refuses a login in plain text, and proxies in front of it send HTML.
   const { data, error }: PrometheusResponse = jsonIfAny(await readResponseText(response)) ?? {};
   if (!response.ok || !data)
-    throw new Error(`${withoutLogin(url)} refuses ${query}: ${error ?? describeStatus(response.status)}`);
+    throw new Error(
+      `${withoutCredentials(url)} refuses ${query}: ${error ?? describeStatus(response.status)}`,
+    );
   if (data.resultType !== "scalar" && data.resultType !== "vector")
     throw new Error(
-      `${query} returns a ${data.resultType} at ${withoutLogin(url)}: reduce it to one number, such as with max_over_time()`,
+      `${query} returns a ${data.resultType} at ${withoutCredentials(url)}: reduce it to one number, such as with max_over_time()`,
     );
   if (data.resultType === "vector" && data.result.length > 1)
     throw new Error(
-      `${query} has ${data.result.length} values at ${withoutLogin(url)}: aggregate them, such as with min()`,
+      `${query} has ${data.result.length} values at ${withoutCredentials(url)}: aggregate them, such as with min()`,
     );
   const value = data.resultType === "scalar" ? data.result[1] : data.result[0]?.value?.[1];
-  if (value === undefined) throw new Error(`${query} has no value at ${withoutLogin(url)}`);
+  if (value === undefined) throw new Error(`${query} has no value at ${withoutCredentials(url)}`);
   return value;
 }

@@ -1,7 +1,7 @@
 /** Requests of operators: to start a run, and to answer its questions. */
 
 import type { PlanCase } from "../../core/model/plan.ts";
-import type { AnswerBody, Run, RunBody, RunView } from "../../core/model/run.ts";
+import type { Run, RunBody, RunResponseBody, RunView } from "../../core/model/run.ts";
 import type { DrainBody, Problem, StatusView } from "../../core/model/status.ts";
 import type { CasOutcome } from "../../ports/store.ts";
 import { type Refused, refuse } from "../../runtime/problem.ts";
@@ -24,7 +24,7 @@ export interface RunRequests {
   /** `whyNotOther`: why the person who answers may not give the approval of the run, which takes somebody else; empty: they may. */
   answer(
     id: string,
-    body: AnswerBody,
+    body: RunResponseBody,
     whyNotOther: (run: Run) => string,
     signal: AbortSignal,
   ): Promise<RunOutcome>;

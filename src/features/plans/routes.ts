@@ -1,7 +1,7 @@
 /** Routes for plans, and for runs of them. */
 
 import { z } from "zod";
-import { runAnswers } from "../../core/model/run.ts";
+import { runResponses } from "../../core/model/run.ts";
 import {
   by,
   idempotencyKey,
@@ -41,7 +41,7 @@ export const answerBodySchema = z
       .max(500)
       .optional()
       .describe("absent: the only step that waits for an operator; undo and stop apply to all steps"),
-    answer: z.enum(runAnswers),
+    answer: z.enum(runResponses),
     by: by.describe("the user who decides"),
     why,
   })
@@ -51,7 +51,7 @@ export const answerBodySchema = z
   })
   .meta({
     anyOf: [
-      { properties: { answer: { enum: runAnswers.filter((one) => one !== "skip") } } },
+      { properties: { answer: { enum: runResponses.filter((one) => one !== "skip") } } },
       { properties: { why: { minLength: 1 } }, required: ["why"] },
     ],
   });
@@ -125,7 +125,7 @@ const runAnswer = z.looseObject({
       at: millis.nullable(),
       endedAt: millis.nullable(),
       because: text.describe("the result of the step, or the decision that it waits for"),
-      answers: z.array(openEnum(...runAnswers)).describe("the decisions that an operator may give now"),
+      answers: z.array(openEnum(...runResponses)).describe("the decisions that an operator may give now"),
     }),
   ),
 });

@@ -161,7 +161,7 @@ function rotateStaged(contents: SecretsContents, name: StagedName, make: SecretG
   }
   const { used, before } = {
     token: () => ({ used: { token: next }, before: contents.token }),
-    "signing-key": () => ({ used: { signingKey: next }, before: make.publicHalf(contents.signingKey) }),
+    "signing-key": () => ({ used: { signingKey: next }, before: make.publicKeyOf(contents.signingKey) }),
     authority: () => ({ used: { authority: next }, before: make.certificateOf(contents.authority) }),
   }[name]();
   return {

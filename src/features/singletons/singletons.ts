@@ -1,6 +1,6 @@
 /** Runs what follows the primary on this host: a supervisor of singletons for each member, and its role-change hooks. */
 
-import { hookRole, singletonOrder } from "../../core/machine/singletons/singletons.ts";
+import { hookRole, singletonAction } from "../../core/machine/singletons/singletons.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { hostOf, regionOfHost } from "../../core/model/hosts.ts";
 import type { MemberName, RegionName } from "../../core/model/id.ts";
@@ -65,7 +65,7 @@ export function startSingletons(
       processes: host.of(member),
       order() {
         const known = facts();
-        return known ? singletonOrder(known) : { kind: "keep" };
+        return known ? singletonAction(known) : { kind: "keep" };
       },
       whyUnguarded: async (name, epoch) =>
         (await parts.members.get(member.name)?.fencer.whyUnguarded({ name, epoch })) ??

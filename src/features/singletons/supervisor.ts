@@ -1,5 +1,5 @@
-/** Starts, restarts and stops the singletons of one member as `singletonOrder` says. The rules are SINGLETON-1 and SINGLETON-2. */
-import type { SingletonOrder } from "../../core/machine/singletons/singletons.ts";
+/** Starts, restarts and stops the singletons of one member as `singletonAction` says. The rules are SINGLETON-1 and SINGLETON-2. */
+import type { SingletonAction } from "../../core/machine/singletons/singletons.ts";
 import type { Epoch } from "../../core/model/id.ts";
 import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import type { InstantMs } from "../../core/model/time.ts";
@@ -12,7 +12,7 @@ import { backoffMs } from "./backoff.ts";
 export interface SupervisorOptions {
   readonly singletons: readonly Singleton[];
   readonly processes: Singletons;
-  readonly order: () => SingletonOrder;
+  readonly order: () => SingletonAction;
   /** Why the fencer would not kill the process in time; empty: it would. */
   readonly whyUnguarded: (name: string, epoch: Epoch) => Promise<string>;
   readonly variables: Readonly<Record<string, string>>;

@@ -8,7 +8,7 @@
 import type { RegionName, ServiceName } from "../../core/model/id.ts";
 import { isReadOnlyCheck } from "../../core/model/journey.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import type { Endpoint, Journey, Service } from "../../core/model/topology.ts";
+import type { Endpoint, Service, SyntheticCheck } from "../../core/model/topology.ts";
 import type { RequestSample, TrafficFailoverRules } from "../../core/model/traffic/traffic-failover.ts";
 import { compareRegion, toLeave } from "../../core/traffic/failover/compare.ts";
 import type { Finding } from "../../core/traffic/failover/evacuation.ts";
@@ -67,7 +67,7 @@ export function createSyntheticChecks(
   const watches = new Map<ServiceName, Watch>();
   let underWay = 0;
 
-  const run = async (watch: Watch, endpoint: Place, journey: Journey, isPaired: boolean) => {
+  const run = async (watch: Watch, endpoint: Place, journey: SyntheticCheck, isPaired: boolean) => {
     const at = clock.now();
     underWay++;
     const { ok, tookMs, problem } = await prober.journey(
@@ -104,7 +104,7 @@ export function createSyntheticChecks(
     watch.hasFailed = false;
     const pairs = isEvacuated ? 1 : now < watch.comparesUntil ? 2 : 0;
     for (let pair = 0; pair < pairs && underWay < underWayMax; pair++) {
-      const journey = journeys[watch.turn++ % journeys.length] as Journey;
+      const journey = journeys[watch.turn++ % journeys.length] as SyntheticCheck;
       for (const endpoint of [own, other]) void run(watch, endpoint, journey, true);
     }
     watch.runs = watch.runs.filter(({ at }) => now - at < Math.min(keptMs, withinMs));

@@ -5,11 +5,15 @@ import type { HostName, RegionName, ServiceName, StoreName } from "../../core/mo
 import { httpEndpointOf } from "../../core/model/journey.ts";
 import { liveRegions } from "../../core/model/liveness.ts";
 import type { DependencyView } from "../../core/model/review/checks.ts";
-import type { JourneyView, StatusView } from "../../core/model/status.ts";
+import type { StatusView, SyntheticCheckView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
 import { drainName, isActiveOrder } from "../../core/model/traffic/drain.ts";
-import { type HeldEvacuation, rulesOf, type TrafficView } from "../../core/model/traffic/traffic-failover.ts";
+import {
+  type BlockedEvacuation,
+  rulesOf,
+  type TrafficView,
+} from "../../core/model/traffic/traffic-failover.ts";
 import { orderTargets } from "../../core/traffic/choose.ts";
 import {
   conditionIn,
@@ -59,7 +63,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
   /** Of the services whose traffic is shifted. */
   const shifted = new Map<ServiceName, ServiceShifts>();
   const regionsUsing = regionsUsingStores(topology);
-  let held: readonly HeldEvacuation[] = [];
+  let held: readonly BlockedEvacuation[] = [];
 
   /** The report of the host of a region that was heard last. */
   const reportFrom = (region: RegionName) => {
@@ -150,7 +154,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     return new Map(results.filter(([, result]) => result !== passing));
   };
 
-  const considerLeaving = async (service: Service, facts: RegionFacts): Promise<HeldEvacuation | null> => {
+  const considerLeaving = async (service: Service, facts: RegionFacts): Promise<BlockedEvacuation | null> => {
     const { region, traffic } = facts;
     const known = state();
     const decision = decideEvacuation(facts, () => ({
@@ -174,7 +178,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     service: Service,
     facts: RegionFacts,
     doProbesPass: boolean,
-  ): Promise<HeldEvacuation | null> => {
+  ): Promise<BlockedEvacuation | null> => {
     const { region, rules } = facts;
     const [shift, shifts] = [shiftOf(service, region), shifted.get(service.name)];
     if (shift?.automatic.owner !== host || !shifts) return null;
@@ -207,10 +211,10 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     );
   };
 
-  const consider = async (service: Service, probed: Probed): Promise<readonly HeldEvacuation[]> => {
+  const consider = async (service: Service, probed: Probed): Promise<readonly BlockedEvacuation[]> => {
     const rules = rulesOf(service);
     const checks = rules.enabled && topology.mode !== "observe" ? probe(service, probed) : passing;
-    const found: (HeldEvacuation | null)[] = [];
+    const found: (BlockedEvacuation | null)[] = [];
     measureShifts(service, probed);
     for (const { region } of service.endpoints) {
       const { finding: probes, doPass } = region === self ? checks : passing;
@@ -257,7 +261,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
       sees,
       primaries: checkPrimaries(living),
     };
-    const found: HeldEvacuation[] = [];
+    const found: BlockedEvacuation[] = [];
     for (const service of topology.services) found.push(...(await consider(service, probed)));
     held = found.slice(0, reportedMax);
     const failing = measurements.failing.slice(0, reportedMax);
@@ -306,7 +310,7 @@ function regionsUsingStores({ services }: Topology): ReadonlyMap<StoreName, Read
 
 /** What the regular checks of this agent have shown. */
 interface Probed {
-  readonly journeys: readonly JourneyView[];
+  readonly journeys: readonly SyntheticCheckView[];
   readonly dependencies: readonly DependencyView[];
   readonly living: readonly RegionName[];
   readonly livingHosts: readonly HostName[];

@@ -8,7 +8,7 @@ import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import { hostScope, isHostScope, isInScope, regionOfScope } from "../../core/model/scope.ts";
 import type { DrainBody, Problem } from "../../core/model/status.ts";
-import { copiesIn } from "../../core/model/topology.ts";
+import { membersAndWalCopy } from "../../core/model/topology.ts";
 import {
   type DrainOrder,
   type DrainRecord,
@@ -82,7 +82,7 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
   const strict = topology.dataStores.find(
     (store) =>
       store.strict &&
-      copiesIn(store).filter((copy) => !isInScope(region, copy)).length <= store.acknowledgements,
+      membersAndWalCopy(store).filter((copy) => !isInScope(region, copy)).length <= store.acknowledgements,
   );
   if (body.alone && strict)
     return refusal(

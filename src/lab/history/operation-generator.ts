@@ -1,6 +1,6 @@
 /** Chooses the next operation of each client from a seed. Objects are replaced before they grow too large to judge. */
 
-import { chanceFrom } from "../../core/model/primitives/random.ts";
+import { seededRandom } from "../../core/model/primitives/random.ts";
 import type { Invocation, ObjectKind, OperationResult } from "./operation.ts";
 
 /** Objects of each kind in use at the same time: few, so that clients compete for them. */
@@ -26,7 +26,7 @@ export class OperationGenerator {
 
   constructor(run: string, seed: number) {
     this.#run = run;
-    this.#chance = chanceFrom(seed, "history");
+    this.#chance = seededRandom(seed, "history");
   }
 
   /** All objects so far. */

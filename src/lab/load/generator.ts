@@ -1,6 +1,6 @@
 /** Sends requests at a fixed rate, independent of the responses, and records the result of each. */
 
-import { chanceFrom } from "../../core/model/primitives/random.ts";
+import { seededRandom } from "../../core/model/primitives/random.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { deferred } from "../../host/deferred.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -71,7 +71,7 @@ export class LoadGenerator {
   constructor(config: LoadConfig) {
     this.#config = config;
     this.#clients = config.places.map((place) => [place.name, new Client(place, config)]);
-    this.#chance = chanceFrom(config.seed, "load");
+    this.#chance = seededRandom(config.seed, "load");
     const now = monotonicNow();
     this.#startedAt = now;
     this.#stats = new StatsWindow(now);

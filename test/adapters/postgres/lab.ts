@@ -11,7 +11,7 @@ import { discover } from "../../../src/adapters/postgres/server/process/binaries
 import { killTree, type TreePaths } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { dropSharedMemory } from "../../../src/adapters/postgres/server/process/shared-memory.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
-import type { sharingRole } from "../../../src/core/model/database/postgres.ts";
+import type { activeActiveRole } from "../../../src/core/model/database/postgres.ts";
 import type { Address, DataStore, Member, WalCopy } from "../../../src/core/model/topology.ts";
 import type { Database, Upstream } from "../../../src/ports/database.ts";
 import { type DatabaseClient, ok, within } from "../../contract/database.ts";
@@ -182,7 +182,7 @@ export class Lab implements AsyncDisposable {
     return client;
   }
 
-  wayIn(name: string, database: string, user: "holdfast" | typeof sharingRole = "holdfast") {
+  wayIn(name: string, database: string, user: "holdfast" | typeof activeActiveRole = "holdfast") {
     const { address, dataDir } = this.member(name);
     const password = user === "holdfast" ? secrets.admin : secrets.replicator;
     return { host: join(`${dataDir}.holdfast`, "socket"), port: address.port, user, password, database };

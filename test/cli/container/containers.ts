@@ -10,7 +10,7 @@ import { parse } from "yaml";
 import { AgentClient, operatorConnector } from "../../../src/adapters/client.ts";
 import { isProtected } from "../../../src/cli/setup/follow.ts";
 import { scopesInMaintenance } from "../../../src/core/model/needed.ts";
-import { copiesOf, type StatusView } from "../../../src/core/model/status.ts";
+import { memberAndWalCopyViews, type StatusView } from "../../../src/core/model/status.ts";
 
 const program = join(import.meta.dirname, "../../../bin/holdfast.mjs");
 const account = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : null;
@@ -87,7 +87,9 @@ export function isHealthy(view: StatusView): boolean {
     isProtected(view) &&
     view.requests.length === 0 &&
     scopesInMaintenance(view).length === 0 &&
-    view.dataStores.flatMap(copiesOf).every(({ role, streaming }) => role === "primary" || streaming)
+    view.dataStores
+      .flatMap(memberAndWalCopyViews)
+      .every(({ role, streaming }) => role === "primary" || streaming)
   );
 }
 

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { nextQuorumStep, type QuorumSet, sameSet } from "../../../src/core/act/quorum.ts";
-import type { CopyRef } from "../../../src/core/model/record.ts";
+import type { MemberRef } from "../../../src/core/model/record.ts";
 
-const copies: readonly CopyRef[] = ["a", "b", "c", "d"].flatMap((member) =>
+const copies: readonly MemberRef[] = ["a", "b", "c", "d"].flatMap((member) =>
   // Of each member a first and a rebuilt incarnation: the old one must never stand in for the new.
   [1, 2].map((life) => ({ member, incarnation: `${member}#${life}` })),
 );

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { checkGuardrails, isOverridden } from "../../../src/core/auth/guardrails.ts";
 import { type Action, approvalRefusal, rules } from "../../../src/core/auth/rules.ts";
-import { type Guardrail, guardedActs, type Refusal } from "../../../src/core/model/access/guardrail.ts";
+import { type Guardrail, guardedActions, type Refusal } from "../../../src/core/model/access/guardrail.ts";
 import type { Actor, Subject } from "../../../src/core/model/access/users.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { type Seen, seen, topology } from "../../features/plans/decisions/seen.ts";
@@ -35,7 +35,7 @@ const frozen: Refusal = { kind: "between", from: "2026-12-20", until: "2027-01-0
 
 test("a frozen time refuses every planned change, and nothing that ends an outage", () => {
   for (const act of Object.keys(rules) as Action[]) {
-    const isPlanned = guardedActs.some((one) => one === act);
+    const isPlanned = guardedActions.some((one) => one === act);
     assert.equal(
       told(frozen, act, west),
       isPlanned ? "changes are frozen from 2026-12-20 until 2027-01-02T06:00Z" : "",
@@ -53,11 +53,11 @@ test("a frozen time refuses every planned change, and nothing that ends an outag
 test("each guardrail refuses each act that it forbids by its name, and says why", () => {
   const moves: readonly Action[] = ["switchover", "failback"];
   const table: readonly (readonly [Refusal, readonly Action[], RegExp])[] = [
-    [{ kind: "always" }, guardedActs, /a second user must confirm it$/],
-    [frozen, guardedActs, /changes are frozen from 2026-12-20 until/],
+    [{ kind: "always" }, guardedActions, /a second user must confirm it$/],
+    [frozen, guardedActions, /changes are frozen from 2026-12-20 until/],
     [
       { kind: "fewerRegions", than: 3 },
-      guardedActs,
+      guardedActions,
       /could take .* over afterwards, but at least 3 must be able to$/,
     ],
     [{ kind: "outside", jurisdictions: ["elsewhere"] }, moves, /west is in /],

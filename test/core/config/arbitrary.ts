@@ -3,7 +3,7 @@ import fc from "fast-check";
 import type { PostgresConfig } from "../../../src/core/model/database/postgres.ts";
 import type { Notifier } from "../../../src/core/model/notification.ts";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";
-import type { DnsZone, EdgeServing, Region, Topology } from "../../../src/core/model/topology.ts";
+import type { DnsZone, EdgeServerSettings, Region, Topology } from "../../../src/core/model/topology.ts";
 import type { AffinityRules } from "../../../src/core/model/traffic/traffic.ts";
 import { votersOf } from "../../../src/core/model/voters.ts";
 import { classesArb, levelsArb } from "./degradation-arbitrary.ts";
@@ -92,7 +92,7 @@ function trafficArb(
 }
 
 /** Any part of it. */
-function servingArb(port: number): fc.Arbitrary<EdgeServing> {
+function servingArb(port: number): fc.Arbitrary<EdgeServerSettings> {
   const certificate = record({
     certFile: fc.constantFrom("/tls/a.crt", "/tls/b c.crt"),
     keyFile: fc.constant("/tls/a.key"),

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { compileTopology } from "../../../src/core/config/spec.ts";
-import { hookRole, singletonOrder } from "../../../src/core/machine/singletons/singletons.ts";
+import { hookRole, singletonAction } from "../../../src/core/machine/singletons/singletons.ts";
 import type { StoreRoute } from "../../../src/core/model/routing.ts";
 import { tcpRoutesAt } from "../../../src/core/model/topology.ts";
 import { unprotectedIn } from "../../../src/core/review/unprotected.ts";
@@ -121,6 +121,6 @@ test("singletons run and hooks say primary only beside a primary with a committe
     ["a standby in a failover", { ...standby, ...lease({ phase: "vacant" }) }, "stop", undefined],
   ] as const) {
     const facts = { ...leading, ...change } as unknown as Parameters<typeof hookRole>[0];
-    assert.deepEqual([singletonOrder(facts).kind, hookRole(facts)?.role], [order, role], why);
+    assert.deepEqual([singletonAction(facts).kind, hookRole(facts)?.role], [order, role], why);
   }
 });

@@ -12,10 +12,10 @@ import type {
   DnsZone,
   Edge,
   EdgeCertificates,
-  EdgeServing,
-  ForeignRouter,
+  EdgeServerSettings,
   Region,
   Service,
+  ThirdPartyRouter,
   Topology,
 } from "../../../src/core/model/topology.ts";
 import type { Levels, TrafficClass } from "../../../src/core/model/traffic/degradation.ts";
@@ -183,7 +183,7 @@ function edge({ name, region, http, admin, tcp, stateDir, ...serving }: Edge): s
   });
 }
 
-function router({ name, region, kind, http, stateDir }: ForeignRouter): string {
+function router({ name, region, kind, http, stateDir }: ThirdPartyRouter): string {
   return document("Router", name, { region, plane: { [kind]: { http: formatAddress(http), stateDir } } });
 }
 
@@ -276,7 +276,7 @@ function writePostgres(wishes: PostgresConfig): object {
   return Object.fromEntries(words.flatMap((word) => (wishes[word] ? [[word, wishes[word]]] : [])));
 }
 
-function writeServing({ tls, tcpTls, tcpReads, dns, ...rest }: EdgeServing): object {
+function writeServing({ tls, tcpTls, tcpReads, dns, ...rest }: EdgeServerSettings): object {
   return {
     ...rest,
     ...(tcpReads && {

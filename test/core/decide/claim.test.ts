@@ -27,7 +27,7 @@ function facts(more: Partial<ClaimFacts> = {}): ClaimFacts {
   return {
     lease,
     revision: 40,
-    basis: 40,
+    sealRevision: 40,
     dataStore,
     regions: topology.regions,
     mode: "auto",
@@ -39,7 +39,7 @@ function facts(more: Partial<ClaimFacts> = {}): ClaimFacts {
     fetchedWal: null,
     voters: [["west"], ["central"], ["east"]],
     overdue: new Set(),
-    rpoFrom: 0,
+    lossAllowedAt: 0,
     evidenceAt: 0,
     unsuited: new Set(),
     votes: new Set(["central", "east"]),
@@ -48,7 +48,7 @@ function facts(more: Partial<ClaimFacts> = {}): ClaimFacts {
     drained: new Set(),
     leaseEndedAt: 1000,
     now: 1000,
-    patienceMs: 2000,
+    candidateDelayMs: 2000,
     approval: null,
     ...more,
   };
@@ -64,10 +64,10 @@ function check(more: Partial<ClaimFacts>, expected: "claim" | RegExp): void {
   else {
     assert.ok(decision.kind === "hold", decision.because);
     assert.match(decision.because, expected);
-    // An action that the message suggests must also appear in `asks`.
+    // An action that the message suggests must also appear in `pendingDecision`.
     const offered = /--allow-data-loss/.test(decision.because) ? "loss" : undefined;
     const isAsked = /holdfast approve/.test(decision.because);
-    assert.equal(decision.asks?.kind, isAsked ? "approval" : offered, decision.because);
+    assert.equal(decision.pendingDecision?.kind, isAsked ? "approval" : offered, decision.because);
   }
 }
 
@@ -277,7 +277,7 @@ test("a rolled-back last primary claims only as an accepted data loss", () => {
 test("a claim states whether it may lose writes", () => {
   const losesWith = (more: Partial<ClaimFacts>) => {
     const decision = decideClaim(facts({ now: later, ...more }));
-    return decision.kind === "claim" ? decision.loses : decision.because;
+    return decision.kind === "claim" ? decision.dataLoss : decision.because;
   };
   assert.ok(dataStore);
   const asynchronous = { ...dataStore, replication: "asynchronous", rpoMs: 5000 } as const;
@@ -313,7 +313,7 @@ test("a suggestion to accept data loss names the hosts whose return would avoid 
   const reports = new Map([["pg-central", sealed(200, "c#1")]]);
   const awaits = (more: Partial<ClaimFacts>) => {
     const decision = decideClaim(facts({ reports, ...more }));
-    return decision.kind === "hold" ? decision.asks?.awaits : null;
+    return decision.kind === "hold" ? decision.pendingDecision?.awaits : null;
   };
   assert.deepEqual(awaits({ silent: new Set(["west", "east"]) }), ["west", "east"]);
   // The member runs, but has lost its data.

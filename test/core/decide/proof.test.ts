@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { prove, trustedCopies, withFetchedWal } from "../../../src/core/decide/proof.ts";
+import { prove, trustedMembers, withFetchedWal } from "../../../src/core/decide/proof.ts";
 import type { LeaseRecord, MemberReport } from "../../../src/core/model/record.ts";
 
 const names = ["a", "b", "c", "d", "e"];
@@ -77,7 +77,7 @@ test("PROOF-1 to PROOF-3: in random histories, every proven standby has every ac
           ];
         }),
       );
-      const copies = trustedCopies(record, 40, reports);
+      const copies = trustedMembers(record, 40, reports);
       members.forEach((member) => {
         if (prove(record, copies, member).kind !== "proven") return;
         proofs++;
@@ -93,7 +93,7 @@ test("PROOF-1 to PROOF-3: in random histories, every proven standby has every ac
 test("PROOF-2: the last primary is proven if it has the same incarnation and the published position", () => {
   const record = lease({ standbys: [copy("a")], position: 100 });
   const at = (position: number, incarnation = "p#1") =>
-    prove(record, trustedCopies(record, 40, new Map([["p", report(position, { incarnation })]])), "p").kind;
+    prove(record, trustedMembers(record, 40, new Map([["p", report(position, { incarnation })]])), "p").kind;
   assert.equal(at(100), "proven");
   assert.equal(at(5000), "proven");
   assert.equal(at(99), "unproven");
@@ -103,7 +103,7 @@ test("PROOF-2: the last primary is proven if it has the same incarnation and the
 test("PROOF-3: a seal counts only against the basis that it was made for", () => {
   const record = lease({ standbys: [copy("a")], position: 10 });
   const sealedAgainst = (basis: number) =>
-    trustedCopies(
+    trustedMembers(
       record,
       40,
       new Map([["a", report(20, { incarnation: "a#1", seal: { basis, position: 20 } })]]),
@@ -121,7 +121,7 @@ test("PROOF-4: after a clean shutdown a standby at the final position is proven,
     final: true,
   });
   const at = (position: number) =>
-    prove(record, trustedCopies(record, 40, new Map([["a", report(position, { incarnation: "a#1" })]])), "a")
+    prove(record, trustedMembers(record, 40, new Map([["a", report(position, { incarnation: "a#1" })]])), "a")
       .kind;
   assert.equal(at(100), "proven");
   assert.equal(at(99), "unproven");
@@ -130,7 +130,7 @@ test("PROOF-4: after a clean shutdown a standby at the final position is proven,
 test("PROOF-4: after a clean shutdown a running standby needs no seal, only the final position and its published incarnation", () => {
   const orderly = lease({ standbys: [copy("a")], position: 100, final: true });
   const unsealed = (more: Partial<MemberReport>, position = 100) =>
-    trustedCopies(
+    trustedMembers(
       orderly,
       40,
       new Map([["a", report(position, { incarnation: "a#1", seal: null, ...more })]]),
@@ -141,7 +141,7 @@ test("PROOF-4: after a clean shutdown a running standby needs no seal, only the 
   assert.deepEqual(unsealed({ incarnation: "a#2" }), []);
   const running = { ...orderly, durable: { ...orderly.durable, final: false } };
   assert.deepEqual(
-    trustedCopies(running, 40, new Map([["a", report(100, { incarnation: "a#1", seal: null })]])),
+    trustedMembers(running, 40, new Map([["a", report(100, { incarnation: "a#1", seal: null })]])),
     [],
   );
 });
@@ -151,7 +151,7 @@ test("PROOF-5: an asynchronous standby is proven only if it is published and has
   const at = (member: string, position: number) =>
     prove(
       record,
-      trustedCopies(record, 40, new Map([[member, report(position, { incarnation: `${member}#1` })]])),
+      trustedMembers(record, 40, new Map([[member, report(position, { incarnation: `${member}#1` })]])),
       member,
       true,
     ).kind;
@@ -168,7 +168,7 @@ test("a more advanced standby that cannot take over does not block a proof that 
     ["b", report(20, { incarnation: "b#1" })],
     ["c", report(90, { incarnation: "c#1" })],
   ]);
-  const copies = trustedCopies(record, 40, reports);
+  const copies = trustedMembers(record, 40, reports);
   assert.deepEqual(
     ["a", "b", "c"].map((member) => prove(record, copies, member).kind),
     ["unproven", "proven", "proven"],
@@ -187,7 +187,7 @@ test("PROOF-7: a standby that was rolled back below its flush position is no evi
       ["a", report(position, { incarnation: "a#1" })],
       ["b", report(97, { incarnation: "b#1" })],
     ]);
-    return prove(record, trustedCopies(record, 40, reports), "b").kind;
+    return prove(record, trustedMembers(record, 40, reports), "b").kind;
   };
   assert.equal(provenWith(50), "unproven");
   assert.equal(provenWith(95), "proven");
@@ -199,7 +199,7 @@ test("PROOF-8: fetching from the WAL copy proves a member, unless a missing stan
     ["wal", report(900, { incarnation: "wal#1" })],
     ["back", report(400, { incarnation: "back#1" })],
   ]);
-  const alone = trustedCopies(record, 40, reports);
+  const alone = trustedMembers(record, 40, reports);
   assert.equal(prove(record, alone, "back").kind, "unproven");
   const taken = (position: number) => withFetchedWal(alone, "back", { from: "wal", position });
   assert.equal(prove(record, taken(900), "back").kind, "proven");
@@ -215,7 +215,7 @@ test("PROOF-8: a rolled-back standby is no evidence, however much WAL it has fet
     ["wal", report(900, { incarnation: "wal#1" })],
     ["back", report(400, { incarnation: "back#1" })],
   ]);
-  const copies = withFetchedWal(trustedCopies(record, 40, reports), "back", { from: "wal", position: 900 });
+  const copies = withFetchedWal(trustedMembers(record, 40, reports), "back", { from: "wal", position: 900 });
   // A write at 950 may have been on it alone.
   assert.equal(prove(record, copies, "back").kind, "unproven");
 });

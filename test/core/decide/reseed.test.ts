@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decideReseed, type ReseedFacts } from "../../../src/core/decide/reseed.ts";
-import type { CopyRef, LeaseRecord, MemberReport, RequestRecord } from "../../../src/core/model/record.ts";
+import type { LeaseRecord, MemberRef, MemberReport, RequestRecord } from "../../../src/core/model/record.ts";
 import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
 import { committedLease } from "../parts/lease.ts";
 import { reportOn } from "../parts/member.ts";
@@ -18,7 +18,7 @@ const request = requestFor("reseed", "east");
 /** By default only pg-central is published. */
 const [central, east] = committedLease.durable.standbys;
 assert.ok(central && east);
-const leaseWith = (...standbys: readonly CopyRef[]): LeaseRecord => ({
+const leaseWith = (...standbys: readonly MemberRef[]): LeaseRecord => ({
   ...committedLease,
   durable: { ...committedLease.durable, standbys },
 });

@@ -71,7 +71,7 @@ function facts(
     reports: new Map(names.filter((name) => !gone.includes(name)).map((name) => [name, report(name)])),
     progress: { members, done, turn: null },
     canHandOver,
-    isSettled: true,
+    isWarmedUp: true,
   };
 }
 
@@ -80,24 +80,24 @@ const pendingConnections = (is: string, will: string) => [{ name: "max_connectio
 test("standbys come first, one after the other, and the primary hands over last", () => {
   const turns = [[], ["pg-central"], ["pg-central", "pg-east"]].map((done) => decideRestart(facts({ done })));
   assert.deepEqual(turns, [
-    { kind: "turn", turn: { member: "pg-central", how: "start" } },
-    { kind: "turn", turn: { member: "pg-east", how: "start" } },
-    { kind: "turn", turn: { member: "pg-west", how: "hand-over" } },
+    { kind: "restart", next: { member: "pg-central", how: "start" } },
+    { kind: "restart", next: { member: "pg-east", how: "start" } },
+    { kind: "restart", next: { member: "pg-west", how: "hand-over" } },
   ]);
   assert.deepEqual(decideRestart(facts({ done: names })), { kind: "finished" });
 });
 
 test("the primary restarts in place if no standby can take over", () => {
   assert.deepEqual(decideRestart(facts({ done: ["pg-central", "pg-east"], canHandOver: false })), {
-    kind: "turn",
-    turn: { member: "pg-west", how: "in-place" },
+    kind: "restart",
+    next: { member: "pg-west", how: "in-place" },
   });
 });
 
 test("lowering a coupled setting restarts the primary first and in place; raising one does not (RESTART-2)", () => {
   const first = (pending: readonly PendingSetting[]) => {
     const decision = decideRestart(facts({ pending: { "pg-west": pending } }));
-    return decision.kind === "turn" ? `${decision.turn.how} ${decision.turn.member}` : decision.kind;
+    return decision.kind === "restart" ? `${decision.next.how} ${decision.next.member}` : decision.kind;
   };
   assert.equal(first(pendingConnections("300", "100")), "in-place pg-west");
   assert.equal(first(pendingConnections("100", "300")), "start pg-central");
@@ -126,7 +126,7 @@ test("a restart that would break the commit quorum waits for a standby that may 
   assert.ok(gone.kind === "refuse");
   assert.match(gone.because, /because pg-east is out of reach/);
   // If the topology has no spare standby, writes pause briefly.
-  assert.equal(decideRestart(facts({ acknowledgements: 2 })).kind, "turn");
+  assert.equal(decideRestart(facts({ acknowledgements: 2 })).kind, "restart");
 });
 
 test("no member restarts while another standby is about to restart itself", () => {
@@ -149,10 +149,10 @@ test("the primary does not restart while a standby's coupled setting is below wh
       assert.match(decision.because, /pg-east has max_connections = 100, and needs 300/);
     }
   const raised = { "pg-west": [100, 300], "pg-central": [300, 300], "pg-east": [300, 100] } as const;
-  assert.equal(decideRestart(facts({ done, connections: raised })).kind, "turn");
+  assert.equal(decideRestart(facts({ done, connections: raised })).kind, "restart");
   // An older version does not report coupled settings.
   const { "pg-east": _, ...silent } = raised;
-  assert.equal(decideRestart(facts({ done, connections: silent })).kind, "turn");
+  assert.equal(decideRestart(facts({ done, connections: silent })).kind, "restart");
 });
 
 test("a standby restarts again if another member has since asked for a higher value (COUPLED-2)", () => {
@@ -160,11 +160,11 @@ test("a standby restarts again if another member has since asked for a higher va
   const connections = { "pg-west": [100, 100], "pg-central": [100, 300], "pg-east": [100, 100] } as const;
   const before = facts({ done, connections });
   const decision = decideRestart(before);
-  assert.deepEqual(decision, { kind: "turn", turn: { member: "pg-east", how: "start" } });
+  assert.deepEqual(decision, { kind: "restart", next: { member: "pg-east", how: "start" } });
   // Right after the restart, the report may still be stale.
-  assert.equal(decideRestart({ ...before, isSettled: false }).kind, "wait");
-  assert.ok(decision.kind === "turn" && before.progress);
-  const { turn } = decision;
+  assert.equal(decideRestart({ ...before, isWarmedUp: false }).kind, "wait");
+  assert.ok(decision.kind === "restart" && before.progress);
+  const { next: turn } = decision;
   const after = { members: [...names, "pg-east"], done: ["pg-central"], turn };
   assert.deepEqual(withMemberRestart(before.progress, turn), after);
   // A restart that is cancelled and assigned again counts once.
@@ -174,7 +174,7 @@ test("a standby restarts again if another member has since asked for a higher va
 test("an unreachable member is skipped, unless it was lost during its own restart (RESTART-4)", () => {
   const next = (done: readonly string[], gone: string) => {
     const decision = decideRestart(facts({ done, gone: [gone], acknowledgements: 0 }));
-    return decision.kind === "turn" ? decision.turn.member : decision.kind;
+    return decision.kind === "restart" ? decision.next.member : decision.kind;
   };
   assert.equal(next([], "pg-central"), "pg-east");
   assert.equal(next(["pg-east"], "pg-central"), "pg-west");
@@ -191,8 +191,8 @@ test("with one setting lowered and another raised, a standby's low value is rais
   const connections = { "pg-west": [100, 300], "pg-central": [300, 300], "pg-east": [100, 100] } as const;
   const first = (east: readonly [number, number]) =>
     decideRestart(facts({ pending, connections: { ...connections, "pg-east": east } }));
-  assert.deepEqual(first([100, 100]), { kind: "turn", turn: { member: "pg-central", how: "start" } });
-  assert.deepEqual(first([300, 100]), { kind: "turn", turn: { member: "pg-west", how: "in-place" } });
+  assert.deepEqual(first([100, 100]), { kind: "restart", next: { member: "pg-central", how: "start" } });
+  assert.deepEqual(first([300, 100]), { kind: "restart", next: { member: "pg-west", how: "in-place" } });
 });
 
 test("a standby starts with the highest value that any other member currently wants (COUPLED-1)", () => {
@@ -212,7 +212,7 @@ test("a restarted standby outside the commit quorum is ready once it streams", (
     lease: { ...lease, durable } as unknown as LeaseRecord,
   };
   assert.equal(decideRestart(after).kind, "wait");
-  assert.equal(decideRestart({ ...after, spares: ["pg-central"] }).kind, "turn");
+  assert.equal(decideRestart({ ...after, spareStandbys: ["pg-central"] }).kind, "restart");
 });
 
 test("RESTART-1: a follower does not stand in for the standby that commits wait for", () => {

@@ -10,7 +10,7 @@ import {
   withDelay,
 } from "../../../src/core/lease/fit.ts";
 import { fittedLeaseMsToWrite, holderDeadlines, inForce } from "../../../src/core/lease/lease.ts";
-import { fittedTo, leaseProfiles, shortestFittedMs } from "../../../src/core/model/profile.ts";
+import { leaseProfiles, profileForLease, shortestFittedMs } from "../../../src/core/model/profile.ts";
 
 const { balanced, fitted } = leaseProfiles;
 const hour = 3_600_000;
@@ -29,7 +29,7 @@ test("FIT-1, FIT-4: four times the longest delay and six times the last hour's f
   fc.assert(
     fc.property(fc.array(fc.nat(900), { minLength: 1 }), (hours) => {
       const { leaseMs } = fit(after(...hours));
-      const { freezeMs, renewMs } = fittedTo(leaseMs);
+      const { freezeMs, renewMs } = profileForLease(leaseMs);
       const neededMs = Math.max(4 * Math.max(...hours), 6 * (hours.at(-1) as number));
       assert.ok(Math.min(neededMs, fitted.freezeMs - fitted.renewMs) <= freezeMs - renewMs + 1e-6);
       assert.ok(shortestFittedMs <= leaseMs && leaseMs <= balanced.leaseMs);
@@ -56,8 +56,14 @@ test("LEASE-9: whatever the length wanted next, no deadline of a guard goes back
   const span = fc.double({ min: 0, max: 10_000, noNaN: true });
   fc.assert(
     fc.property(span, span, span, (beforeMs, wantedMs, sinceMs) => {
-      const before = { leaseMs: fittedTo(beforeMs).leaseMs };
-      const leaseMs = fittedLeaseMsToWrite(before, "committed", fitted, fittedTo(wantedMs).leaseMs, sinceMs);
+      const before = { leaseMs: profileForLease(beforeMs).leaseMs };
+      const leaseMs = fittedLeaseMsToWrite(
+        before,
+        "committed",
+        fitted,
+        profileForLease(wantedMs).leaseMs,
+        sinceMs,
+      );
       const held = holderDeadlines(0, inForce(before, fitted));
       const next = holderDeadlines(sinceMs, inForce({ leaseMs }, fitted));
       assert.ok(held.freezeAt <= next.freezeAt + 1e-6 && held.stopAt <= next.stopAt + 1e-6);

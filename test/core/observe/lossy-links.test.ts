@@ -1,7 +1,7 @@
 /** Which packet loss counts against a host. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { chanceFrom } from "../../../src/core/model/primitives/random.ts";
+import { seededRandom } from "../../../src/core/model/primitives/random.ts";
 import { beaconPauseMs, measureLink, recordBeacon } from "../../../src/core/observe/links.ts";
 import { noLoss, observeLoss } from "../../../src/core/observe/lossy-links.ts";
 import { topology } from "../traffic/tables.ts";
@@ -48,7 +48,7 @@ test("only lasting loss on all of its links, and on no others, counts against a 
 
 /** What the beacons measure if each link of west loses `share` of them at random. */
 function randomLoss(seed: number, share: number): Parameters<typeof verdictAt>[0] {
-  const chance = chanceFrom(seed, "loss");
+  const chance = seededRandom(seed, "loss");
   const beacon = { boot: "", number: 0, at: 0, roundTripMs: null };
   const names = ["west central", "west east", "central west", "east west"];
   const traces = new Map(names.map((name) => [name, recordBeacon(null, beacon)]));

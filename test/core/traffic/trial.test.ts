@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { RoutingTable } from "../../../src/core/model/routing.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
-import type { Trial } from "../../../src/core/model/traffic/drain.ts";
+import type { CanaryRelease } from "../../../src/core/model/traffic/drain.ts";
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import type { RoutingFacts } from "../../../src/core/traffic/compile.ts";
 import { type ArrangeRules, arrange, defaultArrangeRules, draw } from "../../../src/core/traffic/levels.ts";
@@ -16,10 +16,10 @@ const two: Topology = {
   ...topology,
   services: topology.services.map((one) => (one.name === "orders" ? { ...one, versions } : one)),
 };
-const trial = (percent: number, version = "2"): Trial => ({
+const trial = (percent: number, version = "2"): CanaryRelease => ({
   ...{ region: "west", service: "orders", percent, number: 4, version },
 });
-const tableWith = (trials: readonly Trial[], more: Partial<RoutingFacts> = {}) =>
+const tableWith = (trials: readonly CanaryRelease[], more: Partial<RoutingFacts> = {}) =>
   compile({ topology: two, previous: compile({ topology: two }), facts: { ...facts, ...more, trials } });
 
 /** Of 1000 requests at an edge of `ownRegion`: how many go to each address. */

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import type { Client } from "pg";
 import { EdgeGate } from "../../../src/adapters/edge/edge-gate.ts";
-import type { MoveTerms } from "../../../src/core/model/session.ts";
+import type { SessionMoveSettings } from "../../../src/core/model/session.ts";
 import type { Address } from "../../../src/core/model/topology.ts";
 import type { EdgeConfig } from "../../../src/edge/config.ts";
 import { type EdgeHere, edgeConfig, type Folder, folder, startHere, until } from "./edges.ts";
@@ -57,7 +57,7 @@ export class SqlWorld {
     await this.open();
   }
 
-  async terms(): Promise<MoveTerms> {
+  async terms(): Promise<SessionMoveSettings> {
     const { rows } = await this.observer.query(
       "select rolname, split_part(split_part(rolpassword, '$', 3), ':', 1) as key from pg_authid where rolcanlogin",
     );

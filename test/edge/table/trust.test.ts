@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import type { SignedTrust, TrustNotice } from "../../../src/core/model/secrets.ts";
+import type { SignedTrust, TrustedCredentials } from "../../../src/core/model/secrets.ts";
 import { Trust } from "../../../src/edge/table/trust.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-trust-"));
@@ -27,7 +27,7 @@ const given = { token: "the token of before", keys: { old: old.spki } };
 const sum = (token: string) => createHash("sha256").update(token).digest("hex");
 
 function noticeBy(key: Key, number: number, tokens: readonly string[], keys: readonly Key[]): SignedTrust {
-  const notice: TrustNotice = {
+  const notice: TrustedCredentials = {
     number,
     tokens: tokens.map(sum),
     keys: Object.fromEntries(keys.map(({ id, spki }) => [id, spki])),

@@ -6,9 +6,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { createGuard } from "../../../src/agent/api/guard.ts";
 import {
-  type GuardedAct,
+  type GuardedAction,
   type Guardrail,
-  guardedActs,
+  guardedActions,
   type Refusal,
 } from "../../../src/core/model/access/guardrail.ts";
 import type { Run } from "../../../src/core/model/run.ts";
@@ -116,7 +116,7 @@ const said = { by: "x", why: "a test" };
 const submitted = (kind: string) =>
   ["POST", "/v1/requests", { ...said, kind, dataStore: storeName, toRegion: "central" }] as const;
 /** Each guarded act as a client asks for it. */
-const asked: Readonly<Record<GuardedAct, readonly [method: string, path: string, body: object]>> = {
+const asked: Readonly<Record<GuardedAction, readonly [method: string, path: string, body: object]>> = {
   switchover: submitted("switchover"),
   failback: submitted("failback"),
   restart: submitted("restart"),
@@ -150,10 +150,10 @@ const free = [
   ["PUT", "/v1/levels/orders", { ...said, level: 0 }],
   ["POST", "/v1/topology", { ...said, act: "take-back", number: 1 }],
 ] as const;
-const forbidding: Readonly<Record<string, readonly [Refusal, readonly GuardedAct[]]>> = {
-  "second-person": [{ kind: "always" }, guardedActs],
-  "frozen-week": [{ kind: "between", from: "1969-12-20", until: "1970-01-02" }, guardedActs],
-  "two-left": [{ kind: "fewerRegions", than: 3 }, guardedActs],
+const forbidding: Readonly<Record<string, readonly [Refusal, readonly GuardedAction[]]>> = {
+  "second-person": [{ kind: "always" }, guardedActions],
+  "frozen-week": [{ kind: "between", from: "1969-12-20", until: "1970-01-02" }, guardedActions],
+  "two-left": [{ kind: "fewerRegions", than: 3 }, guardedActions],
   "in-the-eu": [{ kind: "outside", jurisdictions: ["elsewhere"] }, ["switchover", "failback"]],
 };
 
@@ -176,7 +176,7 @@ test("the API refuses each act that a guardrail forbids by the guardrail's name,
         return isNamed;
       };
       const refused: string[] = [];
-      for (const act of guardedActs) if (await isRefused(asked[act])) refused.push(act);
+      for (const act of guardedActions) if (await isRefused(asked[act])) refused.push(act);
       for (const one of free) assert.equal(await isRefused(one), false, `${name} ${JSON.stringify(one)}`);
       table[name] = refused;
     }

@@ -65,7 +65,7 @@ test("updated standbys restart first, then the primary in place, and no other me
   };
   const after = (...done: string[]) =>
     decideRestart({ ...facts, progress: { members: done, done, turn: null } });
-  assert.deepEqual(after(), { kind: "turn", turn: { member: "pg-east", how: "start" } });
-  assert.deepEqual(after("pg-east"), { kind: "turn", turn: { member: "pg-west", how: "in-place" } });
+  assert.deepEqual(after(), { kind: "restart", next: { member: "pg-east", how: "start" } });
+  assert.deepEqual(after("pg-east"), { kind: "restart", next: { member: "pg-west", how: "in-place" } });
   assert.deepEqual(after("pg-east", "pg-west"), { kind: "finished" });
 });

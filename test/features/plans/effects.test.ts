@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import type { PlanStep, StepAct } from "../../../src/core/model/plan.ts";
+import type { PlanStep, StepAction } from "../../../src/core/model/plan.ts";
 import type { Run } from "../../../src/core/model/run.ts";
 import { undeclaredReason } from "../../../src/features/plans/decisions/declared.ts";
 import { describeStep } from "../../../src/features/plans/decisions/step-description.ts";
@@ -52,7 +52,7 @@ test("an answer without an end is cut off, and a password in an address is shown
   });
   assert.equal((await readResponseText({ body: endless })).length, 1_000_000);
   assert.equal(await readResponseText({ body: null }), "");
-  const request: StepAct = {
+  const request: StepAction = {
     kind: "request",
     ...{
       url: "https://ops:pa%40ss@pay.example.com/moved?a=b@c",
@@ -67,7 +67,7 @@ test("an answer without an end is cut off, and a password in an address is shown
 });
 
 test("a step may take a month", async () => {
-  const act: StepAct = { kind: "command", run: "copy", region: null, repeatable: false };
+  const act: StepAction = { kind: "command", run: "copy", region: null, repeatable: false };
   const slowly = async (_name: string, _told: object, signal: AbortSignal) => {
     await new Promise((resolve) => setTimeout(resolve, 20));
     return { kind: signal.aborted ? "failed" : "done", because: "" };

@@ -23,7 +23,7 @@ function after(
       password: make,
       token: make,
       signingKey: make,
-      publicHalf: (key: string) => `half of ${key}`,
+      publicKeyOf: (key: string) => `half of ${key}`,
       authority: make,
       certificateOf: (authority: string) => `certificate of ${authority}`,
     };

@@ -13,7 +13,7 @@ import {
   openSingletons,
   systemClock,
 } from "../../../src/adapters/adapters.ts";
-import type { HookRole, SingletonOrder } from "../../../src/core/machine/singletons/singletons.ts";
+import type { HookRole, SingletonAction } from "../../../src/core/machine/singletons/singletons.ts";
 import { createHook } from "../../../src/features/singletons/hooks.ts";
 import { createSupervisor, type SupervisorOptions } from "../../../src/features/singletons/supervisor.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
@@ -38,7 +38,7 @@ function newHost(t: TestContext, script: string) {
   });
   const lines = (file: string) =>
     existsSync(join(root, file)) ? readFileSync(join(root, file), "utf8").split("\n").filter(Boolean) : [];
-  const state = { order: { kind: "run", epoch: 7 } as SingletonOrder, now: 0 };
+  const state = { order: { kind: "run", epoch: 7 } as SingletonAction, now: 0 };
   const commands = openHostCommands(commandsFile);
   const common = {
     variables: {},

@@ -19,7 +19,7 @@ import { drainsOf } from "../../../src/core/machine/drains.ts";
 import { type AgentState, initialState } from "../../../src/core/machine/state.ts";
 import { alertJson } from "../../../src/core/model/diagnostic-json.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
-import { wholeDrain } from "../../../src/core/model/status.ts";
+import { fullDrain } from "../../../src/core/model/status.ts";
 import type { DrainRecord } from "../../../src/core/model/traffic/drain.ts";
 import type { RequestSample, ServiceTraffic } from "../../../src/core/model/traffic/traffic-failover.ts";
 import { trafficConditions } from "../../../src/core/review/conditions/traffic.ts";
@@ -183,7 +183,7 @@ async function deployment(fields = "", mode = "auto") {
         { store, clock },
         state,
         "west",
-        { ...wholeDrain, service: "web", percent, by: "operator" },
+        { ...fullDrain, service: "web", percent, by: "operator" },
         soon(),
       );
       await follow();

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { openStore } from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { ordersKept } from "../../../src/core/model/order.ts";
+import { orderHistoryMax } from "../../../src/core/model/order.ts";
 import {
   degradationsOf,
   type LevelRecord,
@@ -112,7 +112,7 @@ test("many at once are all taken, one after the other, and the record stays smal
   }
   const { record } = await stands(place.store);
   assert.equal(record.order.number, 60);
-  assert.equal(record.before.length, ordersKept);
+  assert.equal(record.before.length, orderHistoryMax);
   assert.ok(record.before.every(({ ended }) => ended !== null));
 });
 

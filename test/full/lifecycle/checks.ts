@@ -1,7 +1,7 @@
 /** What must hold after every step and halfway through it. The evidence comes from clients, PostgreSQL and the hosts' disks. */
 import assert from "node:assert/strict";
 import { globSync, statSync } from "node:fs";
-import { copiesOf, hostViews, type StatusView } from "../../../src/core/model/status.ts";
+import { hostViews, memberAndWalCopyViews, type StatusView } from "../../../src/core/model/status.ts";
 import type { Host } from "./host.ts";
 import { queryMember, type Site, secrets } from "./site.ts";
 import { within } from "./within.ts";
@@ -114,7 +114,7 @@ function checkStatus(site: Site, status: StatusView, primary: Member): void {
       alive: hostViews(status)
         .flatMap(({ name, agentAlive }) => (agentAlive ? name : []))
         .sort(),
-      streaming: copiesOf(store)
+      streaming: memberAndWalCopyViews(store)
         .flatMap(({ name, streaming }) => (streaming ? name : []))
         .sort(),
       synchronous: store.durable.standbys.toSorted(),

@@ -1,14 +1,14 @@
 /** What chaos draws: the same from the same seed, every kind in time, and each with an end. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { chanceFrom } from "../../../src/core/model/primitives/random.ts";
+import { seededRandom } from "../../../src/core/model/primitives/random.ts";
 import { drawRound } from "../../../src/lab/scenarios/chaos.ts";
 
 const topology = { profile: "balanced", witness: false, replication: "synchronous", rpo: 1000 } as const;
 const links = { delay: 0, jitter: 0, lossPercent: 0, rateMbit: 0 };
 
 function rounds(seed: number, count: number) {
-  const chance = chanceFrom(seed, "faults");
+  const chance = seededRandom(seed, "faults");
   return Array.from({ length: count }, (_, n) => drawRound(chance, n + 1, topology, links));
 }
 
@@ -56,7 +56,7 @@ test("of two faults of the network the second ends no earlier than the first, wh
 });
 
 test("an installed lab also loses whole regions and its witness, and no fault aims at a process that its host may lack", () => {
-  const chance = chanceFrom(1, "faults");
+  const chance = seededRandom(1, "faults");
   const faults = Array.from(
     { length: 1000 },
     (_, n) => drawRound(chance, n, topology, links, true).faults,

@@ -8,7 +8,7 @@
  */
 import type { Step } from "../../../core/active-active/definition.ts";
 import { perTick } from "../../../core/active-active/version.ts";
-import { sharingRole } from "../../../core/model/database/postgres.ts";
+import { activeActiveRole } from "../../../core/model/database/postgres.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import type { Change } from "./run-steps.ts";
 import { keyOf, type Query, type SharedTable, schema, stateColumn } from "./shared-table.ts";
@@ -29,8 +29,8 @@ export const alterationSetupSql = `
     number bigint generated always as identity
   );
   alter table ${list} add column if not exists details jsonb;
-  revoke insert, update, delete on ${list} from ${sharingRole};
-  grant select on ${list} to ${sharingRole};
+  revoke insert, update, delete on ${list} from ${activeActiveRole};
+  grant select on ${list} to ${activeActiveRole};
   create or replace function ${schema}.add_alteration(known text, ordered text, about jsonb) returns void
     language plpgsql set search_path = pg_catalog, pg_temp as ${quoteBody(`begin
       -- So that they are committed in the order of their numbers.
@@ -132,5 +132,5 @@ function keepUnseen(
       where num_nulls(r.${quoteIdentifier(column)}) = 0 and unseen.version / ${perTick} >= ${Number(since)} on conflict do nothing;
     end if;`;
   const body = `begin lock ${table.sql}; ${columns.map(keep).join("")} end`;
-  return [{ role: sharingRole, sql: `do ${quoteBody(body)}` }];
+  return [{ role: activeActiveRole, sql: `do ${quoteBody(body)}` }];
 }

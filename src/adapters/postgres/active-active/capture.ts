@@ -9,7 +9,7 @@
  */
 import { defaultPart } from "../../../core/active-active/rule.ts";
 import { perTick } from "../../../core/active-active/version.ts";
-import { sharingRole } from "../../../core/model/database/postgres.ts";
+import { activeActiveRole } from "../../../core/model/database/postgres.ts";
 import { requireOwnedBySuperuser } from "../server/own-schema.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import { alterationSetupSql } from "./alterations.ts";
@@ -117,7 +117,7 @@ export const captureSetupSql = `
   ${alterationSetupSql}
   create or replace function ${schema}.age_ms() returns double precision language sql volatile security definer set search_path = pg_catalog, pg_temp as
     ${quoteBody(` select greatest(0, 1000 * (extract(epoch from clock_timestamp()) - min(extract(epoch from whole))))::double precision from ${schema}.sources `)};
-  alter function ${schema}.age_ms() owner to ${sharingRole};
+  alter function ${schema}.age_ms() owner to ${activeActiveRole};
   create or replace function ${schema}.tick() returns bigint language sql volatile as
     ${quoteBody(` select ((date_part('epoch', clock_timestamp()) - 1577836800) * 100000)::bigint `)};
   create or replace function ${schema}.seen(seen jsonb, version bigint) returns jsonb language sql immutable as
@@ -208,7 +208,7 @@ export function captureOf(table: SharedTable, region: number, name: string): str
   const counters = columnsOfKind(table, "counter").map(({ name }) => quoteText(name));
   const trigger = (does: string, when: string, rows: string, runs = "") => `
     create or replace trigger ${own(triggerFor(does))} ${when} on ${table.sql} ${rows}
-      when (current_user <> '${sharingRole}') execute function ${runs};
+      when (current_user <> '${activeActiveRole}') execute function ${runs};
     alter table ${table.sql} enable always trigger ${own(triggerFor(does))};`;
   // Who may run them could let them take rows of another table for rows of this one.
   const closed = [stamp, changed, removed, emptied].map((one) => `${one}()`);
@@ -267,7 +267,7 @@ export function captureOf(table: SharedTable, region: number, name: string): str
         perform ${schema}.refuse(${quoteText(table.name)}, 'TRUNCATE needs the isolation level READ COMMITTED', 'Use DELETE, or that isolation level.');
       end if;${remove(table.sql)} end `)};
   revoke execute on function ${list(closed)} from public;
-  ${joiners.map((one) => `alter function ${one} owner to ${sharingRole};`).join("\n  ")}
+  ${joiners.map((one) => `alter function ${one} owner to ${activeActiveRole};`).join("\n  ")}
   ${grantTable(table)}
   ${beginOutbox(table)}
   ${trigger("stamp", "before insert or update", "for each row", `${stamp}(${list(counters)})`)}
@@ -300,7 +300,7 @@ const triggers = ["stamp", "inserted", "updated", "removed", "emptied"];
 /** Its changes are no longer taken. The column stays, with what rows have seen. */
 export const releaseOf = ({ name, sql }: SharedTable) =>
   `delete from ${schema}.definitions where name = ${quoteText(name)}; ${recordRelease(name)};
-  ${triggers.map((does) => `drop trigger if exists ${own(triggerFor(does))} on ${sql}`).join("; ")}; revoke all on ${sql} from ${sharingRole}`;
+  ${triggers.map((does) => `drop trigger if exists ${own(triggerFor(does))} on ${sql}`).join("; ")}; revoke all on ${sql} from ${activeActiveRole}`;
 
 /**
  * What single columns need besides the version of the row, as `core/active-active/write.ts` has it. While a column was just dropped or renamed,

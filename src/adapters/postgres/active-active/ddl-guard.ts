@@ -8,7 +8,7 @@
  * - Every other change is added to `alterations.ts` as statements that may run again.
  * - With `session_replication_role = replica`, which only a superuser can set, a change stays in its region.
  */
-import { sharingRole } from "../../../core/model/database/postgres.ts";
+import { activeActiveRole } from "../../../core/model/database/postgres.ts";
 import { quoteBody, quoteText } from "../server/quote.ts";
 import { verbatimSetting } from "./alterations.ts";
 import { definitionOf, firstOwnRank, tolerating } from "./definition.ts";
@@ -294,8 +294,8 @@ export const guardSetupSql = `
     rewrite integer not null default 0,
     owes_constraints boolean not null default false
   );
-  revoke insert, update, delete on ${definitions} from ${sharingRole};
-  grant select on ${definitions} to ${sharingRole};
+  revoke insert, update, delete on ${definitions} from ${activeActiveRole};
+  grant select on ${definitions} to ${activeActiveRole};
   create or replace function ${schema}.refuse(tab text, reason text, hint text) returns void language plpgsql as ${quoteBody(`begin
     raise exception 'table % is replicated to other regions: %', tab, reason using errcode = 'feature_not_supported', hint = hint;
   end`)};

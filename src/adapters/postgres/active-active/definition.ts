@@ -5,7 +5,7 @@
  * differ. They include the schemas, extensions, types, collations and functions that PostgreSQL records as the table's dependencies.
  * The query needs `search_path = pg_catalog`, so that every other name is qualified.
  */
-import { sharingRole } from "../../../core/model/database/postgres.ts";
+import { activeActiveRole } from "../../../core/model/database/postgres.ts";
 import { quoteText } from "../server/quote.ts";
 import { schema } from "./shared-table.ts";
 
@@ -35,7 +35,7 @@ const ownedHere = (catalog: string, owner: string, find: string, name: string) =
 const revokeAll = (kind: string, name: string, grantees: string) =>
   `format('do %L', format(${quoteText(
     `declare who text; begin for who in select distinct ${roleName("grantee")} from (${grantees}) g
-      where grantee <> owner and pg_get_userbyid(grantee) <> '${sharingRole}'
+      where grantee <> owner and pg_get_userbyid(grantee) <> '${activeActiveRole}'
       loop execute format('revoke all on ${kind} %%s from %%s cascade', %1$L, who); end loop; end`,
   )}, ${name}))`;
 const tableGrantees = `select relowner as owner, (aclexplode(acl)).grantee from pg_class c,
@@ -46,7 +46,7 @@ const grants = (entries: string, on: string, owner: string) => `(
   select string_agg(one, ';' order by one collate "C") from (
     select distinct format('grant %s%s on %s to %s%s', privilege_type, columns, ${on}, ${roleName("grantee")},
       case when is_grantable then ' with grant option' end) as one
-    from (${entries}) e where grantee <> ${owner} and pg_get_userbyid(grantee) <> '${sharingRole}') each)`;
+    from (${entries}) e where grantee <> ${owner} and pg_get_userbyid(grantee) <> '${activeActiveRole}') each)`;
 
 interface Select {
   readonly kind: string;
@@ -82,7 +82,7 @@ const dependencies: readonly Select[] = [
     name: `format('%I for %s', s.nspname, ${roleName("g.grantee")})`,
     make: `format('grant usage on schema %I to %s', s.nspname, ${roleName("g.grantee")})`,
     from: `${dependency("pg_namespace", "s")}, lateral (select distinct grantee from aclexplode(s.nspacl) where privilege_type = 'USAGE') g
-      where s.nspname not in ('public', 'pg_catalog', '${schema}') and g.grantee <> s.nspowner and pg_get_userbyid(g.grantee) <> '${sharingRole}'`,
+      where s.nspname not in ('public', 'pg_catalog', '${schema}') and g.grantee <> s.nspowner and pg_get_userbyid(g.grantee) <> '${activeActiveRole}'`,
   },
   {
     ...{ kind: "extension", name: "quote_ident(x.extname)", rank: 2, position: "-n.depth" },

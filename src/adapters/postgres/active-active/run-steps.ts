@@ -8,7 +8,7 @@
  */
 import { randomUUID } from "node:crypto";
 import type { Step } from "../../../core/active-active/definition.ts";
-import { sharingRole } from "../../../core/model/database/postgres.ts";
+import { activeActiveRole } from "../../../core/model/database/postgres.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import type { Session } from "../server/session.ts";
@@ -42,7 +42,7 @@ export async function runSteps(admin: Query, session: Session, { table, before, 
   await admin(
     `create function ${name} returns void language plpgsql ${asDefiner} as ${quoteBody(body)};
       revoke execute on function ${name} from public;
-      grant execute on function ${name} to ${sharingRole}`,
+      grant execute on function ${name} to ${activeActiveRole}`,
     [],
   );
   try {
@@ -59,7 +59,7 @@ function statementsOf(table: string, { role, sql, isConstraint, isVerbatim }: St
   const create = `create function ${name} returns void language plpgsql ${isVerbatim ? ownerFunctionOptions : asDefiner}
     ${isVerbatim ? "" : "set check_function_bodies = off"} as ${quoteBody(`begin execute ${quoteText(sql)}; end`)}`;
   // An index needs the right to create in the table's schema, which an owner who was given the table may lack.
-  const mayLend = role !== sharingRole && !isVerbatim;
+  const mayLend = role !== activeActiveRole && !isVerbatim;
   const run = `
     execute ${quoteText(create)};
     alter function ${name} owner to ${owner};

@@ -7,7 +7,7 @@ import {
   membersOfPart,
   writersOf,
 } from "../../../core/model/database/active-active.ts";
-import { sharingRole } from "../../../core/model/database/postgres.ts";
+import { activeActiveRole } from "../../../core/model/database/postgres.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -115,7 +115,7 @@ export class SharedTables {
           region: writer.region,
           ways: membersOfPart(writer, all).map(({ address }) => ({
             ...address,
-            user: sharingRole,
+            user: activeActiveRole,
             password,
             database,
           })),

@@ -4,7 +4,7 @@
  * Received WAL is durable, and the standby can acknowledge it. But the startup process must replay WAL before the standby can
  * be sealed, promoted or given a new upstream, and it does nothing else while a query, a pause or an apply delay blocks it.
  */
-import { coupledNames } from "../../../core/model/database/postgres.ts";
+import { hotStandbySettingNames } from "../../../core/model/database/postgres.ts";
 import type { ReplayLag } from "../../../core/model/record.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { psqlInstruction } from "../server/checks/psql-command.ts";
@@ -49,7 +49,7 @@ const replayBlockersQuery: Prepared = {
   select pg_is_in_recovery() as standby, s.pid as startup, s.wait_event as waits,
     case when pg_is_in_recovery() then pg_get_wal_replay_pause_state() end as pause,
     current_setting('recovery_min_apply_delay') as delay, current_setting('restore_command') <> '' as restores,
-    json_build_object(${coupledNames.map((name) => `'${name}', current_setting('${name}')::int`).join(", ")}) as coupled,
+    json_build_object(${hotStandbySettingNames.map((name) => `'${name}', current_setting('${name}')::int`).join(", ")}) as coupled,
     (select json_agg(reader) from (
        select a.pid, a.usename as "user", a.application_name as name, host(a.client_addr) as client,
               to_char(a.xact_start at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"') as since, left(a.query, 500) as query

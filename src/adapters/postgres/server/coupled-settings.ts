@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
-import { coupledNames } from "../../../core/model/database/postgres.ts";
+import { hotStandbySettingNames } from "../../../core/model/database/postgres.ts";
 
-export type CoupledSettings = Readonly<Record<(typeof coupledNames)[number], number>>;
+export type CoupledSettings = Readonly<Record<(typeof hotStandbySettingNames)[number], number>>;
 
 /** PostgreSQL's defaults. */
 const defaultsOf = (major: number): CoupledSettings => ({
@@ -44,7 +44,10 @@ export function maxSettings(
   base: CoupledSettings | null,
   minimums: Readonly<Record<string, number>> = {},
 ): CoupledSettings {
-  const values = coupledNames.map((name) => [name, Math.max(base?.[name] ?? 0, minimums[name] ?? 0)]);
+  const values = hotStandbySettingNames.map((name) => [
+    name,
+    Math.max(base?.[name] ?? 0, minimums[name] ?? 0),
+  ]);
   return Object.fromEntries(values) as CoupledSettings;
 }
 
@@ -59,7 +62,7 @@ export function findLowSettings(
   needed: CoupledSettings | null,
 ): readonly LowSetting[] {
   if (needed === null) return [];
-  return coupledNames
+  return hotStandbySettingNames
     .filter((name) => current[name] < needed[name])
     .map((name) => ({ name, current: current[name], needed: needed[name] }));
 }
@@ -70,7 +73,7 @@ export function configuredSettings(
   major: number,
 ): CoupledSettings {
   const defaults = defaultsOf(major);
-  const values = coupledNames.map((name) => {
+  const values = hotStandbySettingNames.map((name) => {
     const configured = Number(settings[name] ?? "");
     return [
       name,

@@ -10,7 +10,7 @@ import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from "no
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { sharingRole } from "../../../core/model/database/postgres.ts";
+import { activeActiveRole } from "../../../core/model/database/postgres.ts";
 import { type MemberLogins, secondLoginOf } from "../../../core/model/secrets.ts";
 import type { RoleKeys } from "../../../core/model/session.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "./quote.ts";
@@ -82,7 +82,7 @@ export async function renewPasswords(server: Server): Promise<void> {
   const roles = {
     holdfast: secrets.admin,
     replicator: secrets.replicator,
-    [sharingRole]: secrets.replicator,
+    [activeActiveRole]: secrets.replicator,
     ...Object.fromEntries(logins),
   };
   if (appRole !== null && logins.length > 1) {

@@ -5,8 +5,8 @@ import { failureScopes, hostOf } from "../../model/hosts.ts";
 import type { HostName, MemberName } from "../../model/id.ts";
 import { groupBy } from "../../model/primitives/group-by.ts";
 import { costText, hasMultiHostRegion, standbyRole } from "../../model/survival.ts";
-import type { DataStore, Member, Placed, Topology } from "../../model/topology.ts";
-import { copiesIn } from "../../model/topology.ts";
+import type { DataStore, HostLocation, Member, Topology } from "../../model/topology.ts";
+import { membersAndWalCopy } from "../../model/topology.ts";
 import { electorateOf, isVoteQuorum } from "../../model/voters.ts";
 import { finding } from "./finding.ts";
 import { type Assumptions, recoveryFrom } from "./recovery.ts";
@@ -59,13 +59,14 @@ export function hostLossFindings(
 }
 
 function outcomeOf(topology: Topology, store: DataStore, primary: Member, lost: readonly HostName[]) {
-  const isLeft = (copy: Placed) => !lost.includes(hostOf(copy));
+  const isLeft = (copy: HostLocation) => !lost.includes(hostOf(copy));
   const heirs = store.members.filter((member) => member.promotable && isLeft(member));
   if (heirs.length === 0 || !isVoteQuorum(electorateOf(topology), (host) => !lost.includes(host)))
     return { heir: null, lossMaxMs: 0 };
   const isAwaited = ({ name }: { name: MemberName }) =>
     standbyRole(topology, store, primary.name, name) !== "follows";
-  const isLossless = store.replication === "synchronous" && copiesIn(store).filter(isLeft).some(isAwaited);
+  const isLossless =
+    store.replication === "synchronous" && membersAndWalCopy(store).filter(isLeft).some(isAwaited);
   return {
     heir: heirs.some(({ region }) => region === primary.region) ? "a neighbour" : "another region",
     lossMaxMs: isLossless ? 0 : store.rpoMs,

@@ -6,7 +6,7 @@ import { hostOf, hostsOf } from "../../model/hosts.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { inspectEveryMs, leaseProfiles, type ProfileName } from "../../model/profile.ts";
 import { hasMultiHostRegion, standbyRole } from "../../model/survival.ts";
-import { copiesIn, type DataStore, type Service, type Topology } from "../../model/topology.ts";
+import { type DataStore, membersAndWalCopy, type Service, type Topology } from "../../model/topology.ts";
 import { hasAgent, majorityOf, votingRegions } from "../../model/voters.ts";
 import { hostKey, parseOrigin } from "../decoding/units.ts";
 import { dnsFindings } from "./dns-losses.ts";
@@ -163,7 +163,7 @@ function publishing(store: DataStore, { roundTripMs }: Assumptions): readonly Di
 
 function redundancy(topology: Topology, store: DataStore): readonly Diagnostic[] {
   const subject = `DataStore/${store.name}`;
-  const others = copiesIn(store)
+  const others = membersAndWalCopy(store)
     .slice(1)
     .filter(
       ({ name }) =>

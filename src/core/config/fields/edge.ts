@@ -1,5 +1,5 @@
 /** How an edge serves requests: the fields, and what they compile to. A field that is absent leaves the edge its own default. */
-import type { EdgeServing } from "../../model/topology.ts";
+import type { EdgeServerSettings } from "../../model/topology.ts";
 import { byDefault, choice, list, map, object, optional, required, type ValueOf } from "../decoding/shape.ts";
 import { absolutePath } from "../decoding/units.ts";
 import { assembleEdgeDns, edgeDns } from "./dns-zone.ts";
@@ -135,7 +135,7 @@ type Spec = ValueOf<typeof serving>;
 type ListenerSpec = Pick<NonNullable<Spec["tls"]>, "certificates" | "acme">;
 
 /** Leaves out each field that the file does not set. */
-export function assembleServing(spec: Spec, baseDir: string): EdgeServing {
+export function assembleServing(spec: Spec, baseDir: string): EdgeServerSettings {
   const { processes, tls, tcpTls, tcpReads, cache, concurrency, trustedProxies, dns } = spec;
   const placed = <T extends ListenerSpec>({ certificates, acme, ...rest }: T) => ({
     ...rest,

@@ -1,6 +1,6 @@
 /** The hosts of a region, and the field that places something on one of them. */
 
-import type { Placed } from "../../model/topology.ts";
+import type { HostLocation } from "../../model/topology.ts";
 import { list, object, optional, required } from "../decoding/shape.ts";
 
 const name = { kind: "name" } as const;
@@ -35,7 +35,7 @@ export function assemblePlacement({
 }: {
   readonly region: string;
   readonly host: string | null;
-}): Placed {
+}): HostLocation {
   return host === null || host === region ? { region } : { region, hostName: host };
 }
 

@@ -1,5 +1,5 @@
 /** The field `routes` of a service, and what it compiles to. */
-import type { JourneyStep } from "../../model/topology.ts";
+import type { SyntheticCheckStep } from "../../model/topology.ts";
 import { type HttpRoute, hasPrefix } from "../../model/traffic/routes.ts";
 import { byDefault, list, object, optional } from "../decoding/shape.ts";
 import { host } from "./traffic.ts";
@@ -30,7 +30,10 @@ export function assembleRoute(route: {
 }
 
 /** A synthetic check enters through an edge, so it needs a host that selects its service. */
-export function withRoutedHost(step: JourneyStep, routes: readonly HttpRoute[] = []): JourneyStep {
+export function withRoutedHost(
+  step: SyntheticCheckStep,
+  routes: readonly HttpRoute[] = [],
+): SyntheticCheckStep {
   const name = routes.find((route) => hasPrefix(step.path, route.prefix))?.host;
   if (name === undefined || Object.keys(step.headers).some((key) => key.toLowerCase() === "host"))
     return step;

@@ -1,5 +1,5 @@
 /** Rules for planned changes: the fields, and what they compile to. */
-import { type Guardrail, guardedActs } from "../../model/access/guardrail.ts";
+import { type Guardrail, guardedActions } from "../../model/access/guardrail.ts";
 import { byDefault, choice, list, object, required, type ValueOf, variant } from "../decoding/shape.ts";
 
 const region = { kind: "reference", to: "Region" } as const;
@@ -18,7 +18,7 @@ export const guardrailKind = object({
     "Reason for the guardrail, shown in each refusal.",
   ),
   acts: byDefault(
-    list(choice(...guardedActs)),
+    list(choice(...guardedActions)),
     "[]",
     "Planned changes that the guardrail applies to; empty: all of them. A plan is judged by what its steps do.",
   ),

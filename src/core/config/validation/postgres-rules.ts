@@ -1,10 +1,10 @@
 /** Checks the PostgreSQL fields of a data store without a server. The agent later checks the rest with the installed one. */
 import {
   defaultRole,
+  hbaSyntaxError,
   managedSettingReason,
   reservedRoles,
-  whyNoHbaRule,
-  whyUnwritable,
+  settingSyntaxError,
 } from "../../model/database/postgres.ts";
 import { quote } from "../decoding/scalar.ts";
 import type { Draft, Drafts, Violation } from "../draft.ts";
@@ -26,7 +26,7 @@ function settings(draft: Draft<"DataStore">): readonly Violation[] {
     const path = ["spec", "settings", name];
     const plain = name.toLowerCase();
     const tell = (message: string, hint: string) => found.push({ draft, path, message, hint });
-    const unwritable = whyUnwritable(name, value);
+    const unwritable = settingSyntaxError(name, value);
     const because = managedSettingReason(name, value);
     if (names.has(plain))
       tell(`${name} is listed twice`, "setting names are case-insensitive in PostgreSQL: keep one");
@@ -77,7 +77,7 @@ function owners(draft: Draft<"DataStore">): readonly Violation[] {
 
 function rules(draft: Draft<"DataStore">): readonly Violation[] {
   return (draft.spec.hba ?? []).flatMap((line, index) => {
-    const because = line === undefined ? "" : whyNoHbaRule(line);
+    const because = line === undefined ? "" : hbaSyntaxError(line);
     if (because === "") return [];
     const message = `${quote(line ?? "")} is not a rule of pg_hba.conf: ${because}`;
     const hint = "write a line such as: host all reporting samehost scram-sha-256";

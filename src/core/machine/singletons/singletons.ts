@@ -8,20 +8,22 @@
 
 import type { Epoch } from "../../model/id.ts";
 import type { Member } from "../../model/topology.ts";
-import { inspectionOf } from "../accessors.ts";
+import { holderStateOf, inspectionOf } from "../accessors.ts";
 import { isGivingUp } from "../context.ts";
 import { isPreparing } from "../guards.ts";
 import type { DataStoreState } from "../state.ts";
 
 type Facts = Pick<DataStoreState, "dataStore" | "member" | "lease" | "tenure" | "local">;
 
-export type SingletonOrder =
+export type SingletonAction =
   | { readonly kind: "run"; readonly epoch: Epoch }
   /** Neither start nor stop: the fencer's deadline decides. So singletons survive a restart of their agent, as PostgreSQL does. */
   | { readonly kind: "keep" }
   | { readonly kind: "stop" };
 
-export function singletonOrder({ lease, tenure: holderState, local }: Facts): SingletonOrder {
+export function singletonAction(facts: Facts): SingletonAction {
+  const { lease, local } = facts;
+  const holderState = holderStateOf(facts);
   const inspection = inspectionOf(local);
   if (lease === null) return { kind: "keep" };
   if (!holderState || isGivingUp(holderState) || lease.record.phase !== "committed") return { kind: "stop" };
@@ -40,7 +42,9 @@ export interface HookRole {
 }
 
 /** Returns the role to report to hooks, or null if no role is known, as during a failover between two other members. */
-export function hookRole({ dataStore, member, lease, tenure: holderState, local }: Facts): HookRole | null {
+export function hookRole(facts: Facts): HookRole | null {
+  const { dataStore, member, lease, local } = facts;
+  const holderState = holderStateOf(facts);
   const inspection = inspectionOf(local);
   if (lease === null) return null;
   const { phase, holder, epoch } = lease.record;

@@ -2,7 +2,7 @@
 import type { RegionName, ServiceName, StoreName } from "../id.ts";
 
 /** The actions of `core/auth/rules.ts` that change production and can wait. Actions that end an outage are never guarded. */
-export const guardedActs = [
+export const guardedActions = [
   "switchover",
   "failback",
   "restart",
@@ -14,14 +14,14 @@ export const guardedActs = [
   "inject-fault",
   "upgrade-postgres",
 ] as const;
-export type GuardedAct = (typeof guardedActs)[number];
+export type GuardedAction = (typeof guardedActions)[number];
 
 export interface Guardrail {
   readonly name: string;
   /** The reason for the guardrail. */
   readonly about: string;
   /** The actions that the guardrail covers. An empty list matches every action. */
-  readonly acts: readonly GuardedAct[];
+  readonly acts: readonly GuardedAction[];
   /** Empty matches any region. An action that names no region affects all of them. */
   readonly regions: readonly RegionName[];
   readonly services: readonly ServiceName[];

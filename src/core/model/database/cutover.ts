@@ -4,18 +4,18 @@ import type { SpanMs } from "../time.ts";
 import type { Lsn } from "./lsn.ts";
 
 /** The staged data directories of all members, shut down at the same position. */
-export interface DataCopies {
+export interface StagedDirectories {
   readonly incarnations: Readonly<Record<MemberName, Incarnation>>;
   readonly position: Lsn;
 }
 
 /** A feature's request that the state machine perform a cutover. */
-export interface CutoverOrder {
+export interface CutoverRequest {
   readonly id: string;
   /** The epoch whose primary must stop. If it is null, no primary stops, and edges only keep their longer hold time. */
   readonly stopEpoch: Epoch | null;
   /** After this time without a target, the primary resumes with its own data. */
   readonly pauseMaxMs: SpanMs;
   /** The data directories to switch to, or null while they are not ready. */
-  readonly target: (DataCopies & { readonly losesWrites: boolean }) | null;
+  readonly target: (StagedDirectories & { readonly losesWrites: boolean }) | null;
 }

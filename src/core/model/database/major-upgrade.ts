@@ -1,7 +1,7 @@
 /** The upgrade of a data store to another major version of PostgreSQL: its request, and its record in the control store. */
 import type { Epoch, Incarnation, MemberName, StoreName } from "../id.ts";
 import type { SpanMs, WallMs } from "../time.ts";
-import type { DataCopies } from "./cutover.ts";
+import type { StagedDirectories } from "./cutover.ts";
 import type { Lsn } from "./lsn.ts";
 
 export const upgradeActions = ["check", "rehearse", "upgrade", "roll-back", "drop-old"] as const;
@@ -87,7 +87,7 @@ export interface UpgradeRecord extends UpgradeBody {
   readonly stopped?: { readonly at: WallMs; readonly position: Lsn } | undefined;
   readonly resumed?: { readonly at: WallMs; readonly epoch: Epoch } | undefined;
   /** The data that the last upgrade or rollback replaced, with all writes up to `at`. Later runs preserve this field. */
-  readonly kept?: (DataCopies & { readonly major: number; readonly at: WallMs }) | undefined;
+  readonly kept?: (StagedDirectories & { readonly major: number; readonly at: WallMs }) | undefined;
 }
 
 /** The findings that prevent the action. A rehearsal puts no data at risk, but it runs the same code as an upgrade. */

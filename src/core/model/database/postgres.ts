@@ -57,16 +57,16 @@ export function defaultsOf({ databases, roles }: PostgresConfig): {
 export const readerRole = "holdfast_reader";
 
 /** A restricted role for active-active replication. */
-export const sharingRole = "holdfast_shared";
+export const activeActiveRole = "holdfast_shared";
 
 /** Roles that are Holdfast's own. */
-export const reservedRoles: readonly string[] = ["holdfast", "replicator", readerRole, sharingRole];
+export const reservedRoles: readonly string[] = ["holdfast", "replicator", readerRole, activeActiveRole];
 
 /**
  * The *coupled* settings, which must be at least as high on a standby as on its primary. Otherwise its replay pauses, and it
  * cannot be promoted without a restart ("Administrator's Overview" in PostgreSQL's chapter on hot standby).
  */
-export const coupledNames = [
+export const hotStandbySettingNames = [
   "max_connections",
   "max_worker_processes",
   "max_wal_senders",
@@ -75,7 +75,7 @@ export const coupledNames = [
 ] as const;
 
 /** A server's current values of the coupled settings, and those that it would start with as a primary. */
-export interface CoupledReport {
+export interface HotStandbySettings {
   readonly has: Readonly<Record<string, number>>;
   /** The values that the server would start with as a primary, where they differ from `has`. */
   readonly wants?: Readonly<Record<string, number>> | undefined;
@@ -131,7 +131,7 @@ export function managedSettingReason(name: string, value = ""): string {
 }
 
 /** Returns why the setting would break the configuration file's syntax, or an empty string. */
-export function whyUnwritable(name: string, value: string): string {
+export function settingSyntaxError(name: string, value: string): string {
   if (/\p{Cc}/u.test(value)) return "its value contains a control character, such as a line feed";
   if (/^[a-z_][\w$]*(\.[a-z_][\w$]*)*$/i.test(name)) return "";
   const corrected = name.replaceAll("-", "_");
@@ -158,7 +158,7 @@ const hbaMethods = [
 ];
 
 /** Returns the syntax error in a `pg_hba.conf` line, which would prevent startup, or an empty string. */
-export function whyNoHbaRule(line: string): string {
+export function hbaSyntaxError(line: string): string {
   if (/\p{Cc}/u.test(line.replaceAll("\t", " ")))
     return "it contains a control character, such as a line feed";
   if ((line.match(/"/g)?.length ?? 0) % 2 !== 0) return "a quote is never closed";

@@ -67,7 +67,7 @@ export class Random {
 }
 
 /** Fractions, 0 <= x < 1, that are the same for the same seed and purpose. */
-export function chanceFrom(seed: number, purpose: string): () => number {
+export function seededRandom(seed: number, purpose: string): () => number {
   const random = new Random(seed, purpose);
   return () => random.fraction();
 }

@@ -75,7 +75,7 @@ export interface Assumption {
 }
 
 /** The suffix of the forecast for a region that is already down. Such a forecast is displayed without a grade. */
-export const lostAlready = "is lost already";
+export const alreadyLostSuffix = "is lost already";
 
 /** The predicted effect of one failure. */
 export interface Forecast {

@@ -57,13 +57,13 @@ export function isActiveOrder({ percent, ended }: DrainOrder): boolean {
 }
 
 /** A canary trial: a share of a region's requests goes to another version of a service in the same region. */
-export interface Trial extends Drain {
+export interface CanaryRelease extends Drain {
   readonly service: ServiceName;
   readonly version: string;
 }
 
 /** The record's active canary trial, or null. */
-export function activeTrial({ region, service, order }: DrainRecord): Trial | null {
+export function activeCanary({ region, service, order }: DrainRecord): CanaryRelease | null {
   const { number, percent, version } = order;
   if (!isActiveOrder(order) || version === undefined || service === null) return null;
   return { region, service, percent, number, version };
@@ -72,10 +72,10 @@ export function activeTrial({ region, service, order }: DrainRecord): Trial | nu
 /** Share of its requests that a service keeps in a region, 0 to 1. */
 export function undrainedShare(drains: readonly Drain[], service: ServiceName, region: RegionName): number {
   return drains.reduce(
-    (kept, drain) =>
+    (share, drain) =>
       drain.region === region && (drain.service === null || drain.service === service)
-        ? Math.min(kept, (100 - drain.percent) / 100)
-        : kept,
+        ? Math.min(share, (100 - drain.percent) / 100)
+        : share,
     1,
   );
 }

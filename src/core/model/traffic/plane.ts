@@ -34,7 +34,7 @@ export interface Capability {
 export type Capabilities = Readonly<Record<CapabilityName, Capability>>;
 
 /** Identifies a routing table. */
-export interface TableMark {
+export interface TableIdentity {
   readonly epoch: Epoch;
   readonly generation: Generation;
   readonly digest: string;
@@ -44,7 +44,7 @@ export interface PlaneInspection {
   /** For a Holdfast edge: its version and supported table formats (`formats.ts`). */
   readonly speaks?: VersionInfo;
   /** The stored table, or null. */
-  readonly table: TableMark | null;
+  readonly table: TableIdentity | null;
   /** One sentence for each difference between the table and the plane's actual configuration. */
   readonly drift: readonly string[];
 }
@@ -92,7 +92,7 @@ export interface PlaneView {
    */
   readonly state: "current" | "behind" | "drifted" | "refused" | "unreachable";
   /** The table that the plane reports, or null. */
-  readonly table: TableMark | null;
+  readonly table: TableIdentity | null;
   readonly drift: readonly string[];
   /** Why the state is not `current`, or empty. */
   readonly because: string;
@@ -108,7 +108,7 @@ export interface PlaneView {
 export interface RoutersView {
   readonly region: RegionName;
   /** The last table sent to the planes, or null. */
-  readonly wanted: TableMark | null;
+  readonly wanted: TableIdentity | null;
   /** How long the inspection took. */
   readonly tookMs: SpanMs;
   readonly planes: readonly PlaneView[];

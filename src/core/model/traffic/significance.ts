@@ -24,7 +24,7 @@ export function sumShares(shares: readonly Share[]): Share {
  * The log-likelihood ratio of "the groups differ" to "they are the same" (half the statistic of a G-test); 0 unless `candidate` is worse. Equal
  * groups reach 7 about once in 10,000 tests, and 10 once in 250,000. A small `baseline` proves little, however good it looks.
  */
-export function evidenceOfWorse(candidate: Share, baseline: Share): number {
+export function logLikelihoodRatio(candidate: Share, baseline: Share): number {
   if (baseline.total === 0 || shareOf(candidate) <= shareOf(baseline)) return 0;
   const pooled = { total: candidate.total + baseline.total, bad: candidate.bad + baseline.bad };
   return logLikelihood(candidate) + logLikelihood(baseline) - logLikelihood(pooled);

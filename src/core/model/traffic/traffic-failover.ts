@@ -117,7 +117,7 @@ export interface AutomaticDrain {
 }
 
 /** The safeguard that blocks the evacuation of a region that performs worse than another. */
-export type Brake =
+export type EvacuationBlocker =
   | "one-client"
   | "one-route"
   | "database"
@@ -133,10 +133,10 @@ export type Brake =
   | "approval"
   | "advice";
 
-export interface HeldEvacuation {
+export interface BlockedEvacuation {
   readonly service: ServiceName;
   readonly region: RegionName;
-  /** An `EvacuationCause` and a `Brake`, or values that a newer version has added. */
+  /** An `EvacuationCause` and a `EvacuationBlocker`, or values that a newer version has added. */
   readonly cause: string;
   readonly brake: string;
   /** Texts for operators: the measured comparison, and why the evacuation is held back. */
@@ -164,7 +164,7 @@ export interface TrafficView {
   /** The services, in any region, whose clients have received too many errors for several seconds. */
   readonly failing: readonly ClientResults[];
   /** The evacuations that are held back, in all regions. Evacuations that took place are among the drains of their regions. */
-  readonly held: readonly HeldEvacuation[];
+  readonly held: readonly BlockedEvacuation[];
 }
 
 export function sumTotals(all: readonly ResponseTotals[]): ResponseTotals {
@@ -180,8 +180,8 @@ export function sumTotals(all: readonly ResponseTotals[]): ResponseTotals {
 export function mergeTraffic(all: readonly ServiceTraffic[]): readonly ServiceTraffic[] {
   return [...groupBy(all, ({ service }) => service)].map(([service, reports]) => {
     const successes = reports.flatMap(({ succeededMsAgo }) => succeededMsAgo ?? []);
-    const unreached = [...new Set(reports.flatMap((report) => report.unreached ?? []))];
-    const detoured = [...new Set(reports.flatMap((report) => report.detoured ?? []))];
+    const unreachable = [...new Set(reports.flatMap((report) => report.unreached ?? []))];
+    const relayed = [...new Set(reports.flatMap((report) => report.detoured ?? []))];
     const regions = groupBy(
       reports.flatMap((report) => report.regions),
       ({ region }) => region,
@@ -191,11 +191,11 @@ export function mergeTraffic(all: readonly ServiceTraffic[]): readonly ServiceTr
       clients: sumTotals(reports.map(({ clients }) => clients)),
       succeededMsAgo: successes.length === 0 ? null : Math.min(...successes),
       regions: [...regions].map(([region, totals]) => ({ region, ...sumTotals(totals) })),
-      usual: sumShares(reports.flatMap(({ usual }) => usual ?? [])),
+      usual: sumShares(reports.flatMap(({ usual: baseline }) => baseline ?? [])),
       slowed: [...new Set(reports.flatMap(({ slowed }) => slowed))],
       samples: reports.flatMap(({ samples }) => samples),
-      ...(0 < unreached.length && { unreached }),
-      ...(0 < detoured.length && { detoured }),
+      ...(0 < unreachable.length && { unreached: unreachable }),
+      ...(0 < relayed.length && { detoured: relayed }),
       ...(reports.some(({ isFasterLocally }) => isFasterLocally) && { isFasterLocally: true }),
     };
   });

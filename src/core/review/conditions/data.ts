@@ -11,12 +11,12 @@ import { isInMaintenance, isUnserved } from "../../model/needed.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { lowFreePercent } from "../../model/record.ts";
 import {
-  copiesOf,
   type DataStoreView,
   hostViews,
   isBlocked,
   lacksPrimary,
   type MemberView,
+  memberAndWalCopyViews,
   type StatusView,
 } from "../../model/status.ts";
 import type { SpanMs } from "../../model/time.ts";
@@ -39,7 +39,7 @@ function isPlannedLack(store: DataStoreView, view: StatusView): boolean {
   return (
     worked.length > 0 &&
     hostViews(view).every(({ name }) => worked.includes(name) || !isSilent(view, name)) &&
-    copiesOf(store).every((copy) => worked.includes(hostOf(copy)) || isWhole(copy, store))
+    memberAndWalCopyViews(store).every((copy) => worked.includes(hostOf(copy)) || isWhole(copy, store))
   );
 }
 
@@ -139,7 +139,7 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
 
 /** A silent region that brings back all that the data store lacks. */
 function missingWith(store: DataStoreView, view: StatusView): RegionName | undefined {
-  if (!copiesOf(store).every((copy) => isSilent(view, hostOf(copy)) || isWhole(copy, store)))
+  if (!memberAndWalCopyViews(store).every((copy) => isSilent(view, hostOf(copy)) || isWhole(copy, store)))
     return undefined;
   return view.regions.find((one) => livenessOf(one) === "silent")?.name;
 }
@@ -236,7 +236,7 @@ function isMissingCopies(store: DataStoreView, view: StatusView): boolean {
   return (
     isStrict === true &&
     stalled !== undefined &&
-    copiesOf(store).some(
+    memberAndWalCopyViews(store).some(
       ({ name, isFailing, ...place }) =>
         durable.standbys.includes(name) && (isSilent(view, hostOf(place)) || isFailing),
     )

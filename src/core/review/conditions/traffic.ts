@@ -3,8 +3,8 @@ import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import type { StatusView } from "../../model/status.ts";
 import {
+  type BlockedEvacuation,
   type ClientResults,
-  type HeldEvacuation,
   totalsOverMs,
 } from "../../model/traffic/traffic-failover.ts";
 
@@ -28,7 +28,7 @@ export function describeResults({ responses, failed, meanMs, overMs = totalsOver
 /** These wake nobody: the other users are served well, or the change of primary has its own alert. */
 const quiet: readonly string[] = ["one-client", "one-route", "database", "backlog"];
 
-function ofHeld({ service, region, brake, evidence, because }: HeldEvacuation): Diagnostic {
+function ofHeld({ service, region, brake, evidence, because }: BlockedEvacuation): Diagnostic {
   const isQuiet = quiet.includes(brake);
   const drain = `holdfast traffic drain ${region} --service ${service} --reason TEXT`;
   const advice: Readonly<Record<string, string>> = {

@@ -13,7 +13,7 @@ import type { RegionName } from "../../model/id.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { groupBy } from "../../model/primitives/group-by.ts";
 import type { SpanMs } from "../../model/time.ts";
-import { evidenceOfWorse, type Share, shareOf } from "../../model/traffic/significance.ts";
+import { logLikelihoodRatio, type Share, shareOf } from "../../model/traffic/significance.ts";
 import type { RequestSample, TrafficFailoverRules } from "../../model/traffic/traffic-failover.ts";
 
 export type RegionComparison =
@@ -30,7 +30,7 @@ export type RegionComparison =
     };
 
 export interface Strictness {
-  /** See `evidenceOfWorse`. */
+  /** See `logLikelihoodRatio`. */
   readonly evidence: number;
   readonly lastsMs: SpanMs;
 }
@@ -149,7 +149,7 @@ function compareBy(
   const [ours, theirs] = [count(here, measure.isBadHere), count(elsewhere, measure.isBadElsewhere)];
   // COMPARE-1
   if (shareOf(ours) < shareOf(theirs) + measure.excess) return { kind: "same", compared: ours.total };
-  if (evidenceOfWorse(ours, theirs) < strictness.evidence) return { kind: "unclear" };
+  if (logLikelihoodRatio(ours, theirs) < strictness.evidence) return { kind: "unclear" };
   // COMPARE-2
   const known = here.filter((sample) => measure.isBadHere(sample) !== null).sort((a, b) => a.ageMs - b.ageMs);
   const ages = known.filter(measure.isBadHere).map(({ ageMs }) => ageMs);
@@ -161,7 +161,7 @@ function compareBy(
   if (gain < (measure.cause === "errors" ? measure.excess / 2 : -slowExcess / 2))
     return { kind: "same", compared: ours.total };
   const [lostHere, lostElsewhere] = [count(here, isLost), count(elsewhere, isLost)];
-  if (measure.cause === "errors" && evidenceOfWorse(lostHere, lostElsewhere) < strictness.evidence)
+  if (measure.cause === "errors" && logLikelihoodRatio(lostHere, lostElsewhere) < strictness.evidence)
     return { kind: "unclear" };
   const others = [...new Set(elsewhere.map((sample) => sample.region))].sort().join(" and ");
   const evidence = `${ours.bad} of ${ours.total} compared requests ${measure.what} in ${region}, ${count(elsewhere, measure.isBadHere).bad} of ${theirs.total} in ${others}`;
@@ -178,7 +178,7 @@ export function isWorseElsewhere(samples: readonly RequestSample[], region: Regi
   const here = samples.filter((one) => one.isRandomized && one.region === region);
   const elsewhere = samples.filter((one) => one.isRandomized && one.region !== region);
   const isWorseBy = (isBad: Measure["isBadHere"], evidence: number) => {
-    if (evidenceOfWorse(count(elsewhere, isBad), count(here, isBad)) < evidence) return false;
+    if (logLikelihoodRatio(count(elsewhere, isBad), count(here, isBad)) < evidence) return false;
     // A shorter time may be the cold start of the other region.
     const ages = elsewhere.filter(isBad).map(({ ageMs }) => ageMs);
     return toLeave.lastsMs <= Math.max(...ages) - Math.min(...ages);

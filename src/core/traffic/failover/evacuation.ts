@@ -15,7 +15,7 @@ import type { SpanMs } from "../../model/time.ts";
 import type { PolicyMode } from "../../model/topology.ts";
 import type {
   AutomaticDrain,
-  Brake,
+  EvacuationBlocker,
   EvacuationCause,
   RequestSample,
   ResponseTotals,
@@ -69,7 +69,12 @@ export interface BrakeFacts {
 
 export type EvacuationDecision =
   | { readonly kind: "stay" }
-  | { readonly kind: "hold"; readonly finding: Finding; readonly brake: Brake; readonly because: string }
+  | {
+      readonly kind: "hold";
+      readonly finding: Finding;
+      readonly brake: EvacuationBlocker;
+      readonly because: string;
+    }
   | {
       readonly kind: "evacuate";
       readonly finding: Finding;
@@ -180,7 +185,7 @@ function brakeOn(
   { source, cause }: Finding,
   regionFacts: RegionFacts,
   facts: BrakeFacts,
-): readonly [Brake, string] | null {
+): readonly [EvacuationBlocker, string] | null {
   const { region, rules, mode, databaseCalmMs } = regionFacts;
   const samples = calmSamplesOf(regionFacts);
   const { otherRegion, operatorOrder } = facts;

@@ -7,12 +7,12 @@
  * - OUTLIER-3. An ejection lasts for a time and a number of requests, and both double when it is repeated.
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
-import { evidenceOfWorse, type Share, shareOf, sumShares } from "../../model/traffic/significance.ts";
+import { logLikelihoodRatio, type Share, shareOf, sumShares } from "../../model/traffic/significance.ts";
 
 const excessMin = 0.05;
 /** OUTLIER-2: the part of its expected gain that an ejection must achieve. Without a margin, a small harm never becomes significant. */
 const gainMin = 0.2;
-/** See `evidenceOfWorse`. One broken instance of four reaches the first after four failures. */
+/** See `logLikelihoodRatio`. One broken instance of four reaches the first after four failures. */
 const evidence = { toEject: 8.5, toUndo: 3 };
 /** Requests per instance after which all counts are halved. The short horizon finds a new fault, the long one a small difference. */
 const horizons = [16, 400];
@@ -97,7 +97,7 @@ export class Outliers<T> {
       const all = totalOf(endpoint, horizon);
       const siblings = { total: all.total - own.total, bad: Math.max(0, all.bad - own.bad) };
       if (shareOf(own) < shareOf(siblings) + excessMin) continue;
-      if (evidenceOfWorse(own, siblings) < evidence.toEject) continue;
+      if (logLikelihoodRatio(own, siblings) < evidence.toEject) continue;
       if (endpoint.instances.size < 2 * (this.#ejectedIn(endpoint) + 1)) return;
       const before = Math.min(shareOf(all), evenShareOf(endpoint, horizon));
       endpoint.trial = { who, failedMax: before - gainMin * (before - shareOf(siblings)) };
@@ -117,7 +117,7 @@ export class Outliers<T> {
     const since = totalOf(endpoint, horizons.length - 1);
     // The limit may rest on few requests, which no number of later ones can outweigh. So it counts as exact.
     const limit = { total: since.total, bad: since.total * trial.failedMax };
-    if (evidenceOfWorse(since, limit) < evidence.toUndo) return;
+    if (logLikelihoodRatio(since, limit) < evidence.toUndo) return;
     this.#beginTerm(instance, 2, now);
     this.#readmit(trial.who);
   }

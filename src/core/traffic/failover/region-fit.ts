@@ -8,8 +8,8 @@
 import { hostsIn } from "../../model/hosts.ts";
 import type { HostName, RegionName } from "../../model/id.ts";
 import type { AgentRecord } from "../../model/record.ts";
-import type { DataStore, Placed, Topology } from "../../model/topology.ts";
-import { copiesIn } from "../../model/topology.ts";
+import type { DataStore, HostLocation, Topology } from "../../model/topology.ts";
+import { membersAndWalCopy } from "../../model/topology.ts";
 
 export interface FitFacts {
   readonly topology: Topology;
@@ -29,7 +29,7 @@ export function unsuitedRegions(
     const measured = hostsIn(topology, name)
       .map((host) => agents[host.name]?.record.roundTripMs)
       .find(Boolean);
-    const distancesTo = (places: readonly Placed[]) =>
+    const distancesTo = (places: readonly HostLocation[]) =>
       places
         .filter(({ region }) => region !== lost && region !== name)
         .map(({ region }) => measured?.[region] ?? 0)
@@ -37,7 +37,7 @@ export function unsuitedRegions(
     // A write travels from the service to the primary, and from there to the standbys that it waits for.
     const commitMs = dataStore.survive
       ? 0
-      : (distancesTo(copiesIn(dataStore))[dataStore.acknowledgements - 1] ?? 0);
+      : (distancesTo(membersAndWalCopy(dataStore))[dataStore.acknowledgements - 1] ?? 0);
     return services.some(({ endpoints, classes = [] }) =>
       classes.some(
         ({ latencyTargetMs = Number.POSITIVE_INFINITY }) =>

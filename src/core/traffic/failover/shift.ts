@@ -10,7 +10,7 @@
  * - SHIFT-5. If traffic left for latency and is no faster elsewhere, the return begins without the hold-down.
  */
 import type { SpanMs } from "../../model/time.ts";
-import { evidenceOfWorse, type Share, shareOf, sumShares } from "../../model/traffic/significance.ts";
+import { logLikelihoodRatio, type Share, shareOf, sumShares } from "../../model/traffic/significance.ts";
 import { type AutomaticDrain, totalsOverMs } from "../../model/traffic/traffic-failover.ts";
 import { type RegionComparison, toRollBack } from "./compare.ts";
 import { compareSince, type RegionFacts, settleMs } from "./evacuation.ts";
@@ -76,7 +76,7 @@ export type ShiftDecision =
       readonly memory: ShiftMemory;
     };
 
-/** See `evidenceOfWorse`. A wrong step is undone, so it needs less evidence than an evacuation. */
+/** See `logLikelihoodRatio`. A wrong step is undone, so it needs less evidence than an evacuation. */
 const evidence = { toStep: 5, toRelapse: 4, toJudge: 3 };
 /** No step is made to save a smaller share of all requests. */
 const gainMin = 0.004;
@@ -155,7 +155,7 @@ function relieve(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory):
   const elsewhere = isWorse(othersOf(outcome), here) ? othersOf(outcome) : outcome.elsewhere;
   const total = Math.max(memory.usual.total, elsewhere.total);
   const usual = { total, bad: total * usualAtLeast(memory) };
-  if (percent === 1 || evidenceOfWorse(elsewhere, usual) < evidence.toStep) return null;
+  if (percent === 1 || logLikelihoodRatio(elsewhere, usual) < evidence.toStep) return null;
   const excess = elsewhere.bad - shareOf(usual) * elsewhere.total;
   const perPoint = requestsPerPoint(outcome, percent);
   const failsHere = here.total < stepRequestsMin ? order.failedShare : shareOf(here);
@@ -305,7 +305,7 @@ function compareStep(facts: ShiftFacts): RegionComparison {
   const others = othersOf(outcome);
   const isCompared = found.kind === "same" && stepRequestsMin <= found.compared;
   if (isCompared || shareOf(here) < shareOf(others) + facts.rules.errorRate) return found;
-  if (evidenceOfWorse(here, others) < strictness.evidence) return found;
+  if (logLikelihoodRatio(here, others) < strictness.evidence) return found;
   const numbers = `${describe(here)} in ${region}, and ${describe(others)} elsewhere`;
   return { kind: "worse", cause: "errors", source: "region", evidence: numbers };
 }
@@ -315,7 +315,7 @@ function othersOf({ elsewhere, shifted }: ShiftOutcome): Share {
 }
 
 function isWorse(one: Share, other: Share): boolean {
-  return evidence.toJudge <= evidenceOfWorse(one, other);
+  return evidence.toJudge <= logLikelihoodRatio(one, other);
 }
 
 export function allOf({ here, elsewhere, shifted }: ShiftOutcome): Share {

@@ -11,7 +11,7 @@
  */
 
 import type { InstantMs, SpanMs } from "../../model/time.ts";
-import { evidenceOfWorse, type Share, shareOf } from "../../model/traffic/significance.ts";
+import { logLikelihoodRatio, type Share, shareOf } from "../../model/traffic/significance.ts";
 import { type TrafficFailoverRules, totalsOverMs } from "../../model/traffic/traffic-failover.ts";
 import {
   LastResponses,
@@ -28,7 +28,7 @@ const windowCounts = [20, lastResponsesMax];
 const badMin = 3;
 /** During a known fault, so that failures cost little CPU time. */
 const judgeEveryMs: SpanMs = 250;
-/** The share of slow requests must exceed the usual one by this much, and by more than chance (`evidenceOfWorse`). */
+/** The share of slow requests must exceed the usual one by this much, and by more than chance (`logLikelihoodRatio`). */
 const slowExcess = 0.25;
 const slowEvidence = 8;
 /** SUSPECT-3. An increase is tested after every failure, so chance has many tries. */
@@ -235,7 +235,7 @@ export class Suspicion {
     return windows.some(
       ({ responses: total, failed: bad }) =>
         (shareOf(failures) + errorRate) * total <= bad &&
-        increaseEvidence <= evidenceOfWorse({ total, bad }, failures),
+        increaseEvidence <= logLikelihoodRatio({ total, bad }, failures),
     );
   }
 
@@ -259,7 +259,7 @@ export class Suspicion {
 
 function isUnusual(slow: Share, usualShare: number, excess: number): boolean {
   if (slow.bad < badMin || shareOf(slow) < usualShare + excess) return false;
-  return slowEvidence <= evidenceOfWorse(slow, { total: 1000, bad: 1000 * usualShare });
+  return slowEvidence <= logLikelihoodRatio(slow, { total: 1000, bad: 1000 * usualShare });
 }
 
 /** Keeps the newest `most` keys. */

@@ -5,7 +5,7 @@
  */
 import type { StoreName } from "../../../core/model/id.ts";
 import type { RoutingTable } from "../../../core/model/routing.ts";
-import type { MoveTerms } from "../../../core/model/session.ts";
+import type { SessionMoveSettings } from "../../../core/model/session.ts";
 import type { Address, SqlListenerAddress } from "../../../core/model/topology.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import type { Replica } from "./read-routing.ts";
@@ -30,7 +30,7 @@ export class SqlListeners {
   readonly #open = new Map<string, TcpProxy>();
   /** SQLPORT-2. Closed listeners that still have sessions. */
   readonly #draining = new Set<TcpProxy>();
-  readonly #roleKeys = new Map<StoreName, MoveTerms>();
+  readonly #roleKeys = new Map<StoreName, SessionMoveSettings>();
   #table: RoutingTable | null = null;
   /** Why the last change could not open all listeners, or an empty string if it succeeded. */
   listenError = "";
@@ -98,7 +98,7 @@ export class SqlListeners {
         listener.expectPrimary(expected);
   }
 
-  setRoleKeys(store: StoreName, roleKeys: MoveTerms): void {
+  setRoleKeys(store: StoreName, roleKeys: SessionMoveSettings): void {
     this.#roleKeys.set(store, roleKeys);
     for (const listener of this.#all) if (listener.config.store === store) listener.setRoleKeys(roleKeys);
   }

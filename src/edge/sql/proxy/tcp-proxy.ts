@@ -9,7 +9,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import type { Epoch, RegionName, StoreName } from "../../../core/model/id.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";
 import type { RoutingTable, StoreRoute } from "../../../core/model/routing.ts";
-import type { MoveTerms } from "../../../core/model/session.ts";
+import type { SessionMoveSettings } from "../../../core/model/session.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { reset } from "../../clients/reset.ts";
 import { listen } from "../../listen.ts";
@@ -181,7 +181,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
   }
 
   /** Replaces the SCRAM keys of the data store's roles, and its replication mode. */
-  setRoleKeys({ storedKeys, serverKeys = {}, isSynchronous }: MoveTerms): void {
+  setRoleKeys({ storedKeys, serverKeys = {}, isSynchronous }: SessionMoveSettings): void {
     this.isSynchronous = isSynchronous;
     // Role names in startup packets are decoded as latin1.
     const bytesOf = (role: string) => Buffer.from(role).toString("latin1");

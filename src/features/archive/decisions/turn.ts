@@ -7,7 +7,7 @@ import { isStoppedFor } from "../../../core/machine/cutover.ts";
 import type { AgentState } from "../../../core/machine/state.ts";
 import type { ArchiveRecord } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
-import { hostOf, hostOfCopy } from "../../../core/model/hosts.ts";
+import { hostOf, hostOfMember } from "../../../core/model/hosts.ts";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { LeaseRecord, MemberReport } from "../../../core/model/record.ts";
@@ -100,7 +100,7 @@ export function shouldYieldTurn(failingMs: SpanMs, others: number): boolean {
 export function sourceIn({ dataStores, agents }: AgentState, dataStore: DataStore): Source | null {
   const { lease, local, member, cutover } = dataStores[dataStore.name] ?? {};
   const holder = lease?.record.holder ?? "";
-  const leader = agents[hostOfCopy(dataStore, holder) ?? ""];
+  const leader = agents[hostOfMember(dataStore, holder) ?? ""];
   if (!local || !leader) return null;
   if (cutover && lease?.record.primary && local.sight && isStoppedFor(lease.record, cutover.id)) {
     const { primary: writer, durable } = lease.record;

@@ -5,7 +5,7 @@
 
 import { isStoppedFor } from "../../../core/machine/cutover.ts";
 import type { AgentState } from "../../../core/machine/state.ts";
-import type { CutoverOrder } from "../../../core/model/database/cutover.ts";
+import type { CutoverRequest } from "../../../core/model/database/cutover.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import {
   blockersOf,
@@ -158,13 +158,13 @@ function afterResume(record: UpgradeRecord, lease: LeaseRecord, wall: WallMs): U
 }
 
 /** What the lease machine must know of the run. */
-export function orderOf(facts: RunFacts): CutoverOrder | null {
+export function orderOf(facts: RunFacts): CutoverRequest | null {
   const { id, phase, epoch, pauseMaxMs } = facts.seen.record;
   if (phase === "pausing") return { id, pauseMaxMs, stopEpoch: epoch, target: targetOf(facts) };
   return phase === "resuming" ? { id, pauseMaxMs, stopEpoch: null, target: null } : null;
 }
 
-function targetOf({ seen: { record }, dataStore, archived }: RunFacts): CutoverOrder["target"] {
+function targetOf({ seen: { record }, dataStore, archived }: RunFacts): CutoverRequest["target"] {
   const { stopped, kept, members, primary } = record;
   if (!stopped) return null;
   // A rollback may be urgent, so it does not wait for the archive.

@@ -1,5 +1,5 @@
 /** What a person may say to a run, and the run afterwards (RUN-3). */
-import type { OperatorResponse, Run, RunAnswer, StepProgress } from "../../../core/model/run.ts";
+import type { OperatorResponse, Run, RunResponse, StepProgress } from "../../../core/model/run.ts";
 import { rolledBack, withProgress } from "./run.ts";
 
 /** No agent is doing it, and it asks nothing. A person may skip it before its time is over: what it measures may be lost with a region. */
@@ -8,10 +8,10 @@ export function isWaiting(progress: { readonly state: string } | undefined): boo
 }
 
 /** What a person may say to a step that asks. `undo` and `stop` are about the whole run. */
-export function answersTo(run: Run, id: string): readonly RunAnswer[] {
+export function answersTo(run: Run, id: string): readonly RunResponse[] {
   const now = run.progress[id];
   if (run.ended !== null || now?.state !== "asks") return [];
-  const own: Readonly<Record<NonNullable<StepProgress["question"]>, readonly RunAnswer[]>> = {
+  const own: Readonly<Record<NonNullable<StepProgress["question"]>, readonly RunResponse[]>> = {
     person: ["done"],
     approval: ["approve"],
     failed: ["again"],

@@ -1,5 +1,5 @@
 /** Whether something new answers as well as what was there before, from what edges have counted of both in the same time. */
-import { evidenceOfWorse } from "../../../core/model/traffic/significance.ts";
+import { logLikelihoodRatio } from "../../../core/model/traffic/significance.ts";
 
 export interface ResponseStats {
   readonly answered: number;
@@ -60,7 +60,7 @@ function judge(here: Share, others: Share, worseBy: number, because: string): Co
   const usual = others.answered === 0 ? 0 : others.failed / others.answered;
   // The test by which regions are compared: the share of `others` is an estimate too.
   const shareIn = ({ answered, failed }: Share) => ({ total: answered, bad: failed });
-  const differs = others.answered === 0 || certain < evidenceOfWorse(shareIn(here), shareIn(others));
+  const differs = others.answered === 0 || certain < logLikelihoodRatio(shareIn(here), shareIn(others));
   if (differs && certain < surpriseOf(here, usual + worseBy)) return { kind: "worse", because };
   const isSeen = here.answered > 0 && usual + worseBy < here.failed / here.answered;
   return isSeen ? { kind: "undecided", because } : { kind: "as-good" };

@@ -1,11 +1,11 @@
 /** A witness signs runs too. So a run alone must not make a host send a file, call a URL or query the database. */
-import type { Condition, StepAct } from "../../../core/model/plan.ts";
+import type { Condition, StepAction } from "../../../core/model/plan.ts";
 import type { Topology } from "../../../core/model/topology.ts";
 
 export const undeclaredReason =
   "the running topology does not have this request or query: start the plan again";
 
-export function isDeclared({ plans, dataStores }: Topology, step: StepAct | Condition): boolean {
+export function isDeclared({ plans, dataStores }: Topology, step: StepAction | Condition): boolean {
   if (step.kind === "request" || step.kind === "prometheus") return contains(plans, step);
   if (step.kind !== "rows") return true;
   return contains([plans, dataStores.map(({ checks }) => checks)], { query: step.query });

@@ -8,7 +8,7 @@ import type {
   MaintenanceOptions,
   PlanCase,
   PlanStep,
-  StepAct,
+  StepAction,
   UserAction,
   UserCondition,
   UserPlan,
@@ -249,7 +249,7 @@ function withAbout(step: PlanStep, about: string): PlanStep {
   };
 }
 
-function actOf({ topology, view }: PlanFacts, act: BareAct, region: string | null): StepAct {
+function actOf({ topology, view }: PlanFacts, act: BareAct, region: string | null): StepAction {
   switch (act.kind) {
     case "drain":
     case "undrain":

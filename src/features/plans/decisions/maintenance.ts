@@ -9,9 +9,9 @@ import {
   primariesIn,
   whyNoSwitchoverTarget,
 } from "../../../core/model/needed.ts";
-import type { DrainAct, MaintenanceOptions, PlanStep, StepAct } from "../../../core/model/plan.ts";
+import type { DrainAction, MaintenanceOptions, PlanStep, StepAction } from "../../../core/model/plan.ts";
 import { regionOfScope, type Scope, scopeOf } from "../../../core/model/scope.ts";
-import { type DrainBody, type StatusView, wholeDrain } from "../../../core/model/status.ts";
+import { type DrainBody, fullDrain, type StatusView } from "../../../core/model/status.ts";
 import { firstVersion } from "../../../core/model/version.ts";
 import { inSequence } from "./region-plans.ts";
 
@@ -20,7 +20,7 @@ export interface MaintenanceRequest extends MaintenanceOptions {
   readonly region: Scope;
 }
 
-export type MaintenanceAct = DrainAct | Extract<StepAct, { readonly kind: "switchover" | "failback" }>;
+export type MaintenanceAct = DrainAction | Extract<StepAction, { readonly kind: "switchover" | "failback" }>;
 export type MaintenanceStep = PlanStep & { readonly act: MaintenanceAct };
 
 /** A table is published and applied in milliseconds; a control store that elects a leader takes a second or two. */
@@ -41,7 +41,7 @@ export function maintenanceSteps(view: StatusView, request: MaintenanceRequest):
   const away = before.filter(
     (name) => !here.includes(name) && view.dataStores.some((one) => one.name === name && !one.partOf),
   );
-  const drain: DrainAct = {
+  const drain: DrainAction = {
     kind: direction === "leave" ? "drain" : "undrain",
     region,
     maintenance: { alone },
@@ -87,9 +87,9 @@ export function agentsRunMaintenance({ regions }: StatusView): boolean {
 }
 
 /** The order that performs a step. */
-export function drainOrder(act: DrainAct, by: string, why: string): DrainBody {
+export function drainOrder(act: DrainAction, by: string, why: string): DrainBody {
   const { kind, percent = 100, service = null, version, maintenance } = act;
-  const order = { ...wholeDrain, percent: 0, service, by, why, maintenance: maintenance !== undefined };
+  const order = { ...fullDrain, percent: 0, service, by, why, maintenance: maintenance !== undefined };
   if (kind === "undrain") return order;
   return { ...order, percent, ...(version && { version }), ...(maintenance?.alone && { alone: true }) };
 }

@@ -2,13 +2,13 @@
 
 import { hostOf } from "../../../core/model/hosts.ts";
 import { isUnserved, notReadyReason } from "../../../core/model/needed.ts";
-import type { Condition, DrainAct, StepAct } from "../../../core/model/plan.ts";
+import type { Condition, DrainAction, StepAction } from "../../../core/model/plan.ts";
 import { isInScope, regionOfScope, type Scope, scopeView } from "../../../core/model/scope.ts";
 import { type DrainView, isBlocked, type StatusView } from "../../../core/model/status.ts";
 import { drainName } from "../../../core/model/traffic/drain.ts";
 
 /** Empty: it is. null: the status does not tell. */
-export function whyNotDone(act: StepAct, view: StatusView): string | null {
+export function whyNotDone(act: StepAction, view: StatusView): string | null {
   switch (act.kind) {
     case "drain": {
       const { percent = 100, version } = act;
@@ -78,7 +78,7 @@ export function unmetReason(condition: Condition, view: StatusView): string | nu
 }
 
 /** Why a step of a rollout has to wait; empty: it need not, or is none. */
-export function whyPaused(act: StepAct, view: StatusView): string {
+export function whyPaused(act: StepAction, view: StatusView): string {
   const isShift = act.kind === "drain" && act.version !== undefined;
   const tried = isShift ? act : act.kind === "wait" && act.for.kind === "sound" ? act.for : null;
   const drain = tried && drainOf(view, tried);
@@ -104,7 +104,7 @@ export function primaryHostsOf({ dataStores }: StatusView, dataStore: string): r
   );
 }
 
-type Drained = Pick<DrainAct, "region" | "service">;
+type Drained = Pick<DrainAction, "region" | "service">;
 
 export function isDrained(drained: Drained, view: StatusView): boolean {
   return drainOf(view, drained) !== undefined;

@@ -2,12 +2,20 @@
 import { hostOf } from "../../../core/model/hosts.ts";
 import { scopesInMaintenance } from "../../../core/model/needed.ts";
 import { isInAnyScope, isInScope, type Scope } from "../../../core/model/scope.ts";
-import { copiesOf, type DataStoreView, hostViews, type StatusView } from "../../../core/model/status.ts";
+import {
+  type DataStoreView,
+  hostViews,
+  memberAndWalCopyViews,
+  type StatusView,
+} from "../../../core/model/status.ts";
 
 /** The replicated data stores on the hosts of `scope` that would not survive the loss of their primary. */
 export function unprotectedIn({ dataStores }: StatusView, scope: Scope) {
   return dataStores
-    .filter((store) => 1 < store.members.length && copiesOf(store).some((copy) => isInScope(scope, copy)))
+    .filter(
+      (store) =>
+        1 < store.members.length && memberAndWalCopyViews(store).some((copy) => isInScope(scope, copy)),
+    )
     .filter(({ primary, takeover }) => primary === null || takeover?.needs === "repair")
     .map((store) => ({ store, because: `${store.name}: ${store.takeover?.text ?? "there is no primary"}` }));
 }
@@ -30,7 +38,7 @@ function isRecovering(view: StatusView, store: DataStoreView): boolean {
   if (primary === null) return true;
   const away = new Set(scopesInMaintenance(view));
   const alive = hostViews(view).flatMap(({ name, agentAlive }) => (agentAlive ? [name] : []));
-  const available = copiesOf(store).filter(
+  const available = memberAndWalCopyViews(store).filter(
     (copy) => copy.name !== primary.member && alive.includes(hostOf(copy)) && !isInAnyScope(away, copy),
   );
   if (available.some(({ streaming }) => !streaming)) return true;

@@ -1,8 +1,8 @@
 /** The plans that need no author: how to leave a region and how to return to it, from the topology and what is seen now. */
 
 import { isAlive } from "../../../core/model/needed.ts";
-import type { PastDuration, PlanStep, StepAct } from "../../../core/model/plan.ts";
-import { lostByChange } from "../../../core/model/planned-change.ts";
+import type { PastDuration, PlanStep, StepAction } from "../../../core/model/plan.ts";
+import { lostBySwitchover } from "../../../core/model/planned-change.ts";
 import { describeNames } from "../../../core/model/primitives/describe.ts";
 import { otherHealthyRegions, type StatusView } from "../../../core/model/status.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -51,11 +51,11 @@ export function leaveSteps({ topology, view }: PlanFacts, region: string): reado
     ...(serves(topology, region) ? [{ id: "requests", act: { kind: "drain", region } } as const] : []),
     ...led.flatMap(({ name: dataStore }): readonly Bare[] => {
       const needs = view.dataStores.find(({ name }) => name === dataStore)?.takeover?.needs;
-      const taken: StepAct =
+      const taken: StepAction =
         needs === "approval"
           ? { kind: "approve", dataStore, from: region }
           : { kind: "wait", for: { kind: "led-elsewhere", dataStore, from: region } };
-      const act: StepAct = { kind: "switchover", dataStore, from: region, toRegion: null };
+      const act: StepAction = { kind: "switchover", dataStore, from: region, toRegion: null };
       return [
         { id: dataStore, act, only: "planned" },
         { id: `${dataStore}-taken-over`, act: taken, only: "unplanned" },
@@ -76,7 +76,7 @@ export function leaveEffects({ view, shortWithout }: PlanFacts, region: string):
     ...view.dataStores.flatMap((store) => {
       if (primaryRegionOf(view, store.name) !== region || store.partOf !== undefined) return [];
       const to = store.takeover?.text ?? "no other region is known to be able to take over";
-      return [`writes to ${store.name} pause for a moment: ${to}`, ...lostByChange(store)];
+      return [`writes to ${store.name} pause for a moment: ${to}`, ...lostBySwitchover(store)];
     }),
     ...(isAlive(view, region) ? [hosts] : []),
   ];
@@ -100,7 +100,7 @@ export function returnEffects({ topology, view }: PlanFacts, region: string): re
     return [`${region} is not the home region of any primary: the current primaries stay where they are`];
   return [
     `writes to ${describeNames(names)} pause for a moment`,
-    ...view.dataStores.filter(({ name }) => names.includes(name)).flatMap(lostByChange),
+    ...view.dataStores.filter(({ name }) => names.includes(name)).flatMap(lostBySwitchover),
   ];
 }
 
@@ -129,7 +129,7 @@ export function rehearseEffects(facts: PlanFacts): readonly string[] {
     ...ledStores(facts).map(
       ({ dataStore, from }) => `writes to ${dataStore} pause twice: the primary leaves ${from} and returns`,
     ),
-    ...facts.view.dataStores.flatMap(lostByChange),
+    ...facts.view.dataStores.flatMap(lostBySwitchover),
   ];
 }
 

@@ -12,7 +12,7 @@
  * RUN-7. While the trial of a version is paused (TRIAL-1), its bake neither passes nor runs out, and the version gets no larger share. The
  *     bake begins again afterwards.
  */
-import type { Condition, ExternalAction, PlanStep, StepAct } from "../../../core/model/plan.ts";
+import type { Condition, ExternalAction, PlanStep, StepAction } from "../../../core/model/plan.ts";
 import type { Run, RunEnd, StepProgress } from "../../../core/model/run.ts";
 import { regionOfScope } from "../../../core/model/scope.ts";
 import type { StatusView } from "../../../core/model/status.ts";
@@ -29,7 +29,7 @@ export interface RunFacts {
   /** Whether this agent is doing the step at this moment. */
   readonly isRunningHere: (step: string) => boolean;
   /** Why this agent cannot do it; empty: it can. */
-  readonly whyNotHere: (act: StepAct) => string;
+  readonly whyNotHere: (act: StepAction) => string;
   /** Empty: it is true. null: it was not measured yet in the last `withinMs`. */
   readonly whyNot: (condition: Condition, withinMs: SpanMs) => string | null;
   /** Whether it became certain in the last `withinMs` that it does not come true. */
@@ -186,7 +186,7 @@ function whyNotYet({ id, act, until }: PlanStep, facts: RunFacts): string | null
 }
 
 /** Orders of Holdfast are: each names what it changes, and is refused once that has changed. */
-export function isIdempotent(act: StepAct): boolean {
+export function isIdempotent(act: StepAction): boolean {
   if (act.kind === "command") return act.repeatable;
   if (act.kind === "request") return act.repeatable || ["GET", "HEAD", "PUT", "DELETE"].includes(act.method);
   return true;
@@ -302,7 +302,7 @@ export function rolledBack(run: Run, said: string, wall: WallMs): Run {
 export function undoOf(
   step: PlanStep,
   run: Pick<Run, "steps" | "progress">,
-): StepAct | ExternalAction | null {
+): StepAction | ExternalAction | null {
   const { act, undo } = step;
   if (undo) return undo;
   switch (act.kind) {

@@ -2,8 +2,14 @@
 
 import { type Action, rules } from "../../../core/auth/rules.ts";
 import type { Role } from "../../../core/model/access/users.ts";
-import { withoutLogin } from "../../../core/model/address.ts";
-import type { Condition, ExternalAction, PlanStep, PlanStepView, StepAct } from "../../../core/model/plan.ts";
+import { withoutCredentials } from "../../../core/model/address.ts";
+import type {
+  Condition,
+  ExternalAction,
+  PlanStep,
+  PlanStepView,
+  StepAction,
+} from "../../../core/model/plan.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 
 export type StepDescription = Pick<PlanStepView, "text" | "command" | "until" | "undo" | "who">;
@@ -21,7 +27,7 @@ export function describeStep(
   };
 }
 
-function actWords(act: StepAct, reason: string): StepDescription {
+function actWords(act: StepAction, reason: string): StepDescription {
   const who = (rule: Action): readonly Role[] => rules[rule].roles;
   switch (act.kind) {
     case "drain":
@@ -145,7 +151,7 @@ function outsideText(act: ExternalAction): string {
   if (act.kind === "person") return act.text;
   if (act.kind === "command")
     return `Run the command ${act.run} on ${act.region === null ? "a host" : `the host of ${act.region}`}`;
-  return `Send ${act.method} to ${withoutLogin(act.url)}`;
+  return `Send ${act.method} to ${withoutCredentials(act.url)}`;
 }
 
 /** Empty: there is none. */
@@ -158,7 +164,7 @@ function outsideCommand(act: ExternalAction): string {
     ...Object.entries(headers).map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`),
     ...(tokenFile === null ? [] : [`-H "authorization: Bearer $(cat ${tokenFile})"`]),
     ...(body === null ? [] : [`-d ${quoted(body)}`]),
-    quoted(withoutLogin(url)),
+    quoted(withoutCredentials(url)),
   ].join(" ");
 }
 
@@ -170,7 +176,7 @@ function quoted(text: string): string {
 function lookCommand(condition: Condition): string {
   switch (condition.kind) {
     case "prometheus": {
-      const place = `${withoutLogin(condition.url).replace(/\/+$/, "")}/api/v1/query`;
+      const place = `${withoutCredentials(condition.url).replace(/\/+$/, "")}/api/v1/query`;
       return `curl -fsS -G ${quoted(place)} --data-urlencode ${quoted(`query=${condition.query}`)}`;
     }
     case "rows":
@@ -218,7 +224,7 @@ export function conditionText(condition: Condition): string {
         atLeast === null ? "" : `at least ${atLeast}`,
         atMost === null ? "" : `at most ${atMost}`,
       ];
-      return `${query} is ${bounds.filter((one) => one !== "").join(" and ")} at ${withoutLogin(url)}`;
+      return `${query} is ${bounds.filter((one) => one !== "").join(" and ")} at ${withoutCredentials(url)}`;
     }
     case "rows":
       return `"${condition.query}" gives ${condition.expect} in ${condition.database ?? condition.dataStore}`;

@@ -1,7 +1,7 @@
 /** A plan as it stands now: which steps are done, which would fail, and how long each took before. */
 
 import { isAlive } from "../../../core/model/needed.ts";
-import type { PlanCase, PlanStep, PlanView, StepAct } from "../../../core/model/plan.ts";
+import type { PlanCase, PlanStep, PlanView, StepAction } from "../../../core/model/plan.ts";
 import type { StatusView } from "../../../core/model/status.ts";
 import { drainName } from "../../../core/model/traffic/drain.ts";
 import type { ExpandedPlan } from "./expand.ts";
@@ -59,7 +59,7 @@ function isStepDone({ act, until }: PlanStep, view: StatusView): boolean {
 }
 
 /** Why Holdfast would refuse it now; empty: it would not, or that is not known before. */
-export function whyImpossible({ view, whyNoDrain }: PlanFacts, act: StepAct): string {
+export function whyImpossible({ view, whyNoDrain }: PlanFacts, act: StepAction): string {
   if (act.kind === "drain" && act.service === undefined) return whyNoDrain(act.region);
   const moved =
     act.kind === "switchover"
@@ -73,7 +73,7 @@ export function whyImpossible({ view, whyNoDrain }: PlanFacts, act: StepAct): st
 }
 
 /** Under which name the times of a step are kept. */
-export function pastKey(act: StepAct): string {
+export function pastKey(act: StepAction): string {
   switch (act.kind) {
     case "drain":
     case "undrain":

@@ -1,7 +1,7 @@
 /** Which region takes a topology when: the order of all, and whether this is a moment for this one. */
 
 import type { AgentState } from "../../../core/machine/state.ts";
-import { hostOfCopy } from "../../../core/model/hosts.ts";
+import { hostOfMember } from "../../../core/model/hosts.ts";
 import type { MemberName, RegionName } from "../../../core/model/id.ts";
 import type { RolloutRecord } from "../../../core/model/rollout.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
@@ -14,7 +14,9 @@ export function inOrder(
   alive: readonly RegionName[],
   holders: readonly string[],
 ): RegionName[] {
-  const leading = dataStores.flatMap((store) => holders.flatMap((holder) => hostOfCopy(store, holder) ?? []));
+  const leading = dataStores.flatMap((store) =>
+    holders.flatMap((holder) => hostOfMember(store, holder) ?? []),
+  );
   const last = leading.length > 0 ? [...new Set(leading)].reverse() : alive.slice(0, 1);
   return [...alive.filter((name) => !last.includes(name)), ...last.filter((name) => alive.includes(name))];
 }

@@ -16,7 +16,7 @@ import type { AgentRecord } from "../../../core/model/record.ts";
 import { recordKeys } from "../../../core/model/record.ts";
 import type { RolloutEnd, RolloutRecord, StoredTopology } from "../../../core/model/rollout.ts";
 import type { InstantMs, SpanMs, WallMs } from "../../../core/model/time.ts";
-import { copiesIn, type Topology } from "../../../core/model/topology.ts";
+import { membersAndWalCopy, type Topology } from "../../../core/model/topology.ts";
 import { firstVersion, version } from "../../../core/model/version.ts";
 
 export interface ControllerFacts<Next> {
@@ -80,7 +80,7 @@ export interface ObservedAgent {
 export function watchedIn({ services, dataStores }: Topology): ReadonlySet<string> {
   return new Set([
     ...services.flatMap(({ name, endpoints }) => endpoints.map(({ region }) => `${name}/${region}`)),
-    ...dataStores.flatMap((store) => copiesIn(store).map(({ name }) => name)),
+    ...dataStores.flatMap((store) => membersAndWalCopy(store).map(({ name }) => name)),
   ]);
 }
 

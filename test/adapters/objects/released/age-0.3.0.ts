@@ -28,7 +28,7 @@ export function readAgeKey(text: string): AgeKey {
     throw new RangeError("it has no line AGE-SECRET-KEY-1..., as age-keygen writes one");
   const secret = fromBech32(line.toLowerCase());
   if (secret?.length !== 32) throw new RangeError("its line AGE-SECRET-KEY-1... is damaged");
-  return { secret, recipient: publicHalf(secret) };
+  return { secret, recipient: publicKeyOf(secret) };
 }
 
 /** Throws if the object was altered, cut, or encrypted for another key. */
@@ -114,7 +114,7 @@ function privateKey(secret: Buffer): KeyObject {
   return createPrivateKey({ key: Buffer.concat([privateFrame, secret]), format: "der", type: "pkcs8" });
 }
 
-function publicHalf(secret: Buffer): Buffer {
+function publicKeyOf(secret: Buffer): Buffer {
   return createPublicKey(privateKey(secret)).export({ format: "der", type: "spki" }).subarray(-32);
 }
 

@@ -7,7 +7,7 @@ import type { Client, ClientConfig } from "pg";
 import type { SharingView } from "../../../../src/adapters/postgres/active-active/sharing.ts";
 import type { SharingOrder } from "../../../../src/adapters/postgres/active-active/sharing-thread.ts";
 import type { TableRule } from "../../../../src/core/model/database/active-active.ts";
-import { sharingRole } from "../../../../src/core/model/database/postgres.ts";
+import { activeActiveRole } from "../../../../src/core/model/database/postgres.ts";
 import { programFile } from "../../../../src/host/program-file.ts";
 import type { Lab } from "../lab.ts";
 
@@ -86,7 +86,7 @@ export class SharingWorld {
 
   /** As other regions come: over the network. */
   #waysTo({ lab, member, database, ports }: Place): readonly ClientConfig[] {
-    const way = { ...lab.wayIn(member, database, sharingRole), ...lab.member(member).address };
+    const way = { ...lab.wayIn(member, database, activeActiveRole), ...lab.member(member).address };
     return ports?.map((port) => ({ ...way, port })) ?? [way];
   }
 
@@ -97,7 +97,7 @@ export class SharingWorld {
       dataStore: "carts",
       region: name,
       place: this.names.indexOf(name) + 1,
-      own: lab.wayIn(member, database, sharingRole),
+      own: lab.wayIn(member, database, activeActiveRole),
       admin: lab.wayIn(member, database),
       tables: this.#tables,
       sources: this.#places

@@ -20,7 +20,7 @@ import {
 import { makeRole } from "../../../../src/adapters/postgres/active-active/privileges.ts";
 import { type SharedTable, schema } from "../../../../src/adapters/postgres/active-active/shared-table.ts";
 import { verifierOf } from "../../../../src/adapters/postgres/server/passwords.ts";
-import { sharingRole } from "../../../../src/core/model/database/postgres.ts";
+import { activeActiveRole } from "../../../../src/core/model/database/postgres.ts";
 import { type Lab, secrets } from "../lab.ts";
 
 const clockOfTest = `create or replace function ${schema}.tick() returns bigint language sql volatile as
@@ -60,7 +60,7 @@ export class Region {
     await user.query(`${makeRole(await verifierOf(secrets.replicator))} ${captureSetupSql}`);
     if (setsClock) await user.query(clockOfTest);
     const open = async (options: string) => {
-      const client = new Client({ ...lab.wayIn(member, database, sharingRole), options });
+      const client = new Client({ ...lab.wayIn(member, database, activeActiveRole), options });
       client.on("error", () => undefined);
       await client.connect();
       return client;

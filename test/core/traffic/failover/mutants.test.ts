@@ -23,7 +23,7 @@ const mutants: readonly (readonly [string, string, string, string])[] = [
   ["shift", "if (hasHarmed || !facts.doProbesPass)", "if (false)", "a step back"],
   ["compare", "rules.slowdown * usualMs", "99 * usualMs", "a region that is ten times"],
   ["compare", ", hangsOf(elsewhere, rules)]", "]", "a region in which four"],
-  ["compare", "evidenceOfWorse(lostHere, lostElsewhere) < strictness.evidence", "false", "a lock"],
+  ["compare", "logLikelihoodRatio(lostHere, lostElsewhere) < strictness.evidence", "false", "a lock"],
   ["suspicion", "bad: overdue }", "bad: 0 }", "a region in which one request"],
   ["suspicion", "return isAffected ?", "return true ?", "a crawler on a URL"],
   ["suspicion", "if (!fails && !isSlow) return;", "", "healthy regions"],

@@ -1,7 +1,7 @@
 /** What traffic failover has to do in each simulated situation. The tests play them on the production rules and on mutants of them. */
 import assert from "node:assert/strict";
 import type { Random } from "../../../../src/core/model/primitives/random.ts";
-import type { Brake } from "../../../../src/core/model/traffic/traffic-failover.ts";
+import type { EvacuationBlocker } from "../../../../src/core/model/traffic/traffic-failover.ts";
 import type { Outcome, Request, Scenario } from "./world.ts";
 
 export interface Expectation extends Scenario {
@@ -31,14 +31,14 @@ const leavesWithin = (seconds: number) => (outcome: Outcome) => {
   assert.ok((outcome.orders[0]?.t ?? 0) <= seconds, `left after ${outcome.orders[0]?.t} s`);
 };
 
-const stays = (brake?: Brake) => (outcome: Outcome) => {
+const stays = (brake?: EvacuationBlocker) => (outcome: Outcome) => {
   assert.deepEqual(outcome.orders, []);
   if (brake) assert.ok(outcome.brakes.has(brake), [...outcome.brakes].join());
 };
 
 const elsewhere = ({ requests }: Outcome) => requests.filter(({ region }) => region !== "west");
 const broken = { seconds: 20, status: fails(1, isSick) };
-const heldBy = (brake: Brake, more: Partial<Scenario>): Expectation => ({
+const heldBy = (brake: EvacuationBlocker, more: Partial<Scenario>): Expectation => ({
   ...broken,
   ...more,
   check: stays(brake),

@@ -2,7 +2,7 @@
 import { Random } from "../../../../src/core/model/primitives/random.ts";
 import type { PolicyMode } from "../../../../src/core/model/topology.ts";
 import {
-  type Brake,
+  type EvacuationBlocker,
   rulesOf,
   type TrafficFailoverRules,
 } from "../../../../src/core/model/traffic/traffic-failover.ts";
@@ -43,7 +43,7 @@ export interface Scenario {
 
 export interface Outcome {
   readonly orders: readonly { readonly t: number; readonly percent: number }[];
-  readonly brakes: ReadonlySet<Brake>;
+  readonly brakes: ReadonlySet<EvacuationBlocker>;
   readonly requests: readonly (Request & { readonly isBad: boolean })[];
 }
 
@@ -67,7 +67,7 @@ export function play(scenario: Scenario, seed: number, modules: Modules = produc
   const edge = new modules.sampler.TrafficSampler(rules, world);
   const outcome = {
     orders: [] as Outcome["orders"][number][],
-    brakes: new Set<Brake>(),
+    brakes: new Set<EvacuationBlocker>(),
     requests: [] as Outcome["requests"][number][],
   };
   const due = new Map<number, (() => void)[]>();

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compileTopology } from "../../../../src/core/config/spec.ts";
-import type { StepAct } from "../../../../src/core/model/plan.ts";
+import type { StepAction } from "../../../../src/core/model/plan.ts";
 import type { Topology } from "../../../../src/core/model/topology.ts";
 import { expandPlan, inCase, planNames } from "../../../../src/features/plans/decisions/expand.ts";
 import { unmetReason } from "../../../../src/features/plans/decisions/measure.ts";
@@ -121,7 +121,7 @@ test("one plan goes through the regions one by one, and its commands learn each 
 `,
   );
   const { steps } = expandPlan(factsOf(topology), "everywhere") ?? assert.fail();
-  const regionOf = (act?: StepAct) =>
+  const regionOf = (act?: StepAction) =>
     act?.kind === "command" ? act.about : act?.kind === "drain" ? act.region : undefined;
   assert.deepEqual(
     steps.map(({ id, after, act, undo }) => [id, after.join(), regionOf(act), regionOf(undo)]),

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import type { PlanStep, StepAct } from "../../../../src/core/model/plan.ts";
-import type { Run, RunAnswer } from "../../../../src/core/model/run.ts";
+import type { PlanStep, StepAction } from "../../../../src/core/model/plan.ts";
+import type { Run, RunResponse } from "../../../../src/core/model/run.ts";
 import { answered, answersTo } from "../../../../src/features/plans/decisions/answers.ts";
 import { inSequence } from "../../../../src/features/plans/decisions/region-plans.ts";
 import {
@@ -17,14 +17,14 @@ import {
 import { storeName } from "../../../../src/sim/shapes.ts";
 import { type Seen, seen } from "./seen.ts";
 
-const command = (run: string, repeatable: boolean): StepAct => ({
+const command = (run: string, repeatable: boolean): StepAction => ({
   kind: "command",
   run,
   region: null,
   repeatable,
 });
-const isOnce = (act: StepAct) => act.kind === "command" && !act.repeatable;
-const served: StepAct = { kind: "wait", for: { kind: "served" } };
+const isOnce = (act: StepAction) => act.kind === "command" && !act.repeatable;
+const served: StepAction = { kind: "wait", for: { kind: "served" } };
 const leave = inSequence([
   {
     id: "stop",
@@ -138,7 +138,7 @@ class World {
     if (this.dead.delete(region)) this.boots.set(region, (this.boots.get(region) ?? 0) + 1);
   }
 
-  answer(choose: (may: readonly RunAnswer[]) => RunAnswer | undefined): boolean {
+  answer(choose: (may: readonly RunResponse[]) => RunResponse | undefined): boolean {
     for (const { id } of this.run.steps) {
       const answer = choose(answersTo(this.run, id));
       if (answer === undefined) continue;
@@ -161,7 +161,7 @@ class World {
   }
 }
 
-const good = (may: readonly RunAnswer[]) =>
+const good = (may: readonly RunResponse[]) =>
   may.find((one) => one === "done" || one === "approve" || one === "again");
 const countOf = ({ run }: World, step: string) =>
   run.answers.filter((one) => one.step === step && one.answer === "again").length;

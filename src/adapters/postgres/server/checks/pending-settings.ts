@@ -1,7 +1,7 @@
 /** Changed settings of a running server that take effect only after a restart. */
 import {
-  type CoupledReport,
-  coupledNames,
+  type HotStandbySettings,
+  hotStandbySettingNames,
   type PendingSetting,
 } from "../../../../core/model/database/postgres.ts";
 import { readRequiredSettings } from "../coupled-settings.ts";
@@ -24,14 +24,14 @@ const pendingQuery: Prepared = {
     case when s.pending_restart then
       (select f.setting from pg_file_settings f where lower(f.name) = lower(s.name) order by f.seqno desc limit 1) end as will
   from pg_settings s
-  where s.pending_restart or s.name in (${coupledNames.map((name) => `'${name}'`).join(", ")})
+  where s.pending_restart or s.name in (${hotStandbySettingNames.map((name) => `'${name}'`).join(", ")})
   order by s.name limit 20`,
 };
 
 export interface EffectiveSettings {
   /** Settings that wait for a restart. */
   readonly pending: readonly PendingSetting[];
-  readonly coupled: CoupledReport;
+  readonly coupled: HotStandbySettings;
 }
 
 export async function readEffectiveSettings(
@@ -51,9 +51,9 @@ export async function readEffectiveSettings(
  * Coupled settings must be at least as high on a standby as on its primary. `has` holds their current values, and `wants` the
  * configured values that differ.
  */
-function coupledReportOf(server: Server, rows: readonly Row[]): CoupledReport {
+function coupledReportOf(server: Server, rows: readonly Row[]): HotStandbySettings {
   const configured = coupledSettingsOf(server.context);
-  const values = coupledNames.map((name) => {
+  const values = hotStandbySettingNames.map((name) => {
     const has = Number(rows.find((row) => row.name === name)?.is ?? configured[name]);
     return { name, has, wants: configured[name] };
   });
@@ -77,7 +77,7 @@ function loweredByRestart(
 ): readonly PendingSetting[] {
   const configured = coupledSettingsOf(server.context);
   const needed = role === "primary" ? configured : readRequiredSettings(server.dataDir);
-  return coupledNames.flatMap((name) => {
+  return hotStandbySettingNames.flatMap((name) => {
     const row = rows.find((setting) => setting.name === name && !setting.pending);
     const afterRestart = Math.max(configured[name], needed?.[name] ?? Number.POSITIVE_INFINITY);
     return row !== undefined && afterRestart < Number(row.is)

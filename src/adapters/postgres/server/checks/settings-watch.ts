@@ -4,7 +4,7 @@
  */
 import {
   type AsyncCommits,
-  type CoupledReport,
+  type HotStandbySettings,
   managedSettingReason,
   type PendingSetting,
 } from "../../../../core/model/database/postgres.ts";
@@ -38,7 +38,7 @@ export class SettingsWatch {
   /** Settings that wait for a restart. */
   pending: readonly PendingSetting[] = [];
   /** Settings that must be at least as high on a standby as on its primary, such as `max_connections`. */
-  coupled: CoupledReport | undefined;
+  coupled: HotStandbySettings | undefined;
   asyncCommits: readonly AsyncCommits[] = [];
   readonly #asyncCommitWatch: AsyncCommitWatch;
   /** The warnings of the last check, joined by semicolons; empty if there are none. */

@@ -2,11 +2,11 @@
 import { createHash } from "node:crypto";
 import { isIP } from "node:net";
 import {
+  activeActiveRole,
   defaultRole,
   type PostgresConfig,
   readerRole,
   reservedRoles,
-  sharingRole,
 } from "../../../../core/model/database/postgres.ts";
 import type { Epoch, MemberName } from "../../../../core/model/id.ts";
 import { secondLoginOf } from "../../../../core/model/secrets.ts";
@@ -239,8 +239,8 @@ export function hbaConf(
   const [, activeActiveMethod] = replicatorAccess(config.tls, true);
   const activeActiveRules = config.store.shared
     ? [
-        `local all ${sharingRole} scram-sha-256`,
-        ...[...hosts].map((host) => `${type} all ${sharingRole} ${host} ${activeActiveMethod}`),
+        `local all ${activeActiveRole} scram-sha-256`,
+        ...[...hosts].map((host) => `${type} all ${activeActiveRole} ${host} ${activeActiveMethod}`),
       ]
     : [];
   return [

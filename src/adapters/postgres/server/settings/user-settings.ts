@@ -8,7 +8,7 @@ import { nearest } from "../../../../core/config/decoding/similar-word.ts";
 import {
   managedSettingReason,
   type PostgresConfig,
-  whyUnwritable,
+  settingSyntaxError,
 } from "../../../../core/model/database/postgres.ts";
 import type { DataStore, Member } from "../../../../core/model/topology.ts";
 import { DatabaseError } from "../../database-error.ts";
@@ -116,7 +116,7 @@ async function refusedSettings(
   const entries = Object.entries(settings);
   const checked = entries.map(([name, value]) => ({
     name,
-    because: whyUnwritable(name, value) || managedSettingReason(name, value),
+    because: settingSyntaxError(name, value) || managedSettingReason(name, value),
   }));
   const invalid = checked.filter(({ because }) => because !== "");
   const others = entries.filter(([name]) => !invalid.some((setting) => setting.name === name));

@@ -62,7 +62,7 @@ test("a rolling restart with more connections, before every agent has the new fi
           canHandOver: true,
         };
         const decision = decideRestart(facts);
-        return decision.kind === "turn" ? decision.turn : undefined;
+        return decision.kind === "restart" ? decision.next : undefined;
       },
       100,
       within(30_000),
