@@ -1,5 +1,5 @@
 /**
- * Orders changes to coupled settings, such as `max_connections`, which PostgreSQL requires to be at least as high on a
+ * Orders changes to hot standby settings, such as `max_connections`, which PostgreSQL requires to be at least as high on a
  * standby as on its primary.
  *
  * COUPLED-1. In a rolling restart, a standby starts with the highest value that any other member wants, even if its own agent

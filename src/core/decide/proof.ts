@@ -1,22 +1,22 @@
 /**
  * Proves that a failover candidate has every acknowledged write.
  *
- * A *copy* is a member's data or a witness's WAL copy. It is *published* if the lease record lists it, and *sealed* once it
+ * A witness's WAL copy counts as a member in these rules. A member is *published* if the lease record lists it, and *sealed* once it
  * has stopped receiving WAL and recorded its position.
  *
  * PROOF-1. Each acknowledged write is on at least `acknowledgements` of the published `standbys`. So any `standbys -
  *   acknowledgements + 1` of them together have every write, and the one with the highest position has them all.
  * PROOF-2. The last committed primary also has every acknowledged write.
- * PROOF-3. A copy counts by its incarnation and position, never by its name (TRAP-4 to TRAP-6): a copy below the published
+ * PROOF-3. A member counts by its incarnation and position, never by its name (TRAP-4 to TRAP-6): a member below the published
  *   position is not trusted, a wiped member has another incarnation, and a seal is valid only for the lease that it was made
  *   against.
- * PROOF-4. A primary that shut down cleanly publishes its final position. One trusted copy at that position is sufficient,
+ * PROOF-4. A primary that shut down cleanly publishes its final position. One trusted member at that position is sufficient,
  *   and needs no seal, because there is no more WAL to receive.
  * PROOF-5. With asynchronous replication the primary stops acknowledging before it is more than the RPO ahead of the
- *   published position. So a published copy at or above that position loses at most the RPO.
+ *   published position. So a published member at or above that position loses at most the RPO.
  * PROOF-6. A standby follows a new primary without comparing timeline histories only if the primary certainly has all its
  *   WAL.
- * PROOF-7. The lease record holds each standby's flush position, as the primary saw it. A copy that ends earlier has been
+ * PROOF-7. The lease record holds each standby's flush position, as the primary saw it. A member that ends earlier has been
  *   rolled back, for example to a disk snapshot. It lacks writes that it confirmed, so it proves nothing about the others.
  * PROOF-8. A WAL copy cannot be promoted, so a member fetches missing WAL from it, and then has every write up to the end of
  *   that WAL. As evidence the member still counts by its position before the fetch: if it was rolled back, writes that it
@@ -36,7 +36,7 @@ import {
   type MemberReport,
 } from "../model/record.ts";
 
-/** A copy that no longer receives WAL from the old primary, or has reached its final position (PROOF-4). */
+/** A member that no longer receives WAL from the old primary, or has reached its final position (PROOF-4). */
 export interface SealedMember {
   readonly member: MemberName;
   readonly position: Lsn;
@@ -59,7 +59,7 @@ export type Proof =
     }
   | { readonly kind: "unproven"; readonly because: string };
 
-/** The copies that count (PROOF-3), those with the most WAL first. */
+/** The members that count (PROOF-3), those with the most WAL first. */
 export function trustedMembers(
   lease: LeaseRecord,
   sealRevision: Revision,
@@ -109,7 +109,7 @@ export function withFetchedWal(
   );
 }
 
-/** All sealed copies, even if no commit ever waited for them, those with the most WAL first. */
+/** All sealed members, even if no commit ever waited for them, those with the most WAL first. */
 export function sealedMembers(
   sealRevision: Revision,
   reports: ReadonlyMap<MemberName, MemberReport>,
@@ -125,7 +125,7 @@ function furthestFirst(a: SealedMember, b: SealedMember): number {
 }
 
 /**
- * Whether `candidate` holds every acknowledged write. Only copies that are not ahead of it count, so that a copy that is ahead but
+ * Whether `candidate` holds every acknowledged write. Only members that are not ahead of it count, so that a member that is ahead but
  * cannot take over does not block a candidate that has the proof without it.
  */
 export function prove(

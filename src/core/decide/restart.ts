@@ -2,7 +2,7 @@
  * Decides the next step of a rolling restart from its progress and the members' reports.
  *
  * RESTART-1. A member restarts only while enough other standbys stream to acknowledge commits, or while all standbys stream.
- * RESTART-2. A standby's coupled settings are at least as high as its primary's: they are raised on standbys first, and
+ * RESTART-2. A standby's hot standby settings, such as `max_connections`, are at least as high as its primary's: they are raised on standbys first, and
  *   lowered on the primary first. Lowering requires an in-place restart of the primary. The primary waits until all standbys
  *   have the highest values that any member wants (COUPLED-2).
  * RESTART-3. The request records the progress, so that the next primary's agent can continue.
@@ -44,7 +44,7 @@ export type RestartDecision =
   | { readonly kind: "refuse"; readonly because: string }
   | { readonly kind: "finished" };
 
-/** A standby restarts a second time if a coupled setting was raised meanwhile. More restarts would not help an undersized host. */
+/** A standby restarts a second time if a hot standby setting was raised meanwhile. More restarts would not help an undersized host. */
 const restartsPerMemberMax = 2;
 
 /** RESTART-4: a stopped member applies its settings at its next start. */
@@ -124,7 +124,7 @@ function describeRejoining({ dataStore, lease, reports }: RestartFacts): string 
   return `${rejoining.name} is ${describeMember(reports.get(rejoining.name))}, which a restart of ${lease.holder} would interrupt`;
 }
 
-/** Coupled settings that the restart will lower (RESTART-2). */
+/** Hot standby settings that the restart will lower (RESTART-2). */
 function lowered(pending: readonly PendingSetting[] = []): readonly PendingSetting[] {
   return pending.filter(
     ({ name, is: running, will: configured }) =>
@@ -166,7 +166,7 @@ function checkQuorumWithout(
   };
 }
 
-/** A standby restarts itself within seconds to raise a coupled setting. No other member may be down at that time. */
+/** A standby restarts itself within seconds to raise a hot standby setting. No other member may be down at that time. */
 function describeSelfRestart({ dataStore, lease, reports }: RestartFacts, next: MemberName): string {
   const raising = dataStore.members.find(
     ({ name }) => name !== lease.holder && name !== next && raised(reports.get(name)?.pending).length > 0,

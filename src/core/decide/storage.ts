@@ -2,7 +2,7 @@
  * Decides whether a primary with bad storage or lossy links is replaced, and whether commits stop waiting for a standby with bad storage.
  *
  * STORAGE-4. The primary moves only on evidence that the target is better: a standby that may take over reports a recent sync, and for slow
- *     storage a much faster one. A stalled primary is only given up if the others have the votes and the copies to replace it.
+ *     storage a much faster one. A stalled primary is only given up if the others have the votes and the standbys to replace it.
  * STORAGE-5. Moves keep the hold-down and the daily limit, and need mode `auto`. An operator's approval overrides all three for a stall.
  */
 
@@ -204,7 +204,7 @@ function targetsOf(facts: StorageFacts): readonly Target[] {
     });
 }
 
-/** Whether a published copy can write a seal now. It need not stream: a stalled primary may have stopped sending. */
+/** Whether a published standby can write a seal now. It need not stream: a stalled primary may have stopped sending. */
 function isSealable({ lease, reports }: StorageFacts, name: MemberName): boolean {
   const standby = standbysAndFollowers(lease.durable).find(({ member }) => member === name);
   const report = reports.get(name);

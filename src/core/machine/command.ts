@@ -178,7 +178,7 @@ export type MemberOp =
       readonly kind: "restart";
       readonly as: "standby" | "primary";
       readonly request: string;
-      /** A standby's minimum values of coupled settings (COUPLED-1). */
+      /** A standby's minimum values of hot standby settings (COUPLED-1). */
       readonly atLeast?: Readonly<Record<string, number>>;
     }
   /** Kills the member's processes. */

@@ -32,7 +32,7 @@ const dayMs = 24 * 3_600_000;
 /** The name of the requester in the request that the holder writes. */
 export const automaticRequester = "holdfast";
 
-/** Returns the failback request that is due now. Otherwise returns null, and sets `holding` if a failback is waiting. */
+/** Returns the failback request that is due now. Otherwise returns null, and sets the wait reason if a failback is waiting. */
 export function dueFailback(
   context: TransitionContext,
   draft: DataStoreDraft,

@@ -1,4 +1,4 @@
-/** Supports the `fitted` lease profile: measures this agent's delays, and adapts its timing to the shortest current lease. */
+/** Supports adaptive leases (the profile `fitted`): measures this agent's delays, and adapts its timing to the shortest current lease. */
 import { withDelay } from "../lease/fit.ts";
 import { inForce } from "../lease/lease.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";

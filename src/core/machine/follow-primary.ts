@@ -150,7 +150,7 @@ function isNeededForCommits(
 /**
  * Returns the position of the promotion if this standby's WAL is certainly a prefix of the new primary's: the standby was
  * published by the old primary, ends no later than the claimant did, and was never promoted since. Its WAL cannot have grown,
- * because it was sealed against the claim's basis, or the old primary shut down cleanly.
+ * because it was sealed against the same revision, or the old primary shut down cleanly.
  */
 function knownPrefix(draft: DataStoreDraft, lease: SeenLease, inspection: MemberInspection): Lsn | null {
   const { claim } = draft;

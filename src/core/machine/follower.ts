@@ -145,7 +145,7 @@ function withoutData(record: LeaseRecord): LeaseRecord {
   return { ...record, basis: 0, primary: null, durable, handover: null, because: "its data is gone" };
 }
 
-/** The lease revision to seal against (`basis`), if the holder has reported directly that its primary stopped (FOLLOWER-6). */
+/** The lease revision to seal against, if the holder has reported directly that its primary stopped (FOLLOWER-6). */
 function reportedSealRevision(draft: DataStoreDraft, { record }: SeenLease): Revision | null {
   const stopReport = stopReportOf(draft);
   const matchesLease =

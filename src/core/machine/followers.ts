@@ -28,7 +28,7 @@ import { writeLease } from "./lease-write.ts";
 import { nextPublication } from "./publication.ts";
 import { enforceRpo, rpoDueAt } from "./rpo.ts";
 
-/** A standby receives this much within a moment. One that is further behind, such as a new one, must not hold up writes yet. */
+/** A standby within this many bytes counts as caught up. One that is further behind, such as a new one, must not hold up writes yet. */
 export const caughtUpBytes = 16 * 1024 * 1024;
 
 /** `durable` with the current followers and RPO position, for the next write of the lease. */

@@ -1,5 +1,5 @@
 /**
- * Controls the three guards that stop writes when a lease is not renewed: the write freeze, the fencer and the gate.
+ * Controls the three fencing mechanisms that stop writes when a lease is not renewed: the write freeze, the fencer and the gate.
  *
  * HOLDER-4. The fencer and the gate stop a primary on their own at a deadline. It counts from the last renewal that the
  *   control store confirmed, or from the last extension request that a majority of agents granted (LEASE-6).
@@ -73,7 +73,7 @@ export function sendKeepalive(context: TransitionContext, draft: DataStoreDraft)
 }
 
 /**
- * Disarms the fencer, which guards only primaries and would otherwise kill a member that comes back as a standby. The fencer refuses an
+ * Disarms the fencer, which watches only primaries and would otherwise kill a member that comes back as a standby. The fencer refuses an
  * epoch below its own, and `leaseEpoch` may be one if the control store was restored from a backup. The member's disk and the fencer
  * still know the later epoch.
  */

@@ -356,7 +356,7 @@ function advanceInitialization(
   return false;
 }
 
-/** Runs a committed primary: renews the lease, controls its guards, maintains the commit quorum and performs planned changes. */
+/** Runs a committed primary: renews the lease, extends its fencing deadlines, maintains the commit quorum and performs planned changes. */
 function advancePrimary(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
   const inspection = inspectionOf(draft.local);
   // The lease is renewed only after an inspection has shown a primary (HOLDER-1).

@@ -27,7 +27,7 @@ export function initialQuorum(
 
 /**
  * Lists the standbys whose WAL is certainly a prefix of the local member's, because positions on diverged timelines are not
- * comparable. They must be sealed against the same basis (unless the old primary shut down cleanly), not be ahead, and not
+ * comparable. They must be sealed against the same lease revision (unless the old primary shut down cleanly), not be ahead, and not
  * have been promoted since. Corrupt standbys count only if too few are intact. `before` is the lease that the claim replaced;
  * its holder may have been promoted without a commit.
  */

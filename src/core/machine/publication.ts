@@ -27,7 +27,7 @@ export function savePublication(context: TransitionContext, draft: DataStoreDraf
   context.commands.push({ kind: "remember", member, epoch: primary.epoch, publication });
 }
 
-/** PUBLISH-2: whether a member remembers a higher number than this primary has published. */
+/** PUBLISH-2: whether a member has saved a higher number than this primary has published. */
 export function isOutdated(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): boolean {
   return (record.durable.publication ?? 0) < highestSaved(context, draft, record);
 }

@@ -96,7 +96,7 @@ function mayBePrimaryElsewhere(
 }
 
 /**
- * FOLLOWER-6: The basis is a number that was never used before, so no older seal counts for it. After a restart, this agent renews before
+ * FOLLOWER-6: The seal revision is a number that was never used before, so no older seal counts for it. After a restart, this agent renews before
  * its member can acknowledge anything, and then knows a later revision.
  */
 function announceStop(

@@ -98,7 +98,7 @@ export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft,
     return configure(context, draft, next.set);
   }
   if (draft.write) return;
-  // The set is unchanged, but a member remembers a higher publication number than the store has: publish the same set again (PUBLISH-2).
+  // The set is unchanged, but a member has saved a higher publication number than the store has: publish the same set again (PUBLISH-2).
   const set = next.kind === "publish" ? next.set : wanted;
   // Writes from before the new set took effect may be only on other standbys. So the published position must be measured
   // after that moment, and a standby below it is not trusted (PROOF-3).

@@ -199,7 +199,7 @@ function publishIfDue(context: TransitionContext): void {
 
 /**
  * One agent publishes at a time: the holder of the first data store that has a primary, or, without data stores, the agent of the first
- * living region. A data store with an expired lease is skipped, so that clients of the others do not wait for its next primary.
+ * live region. A data store with an expired lease is skipped, so that clients of the others do not wait for its next primary.
  */
 function isPublisher(context: TransitionContext): boolean {
   const { topology, self, dataStores } = context.state;
@@ -226,7 +226,7 @@ export function isAppliedByAll(context: TransitionContext, generation: Generatio
 }
 
 /**
- * The lease as it will be after a commit that is on its way. The table is sent together with the commit, which saves a round trip to a
+ * The lease as it will be after the commit in flight. The table is sent together with the commit, which saves a round trip to a
  * distant store. If the commit fails, the table names a primary with a closed gate, like the table before.
  */
 function leaseOf({ lease, write }: DataStoreState): LeaseRecord | undefined {
@@ -319,7 +319,7 @@ export function invalidateRoutingThrottled(context: TransitionContext): void {
   if (!context.state.routing.stale) context.state.routing = { ...context.state.routing, stale: true };
 }
 
-/** The distances in an agent's record decide where services are served. */
+/** The round-trip times in an agent's record decide where services are served. */
 export function invalidateOnLatencyChange(
   context: TransitionContext,
   before: AgentRecord | undefined,

@@ -165,7 +165,7 @@ export interface Routing {
   readonly stale: boolean;
   /** After compiling a large table, health changes alone trigger no new one until this time. */
   readonly restUntil?: InstantMs;
-  /** Whether every serving region has a live agent. Only tracked during a canary trial (TRIAL-1). */
+  /** Whether every serving region has a live agent. Only tracked during a canary release (TRIAL-1). */
   readonly isWhole?: boolean;
   /** Why this agent failed to publish its last table, if it did. */
   readonly problem?: string;
@@ -256,7 +256,7 @@ export interface HolderState {
   readonly ended: boolean;
   /** Since when this agent has watched for renewals by a cloned host (HOLDER-8). Absent once its member is confirmed as primary. */
   readonly unseenSince?: InstantMs | undefined;
-  /** The basis for seals that the holder announced after its member stopped (FOLLOWER-6). */
+  /** The seal revision that the holder announced after its member stopped (FOLLOWER-6). */
   readonly endBasis: Revision | null;
   /** The final WAL position after a clean shutdown. */
   readonly finalPosition: Lsn | null;

@@ -1,5 +1,5 @@
 /**
- * A planned change of primary, run by the holder of the lease: announce, prepare, hold, drain, stop, then leave the lease to the target.
+ * A planned change of primary, run by the holder of the lease: announce, prepare, hold, drain, stop, then vacate the lease for the target.
  * If a step before the stop fails, the holder undoes the change. After the stop it can only go forward (SAGA-3).
  */
 
@@ -223,7 +223,7 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
     case "prepare":
       if (draft.local.op) return;
       logStep(context, draft, step, "started");
-      // A change that resumes after an agent crash is already announced. Edges hold writes, and early logins would prolong
+      // A change that resumes after an agent crash is already announced. Edges hold writes, and logins at the next primary would prolong
       // that.
       return runOp(
         context,
@@ -356,7 +356,7 @@ export function handleStepOutcome(
 ): void {
   const last = holderStateOf(draft)?.change?.log.findLast((entry) => entry.step === step);
   if (last?.event === "started") {
-    // If a session does not finish in time, the change continues. The stop cuts that session, and its client does not know the outcome.
+    // If a session does not finish in time, the change continues. The stop terminates that session, and its client does not know the outcome.
     logStep(context, draft, step, step === "drain" && event !== "succeeded" ? "succeeded" : event, because);
     if (step === "stop" && event === "succeeded") logStepDurations(context, draft);
   } else if (last?.event === "undo-started")

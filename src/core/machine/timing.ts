@@ -24,7 +24,7 @@ export interface Timing {
   readonly hungMs: SpanMs;
   /** A claim that has not produced a primary by then is abandoned (TRAP-3). */
   readonly promoteWithinMs: SpanMs;
-  /** The same for the very first primary, which must be created, and has no clients yet. */
+  /** The promotion timeout for the first primary, which must be created, and has no clients yet. */
   readonly initializeWithinMs: SpanMs;
   /** The second-best candidate waits this long for the best one. */
   readonly patienceMs: SpanMs;

@@ -23,9 +23,9 @@ export interface ShutdownBlocker {
   readonly because: string;
   /** True if waiting does not help, because the topology has too few members. */
   readonly isPermanent: boolean;
-  /** Set if an operator can waive this need by letting the primary run without a standby. */
+  /** Set if an operator can waive this blocker by letting the primary run without a standby. */
   readonly isWaivable?: true;
-  /** The data store whose primary is in the scope: a switchover removes this need. */
+  /** The data store whose primary is in the scope: a switchover removes this blocker. */
   readonly primaryOf?: string;
 }
 

@@ -1,4 +1,4 @@
-/** How members report replaced programs, and how the restarts that agents request for them are recognized. */
+/** How members report that a package update has replaced their binaries, and how the restarts that agents request for them are recognized. */
 import type { MemberReport, RequestRecord } from "./record.ts";
 
 export const replacedProgramsKey = "replaced-programs";

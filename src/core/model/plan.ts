@@ -48,7 +48,7 @@ export interface DrainAction {
 export interface MaintenanceOptions {
   /** Primaries elsewhere may continue without a standby. */
   readonly alone?: boolean | undefined;
-  /** The primaries that left at the beginning stay where they are. */
+  /** Primaries that were switched over when maintenance began do not fail back. */
   readonly keepPrimaries?: boolean | undefined;
 }
 

@@ -267,6 +267,7 @@ export interface MemberFacts {
   readonly refused?: string | undefined;
   /** Settings that need a restart, ten at most. */
   readonly pending?: readonly PendingSetting[] | undefined;
+  /** The settings that must be at least as high on a standby as on its primary, such as `max_connections`. */
   readonly coupled?: HotStandbySettings | undefined;
   /** On a primary: roles, databases and subscriptions whose commits bypass synchronous replication. */
   readonly early?: readonly AsyncCommits[] | undefined;
@@ -417,7 +418,7 @@ export interface RestoreTarget {
 export interface RestartProgress {
   readonly members: readonly MemberName[];
   readonly done: readonly MemberName[];
-  /** The current turn of the rolling restart, or null while the primary's agent has yet to choose the next one. */
+  /** The member restart in progress, or null while the primary's agent has yet to choose the next one. */
   readonly turn: MemberRestart | null;
 }
 

@@ -72,11 +72,11 @@ export interface StoreRoute {
   readonly replayAfterLocks?: boolean | undefined;
 }
 
-/** How the writer's data descend from those of earlier epochs. Edges need it to recover SQL sessions (ADR 0055). */
+/** How the primary's data descend from those of earlier epochs. Edges need it to recover SQL sessions (ADR 0055). */
 export interface StoreHistory {
-  /** The writer has every write that was acknowledged in this epoch or a later one. */
+  /** The primary has every write that was acknowledged in this epoch or a later one. */
   readonly intactSince: Epoch;
-  /** The timeline switch at the writer's promotion, if known. */
+  /** The timeline switch at the primary's promotion, if known. */
   readonly fork?: TimelineFork | undefined;
 }
 
@@ -111,7 +111,7 @@ export interface ServiceRoute {
   readonly capacity?: readonly RegionCapacity[];
 }
 
-/** The regions beside the primary, which edges try before all others. */
+/** The regions near the primary, which edges try before all others. */
 export interface Preference {
   /** An edge in one of them tries its own first; other edges use this order. */
   readonly regions: readonly RegionName[];

@@ -136,7 +136,7 @@ export interface SecretsView {
 }
 
 /**
- * The tokens and keys that an agent instructs an edge to accept. The notice must be signed with a key that the edge
+ * The tokens and keys that an agent instructs an edge to accept. This list must be signed with a key that the edge
  * already trusts, so that the token alone cannot grant the right to sign tables.
  */
 export interface TrustedCredentials {
@@ -187,7 +187,7 @@ export interface Rotation {
   readonly alsoBefore: readonly SecretName[];
   /** New values that are accepted, but not used yet. */
   readonly next: Readonly<Partial<Record<StagedName, string>>>;
-  /** Previous values that are still accepted: only the public half of a signing key, and only the certificate of a CA. */
+  /** Previous values that are still accepted: only the public key of a signing key, and only the certificate of a CA. */
   readonly before: Readonly<Partial<Record<StagedName, string>>>;
   /** Revoked certificates of the current CA. */
   readonly revoked: readonly (RevokedCertificate & { readonly at: WallMs })[];

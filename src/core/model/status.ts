@@ -403,7 +403,7 @@ export interface ServiceView {
   readonly placement?: PlacementView;
 }
 
-/** Whether requests are served beside their primary, and why. */
+/** Whether requests are served near their primary, and why. */
 export interface PlacementView {
   /** The regions that edges try first. If the list is empty, each edge tries its own region first. */
   readonly regions: readonly RegionName[];

@@ -31,7 +31,7 @@ export function standbyRole(
   return separation === "region" ? "follows" : "fallback";
 }
 
-/** Whether a region has copies of the data store on several hosts. */
+/** Whether a region has members of the data store on several hosts. */
 export function hasMultiHostRegion(dataStore: DataStore): boolean {
   const members = membersAndWalCopy(dataStore);
   return members.some(
@@ -39,7 +39,7 @@ export function hasMultiHostRegion(dataStore: DataStore): boolean {
   );
 }
 
-/** The standbys and the followers: every copy whose position can be compared with the primary's. */
+/** The standbys and the followers: every member whose position can be compared with the primary's. */
 export function standbysAndFollowers({ standbys, followers }: DurableSet): readonly MemberRef[] {
   return followers ? [...standbys, ...followers] : standbys;
 }

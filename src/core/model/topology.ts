@@ -324,13 +324,13 @@ export interface Member extends HostLocation {
   readonly name: MemberName;
   /** Where PostgreSQL itself listens: for replication peers and its own agent. */
   readonly address: Address;
-  /** Where clients enter: the gate beside the member (LEASE-7). */
+  /** The address for clients: the gate in front of the member (LEASE-7). */
   readonly gate: Address;
   /** The absolute path of its data directory. */
   readonly dataDir: string;
   /** Whether it may become primary. */
   readonly promotable: boolean;
-  /** In an active-active data store: the member whose standby this is. Absent for a region's writer. */
+  /** In an active-active data store: the member whose standby this is. Absent for a region's primary. */
   readonly standbyOf?: MemberName;
 }
 
@@ -414,7 +414,7 @@ export interface Edge extends EdgeServerSettings, HostLocation {
   readonly http: Address | null;
   /** Where its agent applies tables and reads state. */
   readonly admin: Address;
-  /** A TCP listener for each data store: connects to the gate of the current writer. */
+  /** A TCP listener for each data store: connects to the gate of the current primary. */
   readonly tcp: Readonly<Record<StoreName, SqlListenerAddress>>;
   /** The directory that stores the last routing tables. */
   readonly stateDir: string;

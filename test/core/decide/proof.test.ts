@@ -100,7 +100,7 @@ test("PROOF-2: the last primary is proven if it has the same incarnation and the
   assert.equal(at(5000, "p#2"), "unproven");
 });
 
-test("PROOF-3: a seal counts only against the basis that it was made for", () => {
+test("PROOF-3: a seal counts only against the revision that it was made for", () => {
   const record = lease({ standbys: [copy("a")], position: 10 });
   const sealedAgainst = (basis: number) =>
     trustedMembers(

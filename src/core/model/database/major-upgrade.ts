@@ -90,7 +90,7 @@ export interface UpgradeRecord extends UpgradeBody {
   readonly kept?: (StagedDirectories & { readonly major: number; readonly at: WallMs }) | undefined;
 }
 
-/** The findings that prevent the action. A rehearsal puts no data at risk, but it runs the same code as an upgrade. */
+/** The findings that prevent the action. A dry run (`rehearse`) puts no data at risk, but it runs the same code as an upgrade. */
 export function blockersOf({ members, accept, action }: UpgradeRecord): readonly Finding[] {
   return Object.values(members)
     .flatMap(({ findings = [] }) => findings)

@@ -63,7 +63,7 @@ export const activeActiveRole = "holdfast_shared";
 export const reservedRoles: readonly string[] = ["holdfast", "replicator", readerRole, activeActiveRole];
 
 /**
- * The *coupled* settings, which must be at least as high on a standby as on its primary. Otherwise its replay pauses, and it
+ * The hot standby settings, which must be at least as high on a standby as on its primary. Otherwise its replay pauses, and it
  * cannot be promoted without a restart ("Administrator's Overview" in PostgreSQL's chapter on hot standby).
  */
 export const hotStandbySettingNames = [
@@ -74,7 +74,7 @@ export const hotStandbySettingNames = [
   "max_locks_per_transaction",
 ] as const;
 
-/** A server's current values of the coupled settings, and those that it would start with as a primary. */
+/** A server's current values of the hot standby settings, and those that it would start with as a primary. */
 export interface HotStandbySettings {
   readonly has: Readonly<Record<string, number>>;
   /** The values that the server would start with as a primary, where they differ from `has`. */

@@ -56,13 +56,13 @@ export function isActiveOrder({ percent, ended }: DrainOrder): boolean {
   return ended === null && percent > 0;
 }
 
-/** A canary trial: a share of a region's requests goes to another version of a service in the same region. */
+/** A canary release: a share of a region's requests goes to another version of a service in the same region. */
 export interface CanaryRelease extends Drain {
   readonly service: ServiceName;
   readonly version: string;
 }
 
-/** The record's active canary trial, or null. */
+/** The record's active canary release, or null. */
 export function activeCanary({ region, service, order }: DrainRecord): CanaryRelease | null {
   const { number, percent, version } = order;
   if (!isActiveOrder(order) || version === undefined || service === null) return null;

@@ -12,7 +12,7 @@ export interface TrafficFailoverRules {
   /** A region is worse if it takes this many times as long as another region, and longer than `slowAboveMs`. */
   readonly slowdown: number;
   readonly slowAboveMs: SpanMs;
-  /** How long traffic stays away at least, and how long after a move no other region of the service is evacuated. */
+  /** The minimum duration of an evacuation, and how long after a move no other region of the service is evacuated. */
   readonly holdDownMs: SpanMs;
   /** The maximum number of evacuations of the service in 24 hours. */
   readonly movesPerDay: number;
@@ -39,9 +39,9 @@ export function rulesOf({
   return traffic?.failover ?? defaultTrafficFailover;
 }
 
-/** The first try of one request, recorded while a region is compared with another. */
+/** The first attempt of one request, recorded while a region is compared with another. */
 export interface RequestSample {
-  /** The time since the try began. */
+  /** The time since the attempt began. */
   readonly ageMs: SpanMs;
   readonly region: RegionName;
   /** The route and the client are hashed, so that no client input leaves the edge. */
@@ -61,8 +61,8 @@ export interface ResponseTotals {
   readonly responses: number;
   readonly failed: number;
   /**
-   * Other unsuccessful tries, for which the region may not be at fault: timeouts in transit, and status 429. The
-   * field is absent if there were no such tries.
+   * Other unsuccessful attempts, for which the region may not be at fault: timeouts in transit, and status 429. The
+   * field is absent if there were no such attempts.
    */
   readonly unserved?: number;
   readonly sumMs: SpanMs;
@@ -78,9 +78,9 @@ export interface ServiceTraffic {
   readonly clients: ResponseTotals;
   /** The time since a client last got a status below 500, or null if no client ever did. */
   readonly succeededMsAgo: SpanMs | null;
-  /** First tries, by the region that got them. */
+  /** First attempts, by the region that got them. */
   readonly regions: readonly (ResponseTotals & { readonly region: RegionName })[];
-  /** The baseline share of failed first tries. The field is absent if the edge is too old to report it. */
+  /** The baseline share of failed first attempts. The field is absent if the edge is too old to report it. */
   readonly usual?: Share;
   /** The edge's own region, while it is much slower than usual. */
   readonly slowed: readonly RegionName[];
@@ -93,7 +93,7 @@ export interface ServiceTraffic {
   readonly isFasterLocally?: true;
 }
 
-/** The first tries of one `totalsOverMs` at the edges of one agent, while traffic of the service is shifted. */
+/** The first attempts of one `totalsOverMs` at the edges of one agent, while traffic of the service is shifted. */
 export interface ShiftResults {
   readonly service: ServiceName;
   /** Identifies the drains that were active, so that the results of different steps are not added up. */
@@ -136,10 +136,10 @@ export type EvacuationBlocker =
 export interface BlockedEvacuation {
   readonly service: ServiceName;
   readonly region: RegionName;
-  /** An `EvacuationCause` and a `EvacuationBlocker`, or values that a newer version has added. */
+  /** An `EvacuationCause` and an `EvacuationBlocker`, or values that a newer version has added. */
   readonly cause: string;
   readonly brake: string;
-  /** Texts for operators: the measured comparison, and why the evacuation is held back. */
+  /** Texts for operators: the measured comparison, and why the evacuation is blocked. */
   readonly evidence: string;
   readonly because: string;
 }
@@ -163,7 +163,7 @@ export interface TrafficView {
   readonly succeededMsAgo: SpanMs | null;
   /** The services, in any region, whose clients have received too many errors for several seconds. */
   readonly failing: readonly ClientResults[];
-  /** The evacuations that are held back, in all regions. Evacuations that took place are among the drains of their regions. */
+  /** The evacuations that are blocked, in all regions. Evacuations that took place are among the drains of their regions. */
   readonly held: readonly BlockedEvacuation[];
 }
 
