@@ -57,9 +57,9 @@ function readMember(fields: Record<string, unknown>): FencerConfig {
   const dataDir = readAbsolutePath(fields, "dataDir");
   return {
     member: readText(fields, "member"),
-    region: name(fields, "region"),
-    topology: name(fields, "topology"),
-    dataStore: name(fields, "dataStore"),
+    region: readOptionalText(fields, "region"),
+    topology: readOptionalText(fields, "topology"),
+    dataStore: readOptionalText(fields, "dataStore"),
     dataDir,
     pidFile:
       fields.pidFile === undefined ? join(dataDir, "postmaster.pid") : readAbsolutePath(fields, "pidFile"),
@@ -81,7 +81,7 @@ function readText(fields: Record<string, unknown>, name: string): string {
   return value;
 }
 
-function name(fields: Record<string, unknown>, field: string): string {
+function readOptionalText(fields: Record<string, unknown>, field: string): string {
   return fields[field] === undefined ? "" : readText(fields, field);
 }
 

@@ -21,9 +21,9 @@ export interface DeadlineState {
   /** The highest epoch in which the fencer fired (FENCER-4), or 0 if it never has. */
   readonly firedEpoch: Epoch;
   /** Whether all processes of the member have exited since the fencer fired (FENCER-5). */
-  readonly confirmed: boolean;
+  readonly isKillConfirmed: boolean;
   /** The deadline is a guess because the state file was unreadable; the first accepted keepalive may set an earlier one. */
-  readonly assumed: boolean;
+  readonly isGraceDeadline: boolean;
 }
 
 export const neverArmed: DeadlineState = {
@@ -31,12 +31,12 @@ export const neverArmed: DeadlineState = {
   epoch: 0,
   deadline: Number.NEGATIVE_INFINITY,
   firedEpoch: 0,
-  confirmed: false,
-  assumed: false,
+  isKillConfirmed: false,
+  isGraceDeadline: false,
 };
 
 export type DeadlineOutcome =
-  | { readonly kind: "taken"; readonly state: DeadlineState }
+  | { readonly kind: "accepted"; readonly state: DeadlineState }
   | { readonly kind: "refused"; readonly because: string };
 
 /** FENCER-1. At the deadline itself the member may still run. */
@@ -56,7 +56,7 @@ export function keepAlive(
   if (epoch < 1) return refuse("epochs start at 1");
   if (epoch <= state.firedEpoch) return refuse(`the fencer has fired in epoch ${state.firedEpoch}`);
   if (epoch < state.epoch) return refuse(`the fencer has already seen the later epoch ${state.epoch}`);
-  if (state.kind === "fired" && !state.confirmed) return refuse("the member is still being killed");
+  if (state.kind === "fired" && !state.isKillConfirmed) return refuse("the member is still being killed");
   if (deadline <= now)
     return refuse(`the keepalive arrived ${(now - deadline).toFixed(1)} ms after its own deadline`);
   // A deadline of another clock (wall time, another host) would disable the fencer for years.
@@ -65,21 +65,24 @@ export function keepAlive(
       `the deadline is ${Math.round(deadline - now)} ms ahead: it does not come from this host's monotonic clock`,
     );
   }
-  const renews = state.kind === "armed" && epoch === state.epoch && !state.assumed;
-  if (renews && deadline < state.deadline) return refuse("the deadline is earlier than the current one");
+  const isRenewal = state.kind === "armed" && epoch === state.epoch && !state.isGraceDeadline;
+  if (isRenewal && deadline < state.deadline) return refuse("the deadline is earlier than the current one");
   return {
-    kind: "taken",
-    state: { ...state, kind: "armed", epoch, deadline, confirmed: false, assumed: false },
+    kind: "accepted",
+    state: { ...state, kind: "armed", epoch, deadline, isKillConfirmed: false, isGraceDeadline: false },
   };
 }
 
 export function disarm(state: DeadlineState, request: { readonly epoch: Epoch }): DeadlineOutcome {
-  if (state.kind === "fired" && !state.confirmed) return refuse("the member is still being killed");
+  if (state.kind === "fired" && !state.isKillConfirmed) return refuse("the member is still being killed");
   // After a failed claim, the fencer may have an epoch that neither the member nor a restored control store knows.
-  if (state.kind === "disarmed") return { kind: "taken", state };
+  if (state.kind === "disarmed") return { kind: "accepted", state };
   if (request.epoch < state.epoch)
     return refuse(`the fencer has already seen the later epoch ${state.epoch}`);
-  return { kind: "taken", state: { ...state, kind: "disarmed", confirmed: false, assumed: false } };
+  return {
+    kind: "accepted",
+    state: { ...state, kind: "disarmed", isKillConfirmed: false, isGraceDeadline: false },
+  };
 }
 
 /** Records that the fencer fires now: keepalives for this epoch are refused from here on (FENCER-4). */
@@ -88,13 +91,13 @@ export function fire(state: DeadlineState): DeadlineState {
     ...state,
     kind: "fired",
     firedEpoch: Math.max(state.firedEpoch, state.epoch),
-    confirmed: false,
-    assumed: false,
+    isKillConfirmed: false,
+    isGraceDeadline: false,
   };
 }
 
-export function confirmGone(state: DeadlineState): DeadlineState {
-  return { ...state, confirmed: true };
+export function confirmKill(state: DeadlineState): DeadlineState {
+  return { ...state, isKillConfirmed: true };
 }
 
 function refuse(because: string): DeadlineOutcome {

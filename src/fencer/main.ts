@@ -39,7 +39,7 @@ async function main(): Promise<void> {
   for (const { socket } of members) await assertNotRunning(socket);
   raisePriority();
   const boot = bootId();
-  const guarded: Guarded[] = [];
+  const guarded: GuardedMember[] = [];
   for (const member of members) guarded.push(await guardMember(member, boot));
   const fencers = guarded.map(({ fencer }) => fencer);
   const allMembers = { ...(members[0] as FencerConfig), member: "all" };
@@ -72,12 +72,12 @@ async function main(): Promise<void> {
   );
 }
 
-interface Guarded {
+interface GuardedMember {
   readonly fencer: MemberFencer;
   readonly socket: { close(): Promise<void> };
 }
 
-async function guardMember(config: FencerConfig, boot: string): Promise<Guarded> {
+async function guardMember(config: FencerConfig, boot: string): Promise<GuardedMember> {
   const { stateFile, saved } = await FencerStateFile.open(config.stateFile);
   // A singleton either predates this process, or starts after a call of `canSeeSingleton` (SINGLETON-1). If there is none,
   // fencing can skip the search.
@@ -91,7 +91,7 @@ async function guardMember(config: FencerConfig, boot: string): Promise<Guarded>
           hasSingletons ? killSingletons(config.dataDir, signal) : 0,
           killTree(config, signal),
         ]);
-        return tree.ended + singletons;
+        return tree.killed + singletons;
       },
       stateFile,
       log: createLog(config),

@@ -2,7 +2,7 @@
 import type { Epoch } from "../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import {
-  confirmGone,
+  confirmKill,
   type DeadlineState,
   disarm,
   fire,
@@ -12,7 +12,7 @@ import {
 } from "./deadline.ts";
 import type { FencerStateFile, SavedState } from "./state-file.ts";
 
-export interface MemberFencerParts {
+export interface MemberFencerDeps {
   /** CLOCK_MONOTONIC. */
   readonly now: () => InstantMs;
   /** Kills the member's whole process tree. Resolves once no process is left, with the number of killed ones. */
@@ -39,78 +39,78 @@ const recheckMs = 50;
 const timerMaxMs = 60_000;
 
 export class MemberFencer {
-  readonly #parts: MemberFencerParts;
+  readonly #deps: MemberFencerDeps;
   #state: DeadlineState;
   #firingCount: number;
   #lastFiring: string;
-  #firing: Promise<void> | null = null;
+  #killInProgress: Promise<void> | null = null;
   #timer: NodeJS.Timeout | null = null;
   /** When the timer fires. It is only moved to earlier instants, so that a keepalive does not need a new timer. */
-  #wakesAt: InstantMs = Number.POSITIVE_INFINITY;
+  #timerDueAt: InstantMs = Number.POSITIVE_INFINITY;
   #closed = false;
   /** The last arming has not reached the disk; the next keepalive writes it again. */
   #armingUnwritten = false;
 
   /** Starts to guard at once, and fires at once if the deadline in `saved` has passed. */
-  constructor(parts: MemberFencerParts, saved: SavedState | null | "unreadable", graceMs: SpanMs) {
-    this.#parts = parts;
+  constructor(deps: MemberFencerDeps, saved: SavedState | null | "unreadable", graceMs: SpanMs) {
+    this.#deps = deps;
     const known = saved === "unreadable" ? null : saved;
     this.#firingCount = known?.fired ?? 0;
     this.#lastFiring = known?.lastFiring ?? "";
     this.#state =
       saved === "unreadable"
-        ? { ...neverArmed, kind: "armed", deadline: parts.now() + graceMs, assumed: true }
-        : initialState(known, parts.boot);
+        ? { ...neverArmed, kind: "armed", deadline: deps.now() + graceMs, isGraceDeadline: true }
+        : initialState(known, deps.boot);
     if (saved === "unreadable") {
-      parts.log(
+      deps.log(
         `the state file is unreadable: the fencer kills the member in ${graceMs} ms unless a keepalive arrives`,
       );
     }
     if (this.#state.kind === "fired")
-      this.#firing = this.#killMember("the fencer had fired before it was restarted");
-    this.#wakeBy(this.#state.deadline);
+      this.#killInProgress = this.#killMember("the fencer had fired before it was restarted");
+    this.#scheduleCheckBy(this.#state.deadline);
   }
 
   async keepAlive(request: { readonly epoch: Epoch; readonly deadline: InstantMs }): Promise<RequestOutcome> {
-    if (isExpired(this.#state, this.#parts.now())) this.#expire(this.#parts.now());
+    if (isExpired(this.#state, this.#deps.now())) this.#expire(this.#deps.now());
     // A keepalive for a new epoch waits until the killed member is gone; one for an old epoch is refused at once.
-    if (this.#state.firedEpoch < request.epoch) await this.#firing;
+    if (this.#state.firedEpoch < request.epoch) await this.#killInProgress;
     if (this.#closed) return { done: false, because: "the fencer is stopping" };
     const before = this.#state;
-    const outcome = keepAlive(before, request, this.#parts.now(), this.#parts.aheadMaxMs);
+    const outcome = keepAlive(before, request, this.#deps.now(), this.#deps.aheadMaxMs);
     if (outcome.kind === "refused") return { done: false, because: outcome.because };
     this.#state = outcome.state;
-    this.#wakeBy(this.#state.deadline);
-    const renews = before.kind === "armed" && before.epoch === request.epoch && !before.assumed;
-    if (renews && !this.#armingUnwritten) {
-      this.#parts.stateFile.save(this.#saved());
+    this.#scheduleCheckBy(this.#state.deadline);
+    const isRenewal = before.kind === "armed" && before.epoch === request.epoch && !before.isGraceDeadline;
+    if (isRenewal && !this.#armingUnwritten) {
+      this.#deps.stateFile.save(this.#stateToSave());
       return { done: true, because: "" };
     }
     this.#armingUnwritten = true;
-    if (!(await this.#parts.stateFile.saveDurably(this.#saved()))) return this.#writeFailure();
+    if (!(await this.#deps.stateFile.saveDurably(this.#stateToSave()))) return this.#writeFailure();
     this.#armingUnwritten = false;
-    if (!renews) this.#parts.log(`armed for epoch ${request.epoch}`, request.epoch);
+    if (!isRenewal) this.#deps.log(`armed for epoch ${request.epoch}`, request.epoch);
     // The disk may have taken longer than the deadline allowed.
     if (this.#state.kind !== "armed") return { done: false, because: "the fencer has fired in the meantime" };
     return { done: true, because: "" };
   }
 
   async disarm(request: { readonly epoch: Epoch }): Promise<RequestOutcome> {
-    const now = this.#parts.now();
+    const now = this.#deps.now();
     if (isExpired(this.#state, now)) this.#expire(now);
-    await this.#firing;
+    await this.#killInProgress;
     const before = this.#state;
     const outcome = disarm(before, request);
     if (outcome.kind === "refused") return { done: false, because: outcome.because };
     this.#state = outcome.state;
-    if (before.kind !== "disarmed") this.#parts.log(`disarmed in epoch ${request.epoch}`, request.epoch);
-    return (await this.#parts.stateFile.saveDurably(this.#saved()))
+    if (before.kind !== "disarmed") this.#deps.log(`disarmed in epoch ${request.epoch}`, request.epoch);
+    return (await this.#deps.stateFile.saveDurably(this.#stateToSave()))
       ? { done: true, because: "" }
       : this.#writeFailure();
   }
 
   state() {
-    const now = this.#parts.now();
+    const now = this.#deps.now();
     if (isExpired(this.#state, now)) this.#expire(now);
     const { kind, epoch, deadline } = this.#state;
     return {
@@ -126,7 +126,8 @@ export class MemberFencer {
   /** Whether the watchdog device may be fed: false while a member that must die is still alive. */
   isHealthy(): boolean {
     return (
-      !isExpired(this.#state, this.#parts.now()) && (this.#state.kind !== "fired" || this.#state.confirmed)
+      !isExpired(this.#state, this.#deps.now()) &&
+      (this.#state.kind !== "fired" || this.#state.isKillConfirmed)
     );
   }
 
@@ -138,44 +139,44 @@ export class MemberFencer {
   async close(reason: string): Promise<void> {
     this.#closed = true;
     if (this.#state.kind === "armed") {
-      this.#firing ??= this.#killMember(`${reason} while armed for epoch ${this.#state.epoch}`);
+      this.#killInProgress ??= this.#killMember(`${reason} while armed for epoch ${this.#state.epoch}`);
     }
-    await this.#firing;
+    await this.#killInProgress;
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
-    await this.#parts.stateFile.close();
+    await this.#deps.stateFile.close();
   }
 
-  #wakeBy(at: InstantMs): void {
-    if (this.#wakesAt <= at || !Number.isFinite(at)) return;
+  #scheduleCheckBy(at: InstantMs): void {
+    if (this.#timerDueAt <= at || !Number.isFinite(at)) return;
     if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#wakesAt = at;
+    this.#timerDueAt = at;
     // Node's timers count whole milliseconds and may fire up to one early, so round up and check the deadline again.
-    const inMs = Math.min(Math.max(Math.ceil(at - this.#parts.now()) + 1, 0), timerMaxMs);
+    const inMs = Math.min(Math.max(Math.ceil(at - this.#deps.now()) + 1, 0), timerMaxMs);
     this.#timer = setTimeout(() => {
       this.#timer = null;
-      this.#wakesAt = Number.POSITIVE_INFINITY;
+      this.#timerDueAt = Number.POSITIVE_INFINITY;
       this.#onTimer();
     }, inMs);
   }
 
   #onTimer(): void {
-    const now = this.#parts.now();
+    const now = this.#deps.now();
     if (isExpired(this.#state, now)) this.#expire(now);
-    else if (this.#state.kind === "armed") this.#wakeBy(this.#state.deadline);
+    else if (this.#state.kind === "armed") this.#scheduleCheckBy(this.#state.deadline);
     else if (this.#state.kind === "fired") this.#killIfRestarted();
   }
 
   #expire(now: InstantMs): void {
     const late = (now - this.#state.deadline).toFixed(1);
-    this.#firing ??= this.#killMember(
+    this.#killInProgress ??= this.#killMember(
       `no keepalive in epoch ${this.#state.epoch}, ${late} ms past the deadline`,
     );
   }
 
   /** Kills a member that was started again after the fencer fired. */
   #killIfRestarted(): void {
-    this.#firing ??= this.#killMember(
+    this.#killInProgress ??= this.#killMember(
       `the member was started again after the fencer had fired in epoch ${this.#state.epoch}`,
     );
   }
@@ -187,18 +188,18 @@ export class MemberFencer {
     try {
       killed = await this.#killUntilGone();
     } finally {
-      this.#firing = null;
+      this.#killInProgress = null;
     }
-    this.#state = confirmGone(this.#state);
+    this.#state = confirmKill(this.#state);
     if (0 < killed || !hadFired) {
       this.#firingCount += 1;
       this.#lastFiring = `epoch ${this.#state.epoch} at ${new Date().toISOString()}: ${reason}`;
       // The log line belongs to the trace of the failover that follows.
-      this.#parts.log(`fired: ${reason}; killed ${killed} processes, none is left`, this.#state.epoch + 1);
+      this.#deps.log(`fired: ${reason}; killed ${killed} processes, none is left`, this.#state.epoch + 1);
       // Not awaited: the fencer must keep working while a disk hangs.
-      void this.#parts.stateFile.saveDurably(this.#saved());
+      void this.#deps.stateFile.saveDurably(this.#stateToSave());
     }
-    if (!this.#closed) this.#wakeBy(this.#parts.now() + recheckMs);
+    if (!this.#closed) this.#scheduleCheckBy(this.#deps.now() + recheckMs);
   }
 
   async #killUntilGone(): Promise<number> {
@@ -206,28 +207,28 @@ export class MemberFencer {
     let problem = "";
     for (;;) {
       try {
-        const killedInPass = await this.#parts.kill(AbortSignal.timeout(killTimeoutMs));
+        const killedInPass = await this.#deps.kill(AbortSignal.timeout(killTimeoutMs));
         killed += killedInPass;
         if (killedInPass === 0) return killed;
       } catch (error) {
         if (problem !== (error as Error).message) {
           problem = (error as Error).message;
-          this.#parts.log(`the member is still alive, trying again: ${problem}`);
+          this.#deps.log(`the member is still alive, trying again: ${problem}`);
         }
         await new Promise((wake) => setTimeout(wake, retryMs));
       }
     }
   }
 
-  #saved(): SavedState {
-    const { boot } = this.#parts;
+  #stateToSave(): SavedState {
+    const { boot } = this.#deps;
     return { boot, state: this.#state, fired: this.#firingCount, lastFiring: this.#lastFiring };
   }
 
   #writeFailure(): RequestOutcome {
     return {
       done: false,
-      because: `the fencer cannot write its state file: ${this.#parts.stateFile.problem}`,
+      because: `the fencer cannot write its state file: ${this.#deps.stateFile.problem}`,
     };
   }
 }
@@ -235,12 +236,12 @@ export class MemberFencer {
 /** The state to start with. After a reboot of the host the member is gone, but epochs in which the fencer fired stay refused (FENCER-4). */
 function initialState(saved: SavedState | null, boot: string): DeadlineState {
   if (saved === null) return neverArmed;
-  if (saved.boot === boot) return { ...saved.state, confirmed: false };
+  if (saved.boot === boot) return { ...saved.state, isKillConfirmed: false };
   return {
     ...saved.state,
     kind: "disarmed",
     deadline: neverArmed.deadline,
-    confirmed: false,
-    assumed: false,
+    isKillConfirmed: false,
+    isGraceDeadline: false,
   };
 }

@@ -10,7 +10,7 @@ import type { MemberFencer, RequestOutcome } from "./member-fencer.ts";
 
 /** An agent keeps one connection open, and a command opens one briefly. */
 const connectionsMax = 32;
-const waitingBytesMax = 64 * 1024;
+const unsentBytesMax = 64 * 1024;
 
 /** Rejects with HOLDFAST_FENCER_ALREADY_RUNNING if another fencer has the socket open, even if it is frozen. */
 export async function assertNotRunning(path: string): Promise<void> {
@@ -107,12 +107,12 @@ function alreadyRunning(path: string): HoldfastError {
   );
 }
 
-interface Guard {
+interface RequestContext {
   readonly fencer: MemberFencer;
   readonly canSeeSingleton: (name: string) => boolean;
 }
 
-function serve(socket: Socket, guard: Guard): void {
+function serve(socket: Socket, context: RequestContext): void {
   let rest = "";
   socket.setEncoding("utf8");
   socket.on("error", () => socket.destroy());
@@ -121,24 +121,24 @@ function serve(socket: Socket, guard: Guard): void {
     for (let end = rest.indexOf("\n"); 0 <= end; end = rest.indexOf("\n")) {
       const line = rest.slice(0, end);
       rest = rest.slice(end + 1);
-      void respond(line, socket, guard);
+      void respond(line, socket, context);
     }
     if (lineBytesMax < rest.length) socket.destroy();
   });
 }
 
-async function respond(line: string, socket: Socket, guard: Guard): Promise<void> {
+async function respond(line: string, socket: Socket, context: RequestContext): Promise<void> {
   const request = parseRequest(line);
   if (request === null) {
     socket.destroy();
     return;
   }
-  const { done, because } = await handleRequest(request, guard);
+  const { done, because } = await handleRequest(request, context);
   // Disconnects a client that does not read its responses.
-  if (waitingBytesMax < socket.writableLength) socket.destroy();
+  if (unsentBytesMax < socket.writableLength) socket.destroy();
   if (socket.destroyed) return;
   // `burntEpoch` is the released wire name of `firedEpoch`.
-  const { firedEpoch: burntEpoch, ...rest } = guard.fencer.state();
+  const { firedEpoch: burntEpoch, ...rest } = context.fencer.state();
   const reply: FencerReply = {
     id: request.id,
     done,
@@ -152,7 +152,7 @@ async function respond(line: string, socket: Socket, guard: Guard): Promise<void
 
 async function handleRequest(
   request: NonNullable<ReturnType<typeof parseRequest>>,
-  { fencer, canSeeSingleton }: Guard,
+  { fencer, canSeeSingleton }: RequestContext,
 ): Promise<RequestOutcome> {
   switch (request.ask) {
     case "pet": // The released wire name of a keepalive.

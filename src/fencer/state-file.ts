@@ -35,7 +35,7 @@ const firingTextMax = 100;
 export class FencerStateFile {
   readonly #file: FileHandle;
   #sequence: number;
-  #next: PendingWrite | null = null;
+  #pendingWrite: PendingWrite | null = null;
   #writing: Promise<void> | null = null;
   /** Error of the last write; empty if it succeeded. */
   problem = "";
@@ -74,14 +74,22 @@ export class FencerStateFile {
 
   /** Writes the newest given state, one write at a time, so that a hanging disk blocks only one thread (FENCERFILE-2). */
   save(saved: SavedState): void {
-    this.#next = { saved, durable: this.#next?.durable ?? false, settle: this.#next?.settle ?? [] };
+    this.#pendingWrite = {
+      saved,
+      durable: this.#pendingWrite?.durable ?? false,
+      resolvers: this.#pendingWrite?.resolvers ?? [],
+    };
     this.#start();
   }
 
   /** FENCERFILE-3. Resolves with true once this state, or a newer one, is on the disk, and with false if that failed. Never rejects. */
   saveDurably(saved: SavedState): Promise<boolean> {
     return new Promise((resolve) => {
-      this.#next = { saved, durable: true, settle: [...(this.#next?.settle ?? []), resolve] };
+      this.#pendingWrite = {
+        saved,
+        durable: true,
+        resolvers: [...(this.#pendingWrite?.resolvers ?? []), resolve],
+      };
       this.#start();
     });
   }
@@ -91,18 +99,18 @@ export class FencerStateFile {
   }
 
   async #write(): Promise<void> {
-    for (let job = this.#next; job !== null; job = this.#next) {
-      this.#next = null;
+    for (let job = this.#pendingWrite; job !== null; job = this.#pendingWrite) {
+      this.#pendingWrite = null;
       try {
         this.#sequence += 1;
         const slot = formatSlot(this.#sequence, job.saved);
         await this.#file.write(slot, 0, slot.length, (this.#sequence % 2) * slotStride);
         if (job.durable) await this.#file.datasync();
         this.problem = "";
-        for (const settle of job.settle) settle(true);
+        for (const resolve of job.resolvers) resolve(true);
       } catch (error) {
         this.problem = (error as Error).message;
-        for (const settle of job.settle) settle(false);
+        for (const resolve of job.resolvers) resolve(false);
       }
     }
     // Cleared here, not in a `finally` of the caller: that runs later, and a state given in between would never be written.
@@ -118,16 +126,18 @@ export class FencerStateFile {
 interface PendingWrite {
   readonly saved: SavedState;
   readonly durable: boolean;
-  readonly settle: readonly ((done: boolean) => void)[];
+  readonly resolvers: readonly ((done: boolean) => void)[];
 }
 
 /** The state as files hold it since 0.1.0: under `fuse`, with "burnt" for "fired". */
-interface StoredState extends Omit<DeadlineState, "kind" | "deadline" | "firedEpoch"> {
+interface StoredState extends Pick<DeadlineState, "epoch"> {
   readonly kind: "disarmed" | "armed" | "burnt";
   /** The deadline is null if the fencer was never armed, because JSON has no infinity. */
   readonly deadline: number | null;
   /** The stored name of `firedEpoch`: the highest epoch in which the fencer fired. */
   readonly burntEpoch: number;
+  readonly confirmed: boolean;
+  readonly assumed: boolean;
 }
 
 interface Stored extends Omit<SavedState, "state"> {
@@ -135,9 +145,12 @@ interface Stored extends Omit<SavedState, "state"> {
   readonly fuse?: StoredState;
 }
 
-function toStored({ kind, deadline, firedEpoch, ...rest }: DeadlineState): StoredState {
+function toStored(state: DeadlineState): StoredState {
+  const { kind, deadline, firedEpoch, isKillConfirmed, isGraceDeadline, ...rest } = state;
   return {
     ...rest,
+    confirmed: isKillConfirmed,
+    assumed: isGraceDeadline,
     kind: kind === "fired" ? "burnt" : kind,
     deadline: Number.isFinite(deadline) ? deadline : null,
     burntEpoch: firedEpoch,
@@ -147,12 +160,14 @@ function toStored({ kind, deadline, firedEpoch, ...rest }: DeadlineState): Store
 /** Returns null for a state that this version does not know. */
 function fromStored(stored: StoredState | undefined): DeadlineState | null {
   if (!stored || !["disarmed", "armed", "burnt"].includes(stored.kind)) return null;
-  const { kind, deadline, burntEpoch, ...rest } = stored;
+  const { kind, deadline, burntEpoch, confirmed, assumed, ...rest } = stored;
   return {
     ...rest,
     kind: kind === "burnt" ? "fired" : kind,
     deadline: deadline ?? Number.NEGATIVE_INFINITY,
     firedEpoch: burntEpoch,
+    isKillConfirmed: confirmed,
+    isGraceDeadline: assumed,
   };
 }
 

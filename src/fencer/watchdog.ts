@@ -25,7 +25,7 @@ export function startWatchdog(
       if (file === null) return;
       if (!fencer.isHealthy()) return; // Without a write the device reboots the host, which stops the member.
       if (fencer.isArmed()) await file.write(".");
-      else await release();
+      else await disable();
       problem = "";
     } catch (error) {
       if (problem !== (error as Error).message) {
@@ -36,7 +36,7 @@ export function startWatchdog(
       busy = false;
     }
   };
-  const release = async () => {
+  const disable = async () => {
     const closing = file;
     file = null;
     await closing?.write("V");
@@ -46,7 +46,7 @@ export function startWatchdog(
   return {
     async close() {
       clearInterval(timer);
-      if (fencer.isHealthy()) await release();
+      if (fencer.isHealthy()) await disable();
     },
   };
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import {
-  confirmGone,
+  confirmKill,
   type DeadlineState,
   disarm,
   fire,
@@ -13,17 +13,17 @@ import {
 } from "../../src/fencer/deadline.ts";
 
 const armed: DeadlineState = { ...neverArmed, kind: "armed", epoch: 7, deadline: 1000 };
-const fired = confirmGone(fire(armed));
+const fired = confirmKill(fire(armed));
 
 function check(
   state: DeadlineState,
   epoch: number,
   deadline: number,
   now: number,
-  expected: "taken" | RegExp,
+  expected: "accepted" | RegExp,
 ): void {
   const outcome = keepAlive(state, { epoch, deadline }, now, 15_000);
-  if (expected === "taken") assert.equal(outcome.kind, "taken", JSON.stringify(outcome));
+  if (expected === "accepted") assert.equal(outcome.kind, "accepted", JSON.stringify(outcome));
   else {
     assert.equal(outcome.kind, "refused");
     assert.match((outcome as { because: string }).because, expected);
@@ -31,14 +31,14 @@ function check(
 }
 
 test("a keepalive is accepted only if it is newer, in time, and for an allowed epoch", () => {
-  check(neverArmed, 1, 1000, 0, "taken");
+  check(neverArmed, 1, 1000, 0, "accepted");
   check(neverArmed, 0, 1000, 0, /start at 1/);
-  check(armed, 7, 1400, 500, "taken");
-  check(armed, 7, 1000, 500, "taken");
-  check(armed, 8, 900, 500, "taken");
+  check(armed, 7, 1400, 500, "accepted");
+  check(armed, 7, 1000, 500, "accepted");
+  check(armed, 8, 900, 500, "accepted");
   check(armed, 7, 999, 500, /earlier than/);
   check(armed, 6, 1400, 500, /epoch 7/);
-  check(armed, 7, 5000, 1000, "taken");
+  check(armed, 7, 5000, 1000, "accepted");
   check(armed, 7, 5000, 1000.001, /has passed/);
   check(armed, 8, 5000, 1001, /has passed/);
   check(neverArmed, 1, 1000, 1000, /after its own deadline/);
@@ -46,20 +46,20 @@ test("a keepalive is accepted only if it is newer, in time, and for an allowed e
   check(fire(armed), 8, 2000, 1001, /being killed/);
   check(fired, 7, 2000, 1001, /fired in epoch 7/);
   check(fired, 6, 2000, 1001, /fired in epoch 7/);
-  check(fired, 8, 2000, 1001, "taken");
+  check(fired, 8, 2000, 1001, "accepted");
 });
 
 test("after a firing a disarm lets the member be started, and the epoch stays fired", () => {
   const outcome = disarm(fired, { epoch: 7 });
-  assert.equal(outcome.kind, "taken");
-  if (outcome.kind === "taken") check(outcome.state, 7, 2000, 1001, /fired in epoch 7/);
+  assert.equal(outcome.kind, "accepted");
+  if (outcome.kind === "accepted") check(outcome.state, 7, 2000, 1001, /fired in epoch 7/);
   assert.equal(disarm(armed, { epoch: 6 }).kind, "refused");
   assert.equal(disarm(fire(armed), { epoch: 7 }).kind, "refused");
 });
 
 test("a disarmed fencer lets a member start in any epoch, because a restored control store may be behind", () => {
   const outcome = disarm(armed, { epoch: 7 });
-  assert.ok(outcome.kind === "taken");
+  assert.ok(outcome.kind === "accepted");
   assert.deepEqual(disarm(outcome.state, { epoch: 3 }), outcome);
   check(outcome.state, 6, 2000, 1001, /already seen the later epoch 7/);
 });
@@ -81,12 +81,12 @@ test("in any order of requests, epochs and deadlines never decrease, and a fired
         now += pass;
         if (isExpired(state, now)) state = fire(state);
         const before = state;
-        if (what === "gone" && state.kind === "fired") state = confirmGone(state);
+        if (what === "gone" && state.kind === "fired") state = confirmKill(state);
         const outcome =
           what === "keepalive"
             ? keepAlive(state, { epoch, deadline: now + ahead }, now, 15_000)
             : disarm(state, { epoch });
-        if (what !== "gone" && outcome.kind === "taken") state = outcome.state;
+        if (what !== "gone" && outcome.kind === "accepted") state = outcome.state;
         assert.ok(before.epoch <= state.epoch);
         assert.ok(before.firedEpoch <= state.firedEpoch);
         if (state.kind === "armed") {
@@ -95,7 +95,7 @@ test("in any order of requests, epochs and deadlines never decrease, and a fired
           if (before.kind === "armed" && before.epoch === state.epoch) {
             assert.ok(before.deadline <= state.deadline);
           }
-          if (before.kind === "fired") assert.ok(before.confirmed, "armed before it was seen gone");
+          if (before.kind === "fired") assert.ok(before.isKillConfirmed, "armed before it was seen gone");
         }
       }
     }),

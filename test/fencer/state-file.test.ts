@@ -59,7 +59,14 @@ test("a state file of version 0.1.0, with its fuse and burnt fields, is read cor
     const { stateFile, saved } = await FencerStateFile.open(path);
     await stateFile.saveDurably(saved as SavedState);
     await stateFile.close();
-    const state = { kind: "fired", epoch: 4, deadline: 12.5, firedEpoch: 4, confirmed: true, assumed: false };
+    const state = {
+      kind: "fired",
+      epoch: 4,
+      deadline: 12.5,
+      firedEpoch: 4,
+      isKillConfirmed: true,
+      isGraceDeadline: false,
+    };
     assert.deepEqual(saved, { boot: "b", state, fired: 1, lastFiring: "why" });
     const written = JSON.parse(readFileSync(path, "utf8").slice(9, 1023)) as object;
     assert.deepEqual(written, { ...JSON.parse(text), sequence: 8 });

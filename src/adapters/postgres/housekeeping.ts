@@ -8,7 +8,7 @@ import type { Inspector } from "./inspect.ts";
 import type { Operations } from "./operations.ts";
 import { copySlots } from "./replication/logical-slot-sync.ts";
 import { restartWithRequiredSettings, unblockReplay } from "./replication/replay.ts";
-import { ensureCanary, repairReplicator } from "./server/canary.ts";
+import { ensureEpochRow, repairReplicatorPreloads } from "./server/epoch-row.ts";
 import type { Server } from "./server/server.ts";
 import type { RoleSettings } from "./server/settings/settings.ts";
 import { withSlot } from "./server/settings/slot-settings.ts";
@@ -53,10 +53,10 @@ export class Housekeeping {
     if (this.#copyOfOld.isDue) this.#tendCopy();
     if (this.#inspector.toRaise !== "") this.#raiseSettings();
     if (this.#inspector.settings.changed !== null) this.#restoreSettings();
-    if (this.#inspector.slots.wanted !== null) this.#setSlots();
+    if (this.#inspector.slots.pendingSlotSettings !== null) this.#setSlots();
     if (this.#inspector.keptWal.wantedKeepSizeMb !== null) this.#keepWal();
     if (this.#inspector.keptWal.isLimitOutdated) this.renewSettings();
-    if (this.#inspector.slots.toCopy !== null) this.#copySlots();
+    if (this.#inspector.slots.pendingSlotCopy !== null) this.#copySlots();
     // This standby may be the next primary, and a promotion waits until it has replayed everything.
     if (seen.sealedBasis !== 0 && seen.replay && seen.replay.heldBy !== "") this.#letReplayGo();
   }
@@ -66,9 +66,9 @@ export class Housekeeping {
     this.#inspector.keptWal.isLimitOutdated = false;
     if (this.#file.state.unfinished !== "" || !this.#server.hasProcesses()) return;
     void this.#operations.run("renew settings", AbortSignal.timeout(renewWithinMs), async () => {
-      await this.#server.renewSettings();
+      await this.#server.reloadSettings();
       const { role, epoch, member } = this.#file.state;
-      if (role === "primary" && epoch !== 0) await ensureCanary(this.#server, epoch, member);
+      if (role === "primary" && epoch !== 0) await ensureEpochRow(this.#server, epoch, member);
       this.#inspector.settings.refreshSoon();
       return {};
     });
@@ -80,7 +80,7 @@ export class Housekeeping {
     const retry = () => {
       this.#repairedEpoch = 0;
     };
-    setTimeout(() => void repairReplicator(this.#server).catch(retry), settleAfterMs).unref();
+    setTimeout(() => void repairReplicatorPreloads(this.#server).catch(retry), settleAfterMs).unref();
   }
 
   /** What people may set stays as it is. */
@@ -90,7 +90,7 @@ export class Housekeeping {
     settings.changed = null;
     if (changed === null) return;
     void this.#operations.run("restore settings", AbortSignal.timeout(renewWithinMs), async () => {
-      await this.#server.files.restore(changed.isInPostgresqlConf);
+      await this.#server.files.revertManagedSettings(changed.isInPostgresqlConf);
       const each = changed.names.map(
         (name) => `${name} (${managedSettingReason(name) || "Holdfast sets it"})`,
       );
@@ -138,13 +138,20 @@ export class Housekeeping {
   /** Changes only the slot settings in the role file. */
   #setSlots(): void {
     const { slots } = this.#inspector;
-    const { wanted } = slots;
-    slots.wanted = null;
+    const { pendingSlotSettings } = slots;
+    slots.pendingSlotSettings = null;
     void this.#operations.run("set slots", AbortSignal.timeout(setWithinMs), async () => {
       const { epoch, sealedBasis } = this.#file.state;
-      if (wanted === null || epoch !== wanted.epoch || sealedBasis !== 0 || !this.#server.hasProcesses())
+      if (
+        pendingSlotSettings === null ||
+        epoch !== pendingSlotSettings.epoch ||
+        sealedBasis !== 0 ||
+        !this.#server.hasProcesses()
+      )
         return {};
-      await this.#server.files.setRole(withSlot(this.#server.files.role(), wanted.slot, wanted.database));
+      await this.#server.files.setRole(
+        withSlot(this.#server.files.role(), pendingSlotSettings.slot, pendingSlotSettings.database),
+      );
       return {};
     });
   }
@@ -165,8 +172,8 @@ export class Housekeeping {
   /** SLOTCOPY-1 */
   #copySlots(): void {
     const { slots } = this.#inspector;
-    const wanted = slots.toCopy;
-    slots.toCopy = null;
+    const wanted = slots.pendingSlotCopy;
+    slots.pendingSlotCopy = null;
     if (wanted === null) return;
     void this.#operations.run("copy slots", AbortSignal.timeout(restartWithinMs), async (both) => {
       const { role, epoch, sealedBasis, member } = this.#file.state;

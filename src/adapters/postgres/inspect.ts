@@ -21,8 +21,8 @@ import { ReplacedPrograms } from "./server/checks/replaced-programs.ts";
 import { SettingsWatch } from "./server/checks/settings-watch.ts";
 import { UnfencedRoles } from "./server/checks/unfenced-roles.ts";
 import { UnloggedTables, unloggedDiagnostic } from "./server/checks/unlogged-tables.ts";
-import { readControlFile } from "./server/coupled-settings.ts";
-import { comparePasswords, isRefusedLogin } from "./server/passwords.ts";
+import { readControlFile } from "./server/hot-standby-limits.ts";
+import { havePasswordsChanged, isRefusedLogin } from "./server/passwords.ts";
 import {
   exitsSoon,
   isConnectionLost,
@@ -37,7 +37,7 @@ import { isStopped } from "./server/process/process-tree.ts";
 import { statusOf } from "./server/process/starting.ts";
 import type { Server } from "./server/server.ts";
 import type { Prepared } from "./server/session.ts";
-import { frozenNames, standbyName } from "./server/settings/settings.ts";
+import { blockAllCommitsNames, standbyName } from "./server/settings/settings.ts";
 import { isPending, readAdoption } from "./server/storage/adoption.ts";
 import { CorruptionWatch } from "./server/storage/corruption.ts";
 import { retainedDirectoryIn } from "./server/storage/directory-checks.ts";
@@ -276,7 +276,7 @@ export class Inspector {
     this.#lastPosition = row.standby ? parseLsn(row.position) : this.#ends.upTo(parseLsn(row.position));
     // PostgreSQL has no function for the timeline of a standby; the files in its data folder show it.
     this.#lastTimeline = row.timeline ?? this.#timeline.at(this.#lastPosition);
-    const isFrozen = !row.standby && row.names === frozenNames;
+    const isFrozen = !row.standby && row.names === blockAllCommitsNames;
     const replicas = (row.replicas ?? []).flatMap((each) => this.#replica(each));
     const following = `${state.incarnation} ${state.epoch} ${state.sealedBasis}`;
     const streaming =
@@ -298,12 +298,12 @@ export class Inspector {
       ...(this.settings.pending.length > 0 && { pending: this.settings.pending }),
       ...(!row.standby && this.settings.asyncCommits.length > 0 && { early: this.settings.asyncCommits }),
       connections: this.#connections.count,
-      ...(this.settings.coupled && { coupled: this.settings.coupled }),
+      ...(this.settings.hotStandbyLimits && { coupled: this.settings.hotStandbyLimits }),
       ...(!row.standby &&
         this.#primaryRemarks.length > 0 && { remarks: [...this.#remarks, ...this.#primaryRemarks] }),
-      ...(this.slots.known.length > 0 && { slots: this.slots.known }),
-      ...(this.slots.lost.length > 0 && { lostSlots: this.slots.lost }),
-      ...(row.standby && this.slots.copies && { slotCopies: this.slots.copies }),
+      ...(this.slots.localLogicalSlots.length > 0 && { slots: this.slots.localLogicalSlots }),
+      ...(this.slots.droppedAfterFailover.length > 0 && { lostSlots: this.slots.droppedAfterFailover }),
+      ...(row.standby && this.slots.syncedSlots && { slotCopies: this.slots.syncedSlots }),
       problem: activity,
       inserted,
     };
@@ -338,7 +338,9 @@ export class Inspector {
     if (passwords === undefined) return {};
     if (performance.now() < this.#askPasswordsAt) return { passwords };
     this.#askPasswordsAt = performance.now() + passwordsEveryMs;
-    return (await comparePasswords(this.#server, timeoutMs)) ? { passwords, outdated: true } : { passwords };
+    return (await havePasswordsChanged(this.#server, timeoutMs))
+      ? { passwords, outdated: true }
+      : { passwords };
   }
 
   async #lookForSettings(row: Row, timeoutMs: number): Promise<void> {
@@ -409,7 +411,7 @@ export class Inspector {
 
   get #remarks(): readonly MemberDiagnostic[] {
     const unread = this.#file.state.role === "primary" ? this.slots.inactiveSlotDiagnostic : null;
-    return [this.tails.beforeRestore, this.tails.otherVersion, unread, this.#replaced].filter(
+    return [this.tails.restoreDiagnostic, this.tails.upgradeDiagnostic, unread, this.#replaced].filter(
       (remark) => remark !== null,
     );
   }
@@ -422,7 +424,7 @@ export class Inspector {
   #blank(): MemberInspection {
     const { state } = this.#file;
     const complaints = [
-      this.#server.refused,
+      this.#server.rejectedSettings,
       this.settings.warnings,
       this.#leftWal.problem,
       this.tails.unreadableDataMessage,
@@ -444,8 +446,8 @@ export class Inspector {
       sealedPosition: 0,
       replicas: [],
       waitsFor: null,
-      ...this.#space.found,
-      damaged: this.#damage.known,
+      ...this.#space.latest,
+      damaged: this.#damage.current,
       ...(this.tails.divergedWrites.length > 0 && { aside: this.tails.divergedWrites }),
       ...(complaints !== "" && { refused: complaints }),
       ...(this.#remarks.length > 0 && { remarks: this.#remarks }),

@@ -18,7 +18,7 @@ import { writeMemberTls } from "./server/settings/member-tls.ts";
 import { isTlsUserManaged } from "./server/settings/settings.ts";
 import { defaultsForMemory } from "./server/settings/sized-settings.ts";
 import { findRefused, mergeUserSettings, validateSettings } from "./server/settings/user-settings.ts";
-import { closeStaging } from "./server/storage/data-directory.ts";
+import { removeStaging } from "./server/storage/data-directory.ts";
 import { isIoError } from "./server/storage/disk-health.ts";
 import { MemberFile } from "./server/storage/member-file.ts";
 
@@ -69,7 +69,7 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
     );
   });
   await finishSwitch(member.dataDir, file);
-  const { overrides, refused } = await validateSettings(
+  const { overrides, refused: rejectedSettings } = await validateSettings(
     { ...request, settings, found },
     { binaries, account },
   );
@@ -81,7 +81,7 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
     appRole: request.appRole ?? defaultRole,
     replicationFrom: request.replicationFrom ?? peerNetworks(),
     overrides,
-    ...(request.memoryBytes !== undefined && { sized: defaultsForMemory(request.memoryBytes) }),
+    ...(request.memoryBytes !== undefined && { hostDefaults: defaultsForMemory(request.memoryBytes) }),
   };
   const { stateDir } = file;
   const tls = await writeMemberTls(request.trust, {
@@ -91,7 +91,7 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
   });
   // An agent that ended while it removed replaced data has left some of it, which may fill the disk.
   if (file.state.unfinished === "" && (await file.hasData()))
-    void closeStaging(member.dataDir).catch(() => undefined);
+    void removeStaging(member.dataDir).catch(() => undefined);
   const server = new Server({
     binaries,
     findPrograms,
@@ -100,8 +100,8 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
     secrets: request.secrets,
     stateDir,
     trust: request.trust,
-    note: request.note,
-    refused,
+    log: request.note,
+    rejectedSettings,
   });
   return new PostgresMember(server, file, request);
 }

@@ -22,12 +22,12 @@ import { retainWalFrom } from "./archive/slot.ts";
 import { markPrimary } from "./archive/wal-bytes.ts";
 import { followPromoted } from "./changes/follow.ts";
 import { promoteMember } from "./changes/promote.ts";
-import { followChecked, rejoinMember, type SeedingArchive } from "./changes/rejoin.ts";
+import { followIfHistoryMatches, rejoinMember, type SeedingArchive } from "./changes/rejoin.ts";
 import { restartPrimary, restartStandby } from "./changes/restart.ts";
 import { detachFromUpstream, sealStandby, startSealedMember } from "./changes/sealed.ts";
 import { SeedBackoff } from "./changes/seed-backoff.ts";
 import { prepareStop, stopCleanly } from "./changes/stop.ts";
-import { readSealedWal, takeWal } from "./changes/take-wal.ts";
+import { fetchMissingWal, readSealedWal } from "./changes/take-wal.ts";
 import { DatabaseError } from "./database-error.ts";
 import { Housekeeping } from "./housekeeping.ts";
 import { Inspector } from "./inspect.ts";
@@ -43,7 +43,7 @@ import { readRequirements } from "./server/checks/used-extensions.ts";
 import { queryScalar } from "./server/checks/user-query.ts";
 import { DeclaredObjects } from "./server/declared-objects.ts";
 import { initializeMember } from "./server/initialize.ts";
-import { inspectLogins, renewPasswords, roleKeysOf } from "./server/passwords.ts";
+import { applyNewPasswords, inspectLogins, roleKeysOf } from "./server/passwords.ts";
 import type { Server } from "./server/server.ts";
 import { isPending } from "./server/storage/adoption.ts";
 import { DiskErrorBackoff } from "./server/storage/disk-health.ts";
@@ -210,7 +210,7 @@ export class PostgresMember implements Database {
       this.#operations.activity = `rejoins ${request.upstream.member}`;
       try {
         const { upstream } = request;
-        this.#server.context.atLeast = upstream.coupled;
+        this.#server.context.minimumLimits = upstream.coupled;
         const { clock, store } = this.#request;
         const maxBytesPerSecond = (store.seedMegabytesPerSecondMax ?? 0) * 1e6;
         const deps = {
@@ -278,7 +278,7 @@ export class PostgresMember implements Database {
   takeWal(request: Parameters<Database["takeWal"]>[0], signal: AbortSignal) {
     return this.#operations.run("takeWal", signal, async (both) => {
       this.#requireRunning("complete its WAL");
-      return { position: await takeWal(this.#server, this.#file, request, both) };
+      return { position: await fetchMissingWal(this.#server, this.#file, request, both) };
     });
   }
 
@@ -289,7 +289,7 @@ export class PostgresMember implements Database {
       const { upstream, promotedAt, fork } = request;
       const warmConnection = promotedAt === null ? null : this.#warmConnections.take(upstream);
       try {
-        if (promotedAt === null) await followChecked(this.#server, this.#file, upstream, both);
+        if (promotedAt === null) await followIfHistoryMatches(this.#server, this.#file, upstream, both);
         else {
           const promoted = { promotedAt, fork, warmConnection };
           const role = await followPromoted(this.#server, this.#file, upstream, promoted, both);
@@ -355,7 +355,7 @@ export class PostgresMember implements Database {
   thaw(signal: AbortSignal) {
     return this.#operations.run("thaw", signal, async (both) => {
       this.#requireRunning("thaw it");
-      if (this.#file.state.role === "primary") await this.#commits.thaw(both);
+      if (this.#file.state.role === "primary") await this.#commits.unfreeze(both);
       return {};
     });
   }
@@ -363,7 +363,7 @@ export class PostgresMember implements Database {
   renewPasswords(signal: AbortSignal) {
     return this.#operations.run("renewPasswords", signal, async () => {
       this.#requireRunning("change its passwords");
-      if (this.#file.state.role === "primary") await renewPasswords(this.#server);
+      if (this.#file.state.role === "primary") await applyNewPasswords(this.#server);
       return {};
     });
   }
@@ -467,7 +467,7 @@ export class PostgresMember implements Database {
   /** Prepares the connections that a standby needs when another member, or it, is promoted. */
   #standBy(epoch: Epoch, upstream: MemberName): void {
     this.#warmConnections.maintain(epoch, upstream);
-    this.#commits.warmUpLater();
+    this.#commits.openProbeSessionLater();
   }
 
   #requireData(what: string): void {

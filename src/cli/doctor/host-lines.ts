@@ -199,7 +199,7 @@ export async function featureLines(
           ? `${found.version} in ${found.binDir}${found.pgRewind ? ", with pg_rewind" : ", without pg_rewind"}`
           : [
               unsupported ? `unsupported version ${unsupported.join(" and ")}` : "none",
-              ...searched.map(({ place, result }) => `${place}: ${result}`),
+              ...searched.map(({ location, result }) => `${location}: ${result}`),
             ].join("; "),
         {
           fit: !found ? "problem" : found.origin === "embedded" || !found.pgRewind ? "warning" : "ok",

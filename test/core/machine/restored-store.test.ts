@@ -12,8 +12,8 @@ import { inspectionOf, leadingInspection } from "../parts/member.ts";
 
 test("the fencer is disarmed for a primary whose epoch the store has lost, so that it can start again", () => {
   const armed = keepAlive(neverArmed, { epoch: 5, deadline: 10 }, 0, 100);
-  assert.ok(armed.kind === "taken");
-  const fired = { ...fire(armed.state), confirmed: true };
+  assert.ok(armed.kind === "accepted");
+  const fired = { ...fire(armed.state), isKillConfirmed: true };
 
   const agent = startAgent("central");
   const record = { ...committedLease, phase: "vacant" } as const;
@@ -25,7 +25,7 @@ test("the fencer is disarmed for a primary whose epoch the store has lost, so th
     commands.push(...agent.tell({ kind: "store-heard" }), ...agent.tell({ kind: "woken" }));
   const order = commands.find((command) => command.kind === "disarm");
   assert.ok(order);
-  assert.equal(disarm(fired, order).kind, "taken");
+  assert.equal(disarm(fired, order).kind, "accepted");
 });
 
 test("the next routing table has a higher generation than the edges use, even if the store has lost theirs", () => {

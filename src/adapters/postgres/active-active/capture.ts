@@ -10,8 +10,8 @@
 import { defaultPart } from "../../../core/active-active/rule.ts";
 import { perTick } from "../../../core/active-active/version.ts";
 import { activeActiveRole } from "../../../core/model/database/postgres.ts";
-import { requireOwnedBySuperuser } from "../server/own-schema.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
+import { requireOwnedBySuperuser } from "../server/schema-owner.ts";
 import { alterationSetupSql } from "./alterations.ts";
 import { guardOf, guardSetupSql } from "./ddl-guard.ts";
 import { beginOutbox, enqueueRemoved, enqueueWritten, outboxSetupSql } from "./event-outbox.ts";

@@ -15,7 +15,7 @@ import {
   synchronousCommitSql,
 } from "../server/checks/async-commits.ts";
 import type { OsUser } from "../server/os-user.ts";
-import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import type { FormerCluster } from "../server/storage/adoption.ts";
 import { type ClusterConnection, commandFor, type ObjectCounts, rowsOf } from "./facts.ts";
 
@@ -52,7 +52,7 @@ export function findObstacles(
     });
   if (schema)
     found.push({
-      what: `its database ${adoptedDatabase} has a schema holdfast, where Holdfast keeps its own tables`,
+      what: `its database ${maintenanceDatabase} has a schema holdfast, where Holdfast keeps its own tables`,
       command: psql("alter schema holdfast rename to holdfast_before"),
     });
   return found;

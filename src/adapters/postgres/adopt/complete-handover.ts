@@ -18,12 +18,12 @@ import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
 import { sealStandby } from "../changes/sealed.ts";
 import { DatabaseError } from "../database-error.ts";
-import { openWalSource, readOwnHistory } from "../replication/local-timeline.ts";
+import { openWalSource, readLocalHistory } from "../replication/local-timeline.ts";
 import { findFirstRecord, readRecords, type WalSource } from "../replication/wal-reader.ts";
-import { writeCanary } from "../server/canary.ts";
 import { readStandbyStatus as lookAtStandby, positionOf } from "../server/checks/standby-status.ts";
+import { writeEpochRow } from "../server/epoch-row.ts";
 import type { Server } from "../server/server.ts";
-import { frozenNames } from "../server/settings/settings.ts";
+import { blockAllCommitsNames } from "../server/settings/settings.ts";
 import { isMountPoint } from "../server/storage/data-directory.ts";
 import type { Handover } from "../server/storage/handover.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
@@ -76,7 +76,7 @@ export async function completeHandover(
   await createOwnRoles(server, handover.brings.superuser);
   await server.query("comment on role holdfast is null");
   await server.query(dropWatchRoles);
-  await writeCanary(server, epoch, member);
+  await writeEpochRow(server, epoch, member);
   await file.update({
     floor: epoch,
     role: "primary",
@@ -98,7 +98,7 @@ function orderOf({ handover }: ExternalStandby): Handover {
 
 /** An earlier attempt has promoted it, and the host or the server has failed since. */
 async function startPromoted(server: Server, signal: AbortSignal): Promise<void> {
-  await server.files.prepare({ role: "primary", conninfo: "", syncNames: frozenNames });
+  await server.files.prepare({ role: "primary", conninfo: "", syncNames: blockAllCommitsNames });
   await server.start(signal);
 }
 
@@ -282,7 +282,7 @@ const pageBytes = 8192;
 /** `end`: the end of the WAL that a standby has received. */
 export function endsWithShutdown(dataDir: string, end: Lsn): boolean {
   if (end === 0) return false;
-  const source = openWalSource(join(dataDir, "pg_wal"), readOwnHistory(dataDir, end));
+  const source = openWalSource(join(dataDir, "pg_wal"), readLocalHistory(dataDir, end));
   const page = end - 1 - ((end - 1) % pageBytes);
   // The record may have begun on the page before.
   return [page, page - pageBytes].some((from) => {

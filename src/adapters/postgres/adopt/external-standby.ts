@@ -23,24 +23,24 @@ import { readStandbyStatus } from "../server/checks/standby-status.ts";
 import type { Server } from "../server/server.ts";
 import type { Prepared } from "../server/session.ts";
 import {
+  blockAllCommitsNames,
   conninfoText,
-  frozenNames,
   keepaliveParameters,
   type RoleSettings,
   standbyName,
 } from "../server/settings/settings.ts";
 import { slotOf } from "../server/settings/slot-settings.ts";
-import { adoptedDatabase, adoptedFile } from "../server/storage/adopted-settings.ts";
+import { adoptedFile, maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import { writeDurable } from "../server/storage/durable-file.ts";
 import {
-  decideOrder,
+  decideHandoverRequest,
   type Handover,
   isHandoverPending,
   type OldPrimary,
   readHandover,
   readStopFailure,
   removeHandover,
-  removeOrders,
+  removeRequestFiles,
   writeHandover,
 } from "../server/storage/handover.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
@@ -101,7 +101,10 @@ export class ExternalStandby {
   async carryOut(): Promise<void> {
     const { handover } = this;
     const isOrdered = handover !== null && ["ready", "taken", "fenced"].includes(handover.phase);
-    if (isOrdered && (await decideOrder(this.#file.stateDir, handover, "carried out")) === "carried out")
+    if (
+      isOrdered &&
+      (await decideHandoverRequest(this.#file.stateDir, handover, "carried out")) === "carried out"
+    )
       return;
     const now = this.handover;
     // The person's command may have written more since: that the copy is cancelled, or another order.
@@ -121,7 +124,7 @@ export class ExternalStandby {
     if (handover === null) return;
     await this.write({ phase: "adopted", problem: "", from: { ...handover.from, password: "" } });
     await rm(this.#passFile, { force: true });
-    await removeOrders(this.#file.stateDir);
+    await removeRequestFiles(this.#file.stateDir);
   }
 
   /** To be called before the member gets other data: a copy that was cancelled and removed means nothing for that. */
@@ -236,7 +239,7 @@ export class ExternalStandby {
     try {
       const { kind } = await compareWithUpstream(this.#server, connection, end);
       // At the end of a segment, WAL of the one before is compared, which the slot need not keep.
-      return kind !== "joins" && !(kind === "too-old" && isKept);
+      return kind !== "can-stream" && !(kind === "wal-removed" && isKept);
     } finally {
       connection.close();
     }
@@ -244,7 +247,7 @@ export class ExternalStandby {
 
   #connect(from: OldPrimary, address: Address, signal: AbortSignal): Promise<ReplicationConnection> {
     const { user, password } = from;
-    const login = { user, password, ssl: tlsOf(from), database: adoptedDatabase };
+    const login = { user, password, ssl: tlsOf(from), database: maintenanceDatabase };
     return ReplicationConnection.open({ address, ...login, timeoutMs: 5000 }, "physical", signal);
   }
 
@@ -311,7 +314,7 @@ export class ExternalStandby {
       // After a failover there, the copy follows the new primary.
       ...(1 < addresses.length && { target_session_attrs: "read-write" }),
     });
-    return { conninfo, syncNames: frozenNames, outsideSlot: this.#slot };
+    return { conninfo, syncNames: blockAllCommitsNames, externalPrimarySlot: this.#slot };
   }
 }
 

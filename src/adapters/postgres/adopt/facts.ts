@@ -1,7 +1,7 @@
 /** Asks a running cluster what it is and what it holds, before anything about it is judged. */
 import type { Client } from "pg";
 import { quoteIdentifier } from "../server/quote.ts";
-import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 
 /** How to reach the cluster. */
 export interface ClusterConnection {
@@ -86,7 +86,7 @@ export async function findDatabases(
   );
   const found: FoundDatabase[] = [];
   for (const { name, bytes, about } of rows) {
-    const inside = name === adoptedDatabase ? client : await place.connect(name);
+    const inside = name === maintenanceDatabase ? client : await place.connect(name);
     try {
       const [row] = await rowsOf<Omit<FoundDatabase, "name" | "bytes" | "locale">>(
         inside,

@@ -12,10 +12,10 @@ import { quoteBody, quoteText } from "../server/quote.ts";
 import { slotOf } from "../server/settings/slot-settings.ts";
 import { makePrivateDirectory } from "../server/storage/durable-file.ts";
 import {
-  decideOrder,
+  decideHandoverRequest,
   type Handover,
   readHandover,
-  removeOrders,
+  removeRequestFiles,
   writeHandover,
   writeStopFailure,
 } from "../server/storage/handover.ts";
@@ -97,9 +97,9 @@ export async function orderHandover(member: Member, stop: Handover["stop"]): Pro
   const stateDir = stateDirectoryOf(member);
   // Meanwhile the agent may have carried an earlier order out, or another person may have cancelled the copy.
   const now = handoverOf(member);
-  if (now?.phase === "following") await removeOrders(stateDir);
+  if (now?.phase === "following") await removeRequestFiles(stateDir);
   else if (now?.phase !== "ready" || now.stop === stop) return;
-  else if ((await decideOrder(stateDir, now, "taken back")) !== "taken back") return;
+  else if ((await decideHandoverRequest(stateDir, now, "taken back")) !== "taken back") return;
   await change(member, { phase: "ready", stop, problem: "", order: `order-${randomUUID()}` });
 }
 
@@ -114,7 +114,8 @@ export async function reportStopFailure(member: Member, problem: string): Promis
 export async function cancelHandoverOrder(member: Member): Promise<boolean> {
   const handover = handoverOf(member);
   if (handover?.phase !== "ready") return false;
-  if ((await decideOrder(stateDirectoryOf(member), handover, "taken back")) !== "taken back") return false;
+  if ((await decideHandoverRequest(stateDirectoryOf(member), handover, "taken back")) !== "taken back")
+    return false;
   await change(member, { phase: "following", stop: "agent" });
   return true;
 }

@@ -9,12 +9,12 @@ import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { Address, Member } from "../../../core/model/topology.ts";
 import { DatabaseError } from "../database-error.ts";
 import { ReplicationConnection } from "../replication/replication.ts";
-import { readControlFile } from "../server/coupled-settings.ts";
+import { readControlFile } from "../server/hot-standby-limits.ts";
 import { findOsUser, type OsUser } from "../server/os-user.ts";
 import { findBinaries } from "../server/process/binaries.ts";
 import { quoteIdentifier } from "../server/quote.ts";
 import { slotOf } from "../server/settings/slot-settings.ts";
-import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import { requireNoForeignFiles } from "../server/storage/directory-checks.ts";
 import { type Handover, type OldPrimary, readHandover } from "../server/storage/handover.ts";
 import { markerFile } from "../server/storage/member-file.ts";
@@ -252,7 +252,7 @@ async function findAccessObstacles(
     address,
     user: from.user,
     password: from.password,
-    database: adoptedDatabase,
+    database: maintenanceDatabase,
     ssl: tlsOf(from),
     timeoutMs: 5000,
   };

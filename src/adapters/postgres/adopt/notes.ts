@@ -3,7 +3,7 @@ import type { Client } from "pg";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import { quoteIdentifier, quoteText } from "../server/quote.ts";
-import { isOurSlot } from "../server/settings/slot-settings.ts";
+import { isHoldfastSlot } from "../server/settings/slot-settings.ts";
 import {
   type ClusterConnection,
   commandFor,
@@ -34,7 +34,7 @@ export function notesOn(
     );
   if (0 < tls) notes.push(`${tls} of these use TLS with the server: their TLS will end at the edge`);
   if (isElsewhere) {
-    if (slots?.some((name) => !isOurSlot(name)))
+    if (slots?.some((name) => !isHoldfastSlot(name)))
       notes.push("its replication slots are not carried over: their consumers have to start again");
   } else if (0 < standbys)
     notes.push(

@@ -8,7 +8,7 @@ import type { Address } from "../../../core/model/topology.ts";
 import { DatabaseError } from "../database-error.ts";
 import { privilegedClient } from "../server/client.ts";
 import { quoteText } from "../server/quote.ts";
-import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import type { OldPrimary } from "../server/storage/handover.ts";
 
 const connectWithinMs = 5000;
@@ -65,7 +65,7 @@ export function addressesOf({ addresses }: OldPrimary): string {
 
 /** For a person's shell, without the password. */
 export function psqlFor({ user }: OldPrimary, address: Address): string {
-  return `psql "postgres://${encodeURIComponent(user)}@${textOf(address)}/${adoptedDatabase}"`;
+  return `psql "postgres://${encodeURIComponent(user)}@${textOf(address)}/${maintenanceDatabase}"`;
 }
 
 /** Whether a server without TLS will do, as for libpq without `sslmode`. */
@@ -91,7 +91,7 @@ export function tlsOf({ tls }: Pick<OldPrimary, "tls">): ConnectionOptions | fal
 export async function connectTo(
   old: OldPrimary,
   address: Address,
-  database = adoptedDatabase,
+  database = maintenanceDatabase,
   withinMs = connectWithinMs,
 ): Promise<Client> {
   const { user, password, tls } = old;
@@ -161,7 +161,7 @@ export async function inspectAddress(
 ): Promise<OldPrimaryState> {
   let client: Client | undefined;
   try {
-    client = await connectTo(old, address, adoptedDatabase, withinMs);
+    client = await connectTo(old, address, maintenanceDatabase, withinMs);
     const { rows } = await client.query<Row>({ text: look, ...({ query_timeout: withinMs } as object) });
     const [{ standby, end } = { standby: false, end: null }] = rows;
     return standby

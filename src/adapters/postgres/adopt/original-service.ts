@@ -17,7 +17,7 @@ import { agentOptions, privilegedClient } from "../server/client.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { findPostmaster, readLogTail } from "../server/process/postmaster.ts";
 import { destroy } from "../server/session.ts";
-import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import type { FormerCluster } from "../server/storage/adoption.ts";
 import { writeDurable } from "../server/storage/durable-file.ts";
 import { until } from "../until.ts";
@@ -144,7 +144,7 @@ function adviceOn(
 
 /** Makes a checkpoint in advance, to shorten the pause of writes. */
 export async function checkpointFormer(former: FormerCluster, account: OsUser): Promise<void> {
-  const client = await connectToFormer(former, account, adoptedDatabase);
+  const client = await connectToFormer(former, account, maintenanceDatabase);
   try {
     await client.query("checkpoint");
   } finally {

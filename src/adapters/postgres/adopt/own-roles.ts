@@ -4,14 +4,14 @@
  */
 import { reservedRoles } from "../../../core/model/database/postgres.ts";
 import { schema } from "../active-active/shared-table.ts";
-import { canarySchema } from "../server/canary.ts";
+import { epochSchemaSql } from "../server/epoch-row.ts";
 import { disableLoginTriggersSql, publicSearchPathSql } from "../server/initialize.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { verifierOf } from "../server/passwords.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { archiveSlot } from "../server/settings/slot-settings.ts";
-import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import type { FormerCluster } from "../server/storage/adoption.ts";
 import { connectToFormer } from "./original-service.ts";
 
@@ -21,7 +21,14 @@ const withoutTriggers = "session_replication_role = replica";
 /** Connects as the cluster's own superuser, whom the socket admits without a password. */
 export async function createOwnRoles(server: Server, superuser: string): Promise<void> {
   const { admin, replicator } = server.context.secrets;
-  const session = server.openSession("holdfast-adopt", adoptedDatabase, "", undefined, undefined, superuser);
+  const session = server.openSession(
+    "holdfast-adopt",
+    maintenanceDatabase,
+    "",
+    undefined,
+    undefined,
+    superuser,
+  );
   const roles = [
     ["holdfast", "superuser", await verifierOf(admin)],
     ["replicator", "replication", await verifierOf(replicator)],
@@ -38,7 +45,7 @@ export async function createOwnRoles(server: Server, superuser: string): Promise
        grant pg_checkpoint to replicator;
        ${disableLoginTriggersSql}
        ${publicSearchPathSql}
-       ${canarySchema(null)}`,
+       ${epochSchemaSql(null)}`,
       [],
       30_000,
     );
@@ -52,7 +59,7 @@ export async function createOwnRoles(server: Server, superuser: string): Promise
  * one of these roles stays, and belongs to the cluster's superuser.
  */
 export async function removeOwnRoles(former: FormerCluster, account: OsUser): Promise<void> {
-  const client = await connectToFormer(former, account, adoptedDatabase);
+  const client = await connectToFormer(former, account, maintenanceDatabase);
   try {
     await client.query(`set ${withoutTriggers}`);
     await client.query("drop schema if exists holdfast cascade");
@@ -69,8 +76,8 @@ export async function removeOwnRoles(former: FormerCluster, account: OsUser): Pr
     );
     const heir = quoteIdentifier(former.superuser);
     for (const { role, databases } of rows) {
-      for (const name of new Set([...databases, adoptedDatabase])) {
-        const inside = name === adoptedDatabase ? client : await connectToFormer(former, account, name);
+      for (const name of new Set([...databases, maintenanceDatabase])) {
+        const inside = name === maintenanceDatabase ? client : await connectToFormer(former, account, name);
         try {
           // With its triggers: nobody would shorten any more what they write.
           await inside.query(

@@ -1,7 +1,7 @@
 /** Inspects a running cluster: its contents, what happens to its configuration, and what prevents its adoption. */
 import type { Member } from "../../../core/model/topology.ts";
 import { type OsUser, runAsPrefix } from "../server/os-user.ts";
-import { type AdoptedSettings, adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { type AdoptedSettings, maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import type { FormerCluster } from "../server/storage/adoption.ts";
 import {
   findClusterObstacles,
@@ -44,7 +44,7 @@ export async function surveyCluster(former: FormerCluster, member: Member, accou
   const place = {
     major,
     superuser,
-    psql: `${runAsPrefix(account)} psql -h ${socketDir || "127.0.0.1"} -p ${port}${user} -d ${adoptedDatabase}`,
+    psql: `${runAsPrefix(account)} psql -h ${socketDir || "127.0.0.1"} -p ${port}${user} -d ${maintenanceDatabase}`,
     isElsewhere: false,
     connect: (database: string) => connectToFormer(former, account, database),
   };
@@ -60,7 +60,7 @@ export async function surveyCluster(former: FormerCluster, member: Member, accou
 }
 
 export async function surveyConnection(place: ClusterConnection, member: Member): Promise<Survey> {
-  const client = await place.connect(adoptedDatabase);
+  const client = await place.connect(maintenanceDatabase);
   try {
     const settings = await findSettings(client);
     const [old] = await rowsOf(
@@ -98,7 +98,7 @@ export async function surveyConnection(place: ClusterConnection, member: Member)
       ],
       brings: {
         schema: 1,
-        database: adoptedDatabase,
+        database: maintenanceDatabase,
         superuser: place.superuser,
         settings: Object.fromEntries(
           settings.filter(({ because }) => because === "").map(({ name, value }) => [name, value]),

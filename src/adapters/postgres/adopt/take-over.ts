@@ -13,9 +13,9 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
 import { DatabaseError } from "../database-error.ts";
-import { writeCanary } from "../server/canary.ts";
+import { writeEpochRow } from "../server/epoch-row.ts";
 import type { Server } from "../server/server.ts";
-import { frozenNames, roleFile } from "../server/settings/settings.ts";
+import { blockAllCommitsNames, roleFile } from "../server/settings/settings.ts";
 import { adoptedFile } from "../server/storage/adopted-settings.ts";
 import { type Adoption, writeAdoption } from "../server/storage/adoption.ts";
 import { isMountPoint } from "../server/storage/data-directory.ts";
@@ -58,10 +58,10 @@ export async function takeOver(
     isStopped = true;
     await server.stopFast(signal);
     await awaitUnit(former, signal);
-    await server.files.prepare({ role: "primary", conninfo: "", syncNames: frozenNames });
+    await server.files.prepare({ role: "primary", conninfo: "", syncNames: blockAllCommitsNames });
     await server.start(signal);
     await createOwnRoles(server, former.superuser);
-    await writeCanary(server, epoch, server.context.conf.member.name);
+    await writeEpochRow(server, epoch, server.context.conf.member.name);
   } catch (error) {
     // An aborted takeover continues at the next call. One that failed is undone.
     if (signal.aborted) throw error;

@@ -10,9 +10,9 @@ import { secondLoginOf } from "../../../core/model/secrets.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import { stateDirectoryOf } from "../adopt/adopt.ts";
 import { findOsUser } from "../server/os-user.ts";
-import { requireOwnSchema } from "../server/own-schema.ts";
 import { majorOf } from "../server/process/binaries.ts";
-import { adoptedDatabase, readAdoptedSettings } from "../server/storage/adopted-settings.ts";
+import { requireHoldfastSchema } from "../server/schema-owner.ts";
+import { maintenanceDatabase, readAdoptedSettings } from "../server/storage/adopted-settings.ts";
 import { type FormerCluster, writeAdoption } from "../server/storage/adoption.ts";
 import { requireNoForeignFiles } from "../server/storage/directory-checks.ts";
 import { makePrivateDirectory, syncTree } from "../server/storage/durable-file.ts";
@@ -53,9 +53,9 @@ export async function bootstrapFromRestored(
   signal: AbortSignal,
 ): Promise<void> {
   // Its epochs were counted by a control store that is gone.
-  for (const database of [adoptedDatabase, defaultDatabase])
+  for (const database of [maintenanceDatabase, defaultDatabase])
     await server
-      .ask(database, `${requireOwnSchema} delete from holdfast.epoch`, 10_000, signal)
+      .ask(database, `${requireHoldfastSchema} delete from holdfast.epoch`, 10_000, signal)
       .catch((error: { code?: unknown }) => {
         if (!["3D000", "3F000", "42P01"].includes(String(error.code))) throw error;
       });

@@ -12,7 +12,7 @@ import { messageOf } from "../../../core/model/error-code.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import type { MissingWal } from "../changes/rejoin.ts";
+import type { MissingWalSource } from "../changes/rejoin.ts";
 import type { WalTail } from "../changes/upstream.ts";
 import { openUpstream } from "../replication/open-upstream.ts";
 import { AuxiliaryProcess } from "../server/process/activity.ts";
@@ -42,7 +42,7 @@ interface Source {
   readonly retainedFrom: Lsn;
 }
 
-export class ArchiveCatchUp implements MissingWal {
+export class ArchiveCatchUp implements MissingWalSource {
   readonly #server: Server;
   readonly #places: readonly Objects[];
   #attempts = { from: 0, count: 0 };

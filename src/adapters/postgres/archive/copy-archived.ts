@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { hostOf } from "../../../core/model/hosts.ts";
 import type { ArchiveDestination } from "../../../core/model/topology.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import type { ArchivedCopy, CopyTarget } from "../changes/seed.ts";
+import type { ArchivedBaseBackup, BaseBackupTarget } from "../changes/seed.ts";
 import { DatabaseError } from "../database-error.ts";
 import { DirectorySink } from "../replication/base-backup.ts";
 import { writeUnsynced } from "../server/storage/durable-file.ts";
@@ -41,7 +41,7 @@ export async function findArchivedCopy(
   { systemId, timeline }: { readonly systemId: string; readonly timeline: number },
   isOnly: boolean,
   signal: AbortSignal,
-): Promise<ArchivedCopy | null> {
+): Promise<ArchivedBaseBackup | null> {
   for (const { objects: place, isHere } of places) {
     if (!isHere && !isOnly) continue;
     const plan = await planRestore(place, null, signal).catch(() => null);
@@ -61,7 +61,7 @@ const smallBytes = 2 ** 30;
 async function copyArchived(
   place: Objects,
   plan: RestorePlan,
-  { folder, tablespaces, account, onProgress }: CopyTarget,
+  { folder, tablespaces, account, onProgress }: BaseBackupTarget,
   signal: AbortSignal,
 ): Promise<void> {
   const { backup, segments, segmentBytes, histories } = plan;

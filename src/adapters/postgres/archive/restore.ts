@@ -18,7 +18,7 @@ import { requireFreeSpace } from "../backup/files.ts";
 import { findLinks, ScratchServer } from "../backup/scratch-server.ts";
 import type { WalEdit } from "../backup/wal-tablespaces.ts";
 import { DirectorySink } from "../replication/base-backup.ts";
-import { readControlFile, readRequiredSettings } from "../server/coupled-settings.ts";
+import { readControlFile, readPrimaryLimits } from "../server/hot-standby-limits.ts";
 import { findInaccessibleParent, findOsUser, type OsUser } from "../server/os-user.ts";
 import { type Binaries, findBinaries } from "../server/process/binaries.ts";
 import { treePathsOf } from "../server/process/postmaster.ts";
@@ -141,7 +141,7 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   if (because !== "") {
     await server[Symbol.asyncDispose]();
     // The primary's setting was raised after the base backup. The control file has the new value now.
-    const needed = readRequiredSettings(dataDir)?.max_prepared_transactions ?? 0;
+    const needed = readPrimaryLimits(dataDir)?.max_prepared_transactions ?? 0;
     if (failure === null && server.preparedTransactionsMax < needed)
       return restoreFromArchive(request, signal);
     throw failure instanceof HoldfastError ? failure : refusal(because, binaries);

@@ -21,8 +21,8 @@ import { ScratchServer } from "../backup/scratch-server.ts";
 import { undoEditsIn } from "../backup/wal-tablespaces.ts";
 import { beforeRestoreMarker, findPreRestoreData } from "../changes/retained-data.ts";
 import { DatabaseError } from "../database-error.ts";
-import { writeCanary } from "../server/canary.ts";
-import { readControlFile } from "../server/coupled-settings.ts";
+import { writeEpochRow } from "../server/epoch-row.ts";
+import { readControlFile } from "../server/hot-standby-limits.ts";
 import { findOsUser, type OsUser } from "../server/os-user.ts";
 import { verifierOf } from "../server/passwords.ts";
 import { findBinaries, majorOf } from "../server/process/binaries.ts";
@@ -31,10 +31,14 @@ import { killTree } from "../server/process/process-tree.ts";
 import { dropSharedMemory } from "../server/process/shared-memory.ts";
 import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
-import { frozenNames } from "../server/settings/settings.ts";
-import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { blockAllCommitsNames } from "../server/settings/settings.ts";
+import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import { isMountPoint, setAside } from "../server/storage/data-directory.ts";
-import { findLinkedWal, retainedDirectoryIn, retainedName } from "../server/storage/directory-checks.ts";
+import {
+  findLinkedWal,
+  retainedDirectoryIn,
+  retainedDirectoryName,
+} from "../server/storage/directory-checks.ts";
 import {
   makePrivateDirectory,
   readMarker,
@@ -97,13 +101,13 @@ export interface InPlaceRequest extends Omit<RestoreRequest, "folder" | "plan" |
 }
 
 /** On the disk of the data, where neither backups nor rewinds copy it. */
-const folderOf = ({ dataDir }: Member) => join(dataDir, retainedName, "pgsql_tmp.restored");
+const folderOf = ({ dataDir }: Member) => join(dataDir, retainedDirectoryName, "pgsql_tmp.restored");
 
 /** Makes what is above that folder, for PostgreSQL's user. */
 export async function prepareDirectory(member: Member, runAs: string | undefined): Promise<string> {
   const account = findOsUser(runAs);
   await mkdir(dirname(member.dataDir), { recursive: true, mode: 0o755 });
-  for (const path of [member.dataDir, join(member.dataDir, retainedName)])
+  for (const path of [member.dataDir, join(member.dataDir, retainedDirectoryName)])
     await makePrivateDirectory(path, account);
   // An attempt that was interrupted after its recovery starts again from the base backup.
   await dropRestoredTablespaces(join(folderOf(member), "data"), stateDirectoryOf(member));
@@ -186,7 +190,7 @@ async function setPasswords(
 ): Promise<void> {
   const [first, second] = [await verifierOf(admin), await verifierOf(replicator)].map(quoteText);
   const text = `alter role holdfast password ${first}; alter role replicator password ${second}`;
-  await server.ask(adoptedDatabase, text, 10_000, signal);
+  await server.ask(maintenanceDatabase, text, 10_000, signal);
 }
 
 /** Starts a server on the data that the last restore has set aside. It goes on in a timeline of its own. */
@@ -199,7 +203,7 @@ async function recoverKept(
   const { member, binDir, restoredAt } = order;
   const all = await findPreRestoreData(
     retainedDirectoryIn(stateDirectoryOf(member)),
-    join(member.dataDir, retainedName),
+    join(member.dataDir, retainedDirectoryName),
   );
   // What an earlier restore has set aside lacks everything that was written after it.
   const data = all.findLast((kept) => {
@@ -291,9 +295,9 @@ export async function activateStagedRestore(
   }
   await rm(join(found.data, beforeRestoreMarker), { force: true });
   await moveIntoDataDir(found.data, dataDir);
-  await server.files.prepare({ role: "primary", conninfo: "", syncNames: frozenNames });
+  await server.files.prepare({ role: "primary", conninfo: "", syncNames: blockAllCommitsNames });
   await server.start(signal);
-  await writeCanary(server, epoch, conf.member.name);
+  await writeEpochRow(server, epoch, conf.member.name);
   const incarnation = newIncarnation();
   await file.writeMarker(dataDir, incarnation);
   await file.update({

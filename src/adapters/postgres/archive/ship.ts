@@ -30,9 +30,9 @@ import type { WallMs } from "../../../core/model/time.ts";
 import { textNoFollow } from "../../../host/files/no-follow.ts";
 import type { ShipRequest } from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { readOwnHistory, type TimelineRange } from "../replication/local-timeline.ts";
+import { readLocalHistory, type TimelineRange } from "../replication/local-timeline.ts";
 import { segmentSize } from "../replication/wal-files.ts";
-import { readControlFile } from "../server/coupled-settings.ts";
+import { readControlFile } from "../server/hot-standby-limits.ts";
 import type { Server } from "../server/server.ts";
 import { readCatalogue } from "./catalogue.ts";
 import {
@@ -86,7 +86,7 @@ export class WalShipper {
     const { place, end, timeline, writer } = request;
     const segmentBytes = segmentSize(join(dataDir, "pg_wal"));
     const systemId = readControlFile(dataDir)?.systemId;
-    const history = readOwnHistory(dataDir, end);
+    const history = readLocalHistory(dataDir, end);
     const last = history.at(-1);
     if (systemId === undefined || last?.timeline !== timeline)
       throw new Error(`${this.#server.context.conf.member.name} is switching to timeline ${timeline}`);

@@ -10,7 +10,7 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HoldfastError } from "../../../core/model/error-code.ts";
-import { readRequiredSettings } from "../server/coupled-settings.ts";
+import { readPrimaryLimits } from "../server/hot-standby-limits.ts";
 import type { OsUser } from "../server/os-user.ts";
 import type { Binaries } from "../server/process/binaries.ts";
 import { findPostmaster, launch, readLogTail, treePathsOf } from "../server/process/postmaster.ts";
@@ -75,7 +75,7 @@ export class ScratchServer implements AsyncDisposable {
     await makePrivateDirectory(socketDir, account);
     if (!place.isOwnData) await confine(dataDir);
     // Recovery needs a slot for each prepared transaction.
-    const prepared = readRequiredSettings(dataDir)?.max_prepared_transactions ?? 0;
+    const prepared = readPrimaryLimits(dataDir)?.max_prepared_transactions ?? 0;
     const settings = {
       listen_addresses: "",
       port: String(port),

@@ -4,8 +4,8 @@ import type { Member } from "../../../core/model/topology.ts";
 import type { Credentials } from "../../../host/trust/credentials.ts";
 import { DatabaseError } from "../database-error.ts";
 import { ReplicationConnection, type ReplicationTarget } from "../replication/replication.ts";
-import { requireOwnSchema } from "../server/own-schema.ts";
 import { isRefusedLogin } from "../server/passwords.ts";
+import { requireHoldfastSchema } from "../server/schema-owner.ts";
 import { readPassFile } from "../server/settings/pass-file.ts";
 import { isWrongDatabase, loginDatabases } from "../server/storage/adopted-settings.ts";
 
@@ -121,7 +121,7 @@ async function ask(
     connection = opened.connection;
     const { systemId, position } = await connection.identify();
     const [row] = await connection.sql(
-      `${requireOwnSchema} select pg_is_in_recovery() as standby, exists (select from pg_stat_wal_receiver) as streams,
+      `${requireHoldfastSchema} select pg_is_in_recovery() as standby, exists (select from pg_stat_wal_receiver) as streams,
        (select epoch from holdfast.epoch) as epoch`,
     );
     const role = row?.standby === true ? "standby" : "primary";

@@ -26,7 +26,7 @@ export interface LostWrites {
   /** Paths of SQL files that reinsert the lost rows. */
   readonly rows: readonly string[];
   /** Whether any role or database was configured to commit without waiting for a standby. The name is stored in `transactions.json`. */
-  readonly early: boolean;
+  readonly hasAsyncCommits: boolean;
 }
 
 /** Copies the diverged WAL to `directory`, which it creates. Resolves when the copy is synced to disk. */
@@ -46,16 +46,16 @@ export async function saveDivergedWal(request: {
   const { transactions } = lost;
   await makePrivateDirectory(dirname(directory), account);
   await mkdir(directory, { recursive: true, mode: 0o700 });
-  const wanted = new Set<string>();
+  const divergedSegments = new Set<string>();
   for (const range of history)
     for (
       let at = Math.max(range.begin, forkedAt - (forkedAt % source.segmentBytes));
       at < Math.min(range.end, endedAt);
       at += source.segmentBytes - (at % source.segmentBytes)
     )
-      wanted.add(segmentName(range.timeline, at, source.segmentBytes));
+      divergedSegments.add(segmentName(range.timeline, at, source.segmentBytes));
   for (const name of await readdir(walDir))
-    if (wanted.has(name) || name.endsWith(".history"))
+    if (divergedSegments.has(name) || name.endsWith(".history"))
       await copyDurably(join(walDir, name), join(directory, name));
   const divergence: Divergence = { forkedAt, endedAt, keptIn: directory, transactions };
   const manifest = {
@@ -65,7 +65,7 @@ export async function saveDivergedWal(request: {
     epoch,
     tables: lost.tables,
     rows: lost.rows,
-    early: lost.early,
+    early: lost.hasAsyncCommits,
   };
   await writeDurable(join(directory, "transactions.json"), `${JSON.stringify(manifest, null, 2)}\n`, account);
   await syncDirectory(directory);

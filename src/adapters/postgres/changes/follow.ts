@@ -8,7 +8,7 @@ import type { TimelineFork } from "../../../core/model/record.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
 import { endOfRecords } from "../replication/complete-records.ts";
-import { historyFileForFork, readOwnHistory } from "../replication/local-timeline.ts";
+import { historyFileForFork, readLocalHistory } from "../replication/local-timeline.ts";
 import { unblockReplay } from "../replication/replay.ts";
 import type { WarmReplication } from "../replication/warm-replication.ts";
 import {
@@ -22,7 +22,12 @@ import { StallDetector } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
 import { resolveHost } from "../server/settings/configuration.ts";
 import { isLogPlain } from "../server/settings/plain-log.ts";
-import { conninfo, frozenNames, type RoleSettings, standbyName } from "../server/settings/settings.ts";
+import {
+  blockAllCommitsNames,
+  conninfo,
+  type RoleSettings,
+  standbyName,
+} from "../server/settings/settings.ts";
 import { writeAtomic } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
@@ -54,7 +59,7 @@ async function installTimelineHistory(
   const { dataDir, logFile } = server;
   const file = join(dataDir, "pg_wal", historyFileName(fork.timeline));
   if (!row.standby || row.startup === null || row.receiver !== null || existsSync(file)) return;
-  const isOnParent = readOwnHistory(dataDir, positionOf(row)).at(-1)?.timeline === fork.parent;
+  const isOnParent = readLocalHistory(dataDir, positionOf(row)).at(-1)?.timeline === fork.parent;
   const text = historyFileForFork(dataDir, fork);
   if (!isOnParent || text === null || fork.at < parseLsn(row.replayed)) return;
   const logOffset = statSync(logFile).size;
@@ -84,11 +89,11 @@ const timelinePollsMax = 125;
 
 export function refuseOldEpoch(file: MemberFile, upstream: Upstream): void {
   const { member, floor, epoch } = file.state;
-  const known = Math.max(floor, epoch);
-  if (known <= upstream.epoch) return;
+  const highestEpoch = Math.max(floor, epoch);
+  if (highestEpoch <= upstream.epoch) return;
   throw new DatabaseError(
     "HOLDFAST_PG_EPOCH",
-    `${member} cannot follow ${upstream.member} of epoch ${upstream.epoch}: it has already seen epoch ${known}`,
+    `${member} cannot follow ${upstream.member} of epoch ${upstream.epoch}: it has already seen epoch ${highestEpoch}`,
   );
 }
 
@@ -97,10 +102,10 @@ export async function followUpstream(
   server: Server,
   file: MemberFile,
   upstream: Upstream,
-  goal: CatchUpTarget,
+  target: CatchUpTarget,
   signal: AbortSignal,
 ): Promise<void> {
-  await server.files.setRole(await attach(server, file, upstream, goal, signal));
+  await server.files.setRole(await attach(server, file, upstream, target, signal));
 }
 
 /**
@@ -111,7 +116,7 @@ export async function followPromoted(
   server: Server,
   file: MemberFile,
   upstream: Upstream,
-  { promotedAt, fork, warmConnection }: Promoted,
+  { promotedAt, fork, warmConnection }: PromotedUpstream,
   signal: AbortSignal,
 ): Promise<RoleSettings> {
   refuseOldEpoch(file, upstream);
@@ -122,12 +127,12 @@ export async function followPromoted(
       `${server.context.conf.member.name} cannot follow ${upstream.member} without a history check: its own WAL ends beyond the promotion; compare the histories`,
     );
   if (fork) await installTimelineHistory(server, fork, row, signal);
-  const goal = { timeline: fork?.timeline ?? null, position: promotedAt };
-  return attach(server, file, upstream, goal, signal, warmConnection, row);
+  const target = { timeline: fork?.timeline ?? null, position: promotedAt };
+  return attach(server, file, upstream, target, signal, warmConnection, row);
 }
 
 /** Where and how a standby can start to follow a newly promoted primary. */
-export interface Promoted {
+export interface PromotedUpstream {
   readonly promotedAt: Lsn;
   readonly fork: TimelineFork | undefined;
   /** A warm replication connection to the new primary. */
@@ -138,7 +143,7 @@ async function attach(
   server: Server,
   file: MemberFile,
   upstream: Upstream,
-  goal: CatchUpTarget,
+  target: CatchUpTarget,
   signal: AbortSignal,
   warmConnection: WarmReplication | null = null,
   knownStatus: StandbyRow | null = null,
@@ -151,13 +156,16 @@ async function attach(
     warmConnection?.listenForReceiver(conf.socketDir, account),
     resolveHost(upstream.address.host),
   ]);
-  const info = conninfo(conf, upstream, server.files.passFile, { preferred, resolved });
+  const primaryConninfo = conninfo(conf, upstream, server.files.passFile, { preferred, resolved });
   await Promise.all([
     file.update(standbyStateFor(file, upstream)),
-    server.files.setRole({ conninfo: info, syncNames: frozenNames, attaches: true }, [row.startup]),
+    server.files.setRole(
+      { conninfo: primaryConninfo, syncNames: blockAllCommitsNames, isChangingUpstream: true },
+      [row.startup],
+    ),
   ]);
-  await awaitStreaming(server, upstream, goal, signal);
-  return { conninfo: info, syncNames: frozenNames };
+  await awaitStreaming(server, upstream, target, signal);
+  return { conninfo: primaryConninfo, syncNames: blockAllCommitsNames };
 }
 
 /** A member that has followed an epoch refuses all older ones, even after the control store is restored from an old backup. */
@@ -171,18 +179,21 @@ export async function startFollowing(
   server: Server,
   file: MemberFile,
   upstream: Upstream,
-  goal: CatchUpTarget,
+  target: CatchUpTarget,
   signal: AbortSignal,
 ): Promise<void> {
   await file.update(standbyStateFor(file, upstream));
   const resolved = await resolveHost(upstream.address.host);
-  const info = conninfo(server.context.conf, upstream, server.files.passFile, { preferred: null, resolved });
-  const role = { conninfo: info, syncNames: frozenNames };
-  await server.files.prepare({ role: "standby", ...role, attaches: true });
+  const primaryConninfo = conninfo(server.context.conf, upstream, server.files.passFile, {
+    preferred: null,
+    resolved,
+  });
+  const role = { conninfo: primaryConninfo, syncNames: blockAllCommitsNames };
+  await server.files.prepare({ role: "standby", ...role, isChangingUpstream: true });
   await startStandby(server, signal);
   // A rewound or seeded member counts as a standby from here on: it has all the WAL that it needs to be consistent.
   if (file.state.unfinished !== "") await file.update({ unfinished: "" });
-  await awaitStreaming(server, upstream, goal, signal);
+  await awaitStreaming(server, upstream, target, signal);
   await server.files.setRole(role);
 }
 
@@ -198,7 +209,7 @@ const pollsPerBlockerCheck = 20;
 async function awaitStreaming(
   server: Server,
   upstream: Upstream,
-  goal: CatchUpTarget,
+  target: CatchUpTarget,
   signal: AbortSignal,
 ): Promise<void> {
   const { member } = server.context.conf;
@@ -221,13 +232,14 @@ async function awaitStreaming(
         row.receiver_conninfo ?? "",
       );
       const hasCaughtUp =
-        (goal.timeline === null || row.receiver_timeline === goal.timeline) && goal.position <= position;
-      const streams = hasExpectedName && row.receiver_status === "streaming";
-      if (streams && hasCaughtUp) return true;
+        (target.timeline === null || row.receiver_timeline === target.timeline) &&
+        target.position <= position;
+      const isStreaming = hasExpectedName && row.receiver_status === "streaming";
+      if (isStreaming && hasCaughtUp) return true;
       // A standby switches to its upstream, or to a new timeline there, only between two records that it replays. A reader that
       // conflicts with the replay would delay that.
       polls += 1;
-      if (!streams && polls % pollsPerBlockerCheck === 0) await unblockReplay(server, signal);
+      if (!isStreaming && polls % pollsPerBlockerCheck === 0) await unblockReplay(server, signal);
       return undefined;
     },
     // The primary counts the standby as soon as it streams. This polling interval delays only the agent's report, and each poll is

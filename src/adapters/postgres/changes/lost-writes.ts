@@ -6,7 +6,7 @@ import type { LostTransaction } from "../../../ports/database.ts";
 import { openWalSource, type TimelineRange } from "../replication/local-timeline.ts";
 import {
   type ChangedPage,
-  isOwnMessage,
+  isHoldfastMessage,
   readChangedPage,
   type WalRecord,
 } from "../replication/wal-reader.ts";
@@ -46,11 +46,11 @@ export async function readLostWrites(
 ): Promise<LostWrites> {
   const files = new Map<string, ChangedFile>();
   /** Transaction ID -> the relation files that it changed. */
-  const changed = new Map<number, Set<string>>();
+  const filesByXid = new Map<number, Set<string>>();
   const source = openWalSource(join(server.dataDir, "pg_wal"), history);
   const transactions = await listCommits(source, from, to, (record) => {
     const page = readChangedPage(record);
-    if (page === null && !isOwnMessage(record)) return;
+    if (page === null && !isHoldfastMessage(record)) return;
     const found = page === null || isStatistics(record, page) ? null : page;
     const key = found === null ? "" : `${found.database}/${found.file}`;
     if (found !== null) {
@@ -59,23 +59,25 @@ export async function readLostWrites(
       files.set(key, known);
       known.pages.add(page);
     }
-    changed.set(record.xid, (changed.get(record.xid) ?? new Set()).add(key));
+    filesByXid.set(record.xid, (filesByXid.get(record.xid) ?? new Set()).add(key));
   });
   // Records with transaction ID 0 are cleanup, and write no rows.
-  const writers = [...changed.keys()].filter((xid) => xid !== 0);
+  const writingXids = [...filesByXid.keys()].filter((xid) => xid !== 0);
   // Table names and rows are a convenience for operators. The WAL is saved even if reading them fails.
-  const found = await tablesOf(server, [...files.values()], writers, directory).catch(() => null);
+  const found = await resolveTablesAndSaveRows(server, [...files.values()], writingXids, directory).catch(
+    () => null,
+  );
   const tables = found?.tables ?? new Map<string, Table>();
   const isInternal = ({ xid }: LostTransaction) =>
-    changed.has(xid) &&
-    [...(changed.get(xid) ?? [])].every((key) => key === "" || tables.get(key)?.isOwn === true);
+    filesByXid.has(xid) &&
+    [...(filesByXid.get(xid) ?? [])].every((key) => key === "" || tables.get(key)?.isOwn === true);
   const asyncCommitSettings = await server.query(asyncCommitsQuery, [], queryTimeoutMs).catch(() => []);
   const names = [...tables.values()].flatMap((table) => (table.isOwn ? [] : table.name));
   return {
     transactions: transactions.map((each) => (isInternal(each) ? { ...each, isOwn: true } : each)),
     tables: names.sort().slice(0, tablesMax),
     rows: found?.rows ?? [],
-    early: asyncCommitSettings.length > 0,
+    hasAsyncCommits: asyncCommitSettings.length > 0,
   };
 }
 
@@ -96,7 +98,7 @@ interface ResolvedTables {
   readonly rows: readonly string[];
 }
 
-async function tablesOf(
+async function resolveTablesAndSaveRows(
   server: Server,
   files: readonly ChangedFile[],
   transactions: readonly number[],

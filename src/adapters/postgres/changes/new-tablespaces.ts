@@ -8,9 +8,9 @@ import { readdirSync, statSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { DatabaseError } from "../database-error.ts";
-import { openWalSource, readOwnHistory } from "../replication/local-timeline.ts";
+import { openWalSource, readLocalHistory } from "../replication/local-timeline.ts";
 import { readNewTablespace } from "../replication/wal-reader.ts";
-import { readControlFile } from "../server/coupled-settings.ts";
+import { readControlFile } from "../server/hot-standby-limits.ts";
 import type { OsUser } from "../server/os-user.ts";
 import type { Server } from "../server/server.ts";
 import { makePrivateDirectory } from "../server/storage/durable-file.ts";
@@ -74,7 +74,7 @@ function isUnusable(path: string, { uid }: OsUser): boolean {
 async function newTablespaceLocations(dataDir: string, signal: AbortSignal): Promise<readonly string[]> {
   const { redo } = readControlFile(dataDir) ?? {};
   if (redo === undefined) return [];
-  const source = openWalSource(join(dataDir, "pg_wal"), readOwnHistory(dataDir, Number.MAX_SAFE_INTEGER));
+  const source = openWalSource(join(dataDir, "pg_wal"), readLocalHistory(dataDir, Number.MAX_SAFE_INTEGER));
   const found: string[] = [];
   await listCommits(source, redo, Number.MAX_SAFE_INTEGER, (record) => {
     signal.throwIfAborted();

@@ -5,7 +5,7 @@ import type { Epoch, Incarnation, MemberName } from "../../../core/model/id.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { Commits } from "../replication/commits.ts";
-import { readFork, unwrittenHistories } from "../replication/local-timeline.ts";
+import { historyFilesWithoutWal, readFork } from "../replication/local-timeline.ts";
 import { finalizeSyncedSlots } from "../replication/logical-slot-sync.ts";
 import {
   isPausedForLowSettings,
@@ -13,10 +13,10 @@ import {
   terminateReplayBlockers,
   unblockCheckpointer,
 } from "../replication/replay.ts";
-import { openAppSession, readCanary, writeCanary } from "../server/canary.ts";
 import { positionOfStandby, readStandbyStatus, terminateSlotSync } from "../server/checks/standby-status.ts";
+import { openAppSession, readEpochRow, writeEpochRow } from "../server/epoch-row.ts";
 import type { Server } from "../server/server.ts";
-import { quorumNames } from "../server/settings/settings.ts";
+import { syncStandbyNamesFor } from "../server/settings/settings.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
 import { sealStandby } from "./sealed.ts";
@@ -53,15 +53,18 @@ export async function promoteMember(
       `cannot promote ${member.name}: it has no data; rejoin it first`,
     );
   const isStandby = await inRecovery(server);
-  const [canary, hasUnusedHistory, hasLowSettings] = await Promise.all([
-    readCanary(server),
+  const [epochRow, hasUnusedHistory, hasLowSettings] = await Promise.all([
+    readEpochRow(server),
     isStandby && hasUnwrittenTimelines(server),
     isStandby && pauseState(server).then((state) => isPausedForLowSettings(server, state)),
   ]);
-  if (canary !== null && (epoch < canary.epoch || (epoch === canary.epoch && canary.member !== member.name)))
+  if (
+    epochRow !== null &&
+    (epoch < epochRow.epoch || (epoch === epochRow.epoch && epochRow.member !== member.name))
+  )
     throw new DatabaseError(
       "HOLDFAST_PG_EPOCH",
-      `cannot promote ${member.name} in epoch ${epoch}: its data is already from epoch ${canary.epoch} with primary ${canary.member}`,
+      `cannot promote ${member.name} in epoch ${epoch}: its data is already from epoch ${epochRow.epoch} with primary ${epochRow.member}`,
     );
   if (!isStandby && (state.role !== "primary" || state.epoch !== epoch))
     throw new DatabaseError(
@@ -90,8 +93,8 @@ export async function promoteMember(
           sealedPosition: 0,
           ownEnd: 0,
         }),
-        server.files.setRole({ conninfo: "", syncNames: quorumNames(quorum) }),
-        commits.warmUp(),
+        server.files.setRole({ conninfo: "", syncNames: syncStandbyNamesFor(quorum) }),
+        commits.openProbeSession(),
         appSession?.query("select 1", [], 1000).catch(() => undefined),
       ]);
       if (syncsSlots) terminateSlotSync(await readStandbyStatus(server));
@@ -99,17 +102,17 @@ export async function promoteMember(
       await awaitPromotion(server, signal);
       await unblockCheckpointer(server);
       await Promise.all([
-        writeCanary(server, epoch, member.name, appSession),
-        commits.begin(quorum, signal),
+        writeEpochRow(server, epoch, member.name, appSession),
+        commits.confirmAfterPromotion(quorum, signal),
         server.context.binaries.major < 17 && finalizeSyncedSlots(server, isFailover),
       ]);
     } finally {
       appSession?.close();
     }
   } else {
-    await writeCanary(server, epoch, member.name);
-    await commits.hold(signal);
-    await commits.release(quorum, signal);
+    await writeEpochRow(server, epoch, member.name);
+    await commits.blockCommits(signal);
+    await commits.unfreezeWithQuorum(quorum, signal);
   }
   const rows = await server.query<{ timeline: number; position: string }>(
     `select ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::int as timeline,
@@ -142,7 +145,7 @@ const pollsPerBlockerCheck = 50;
 
 /** Whether the standby has history files of timelines for which it has no WAL. A promotion would record the last one as the parent. */
 async function hasUnwrittenTimelines(server: Server): Promise<boolean> {
-  return unwrittenHistories(server.dataDir, await positionOfStandby(server)).length > 0;
+  return historyFilesWithoutWal(server.dataDir, await positionOfStandby(server)).length > 0;
 }
 
 async function inRecovery(server: Server): Promise<boolean> {

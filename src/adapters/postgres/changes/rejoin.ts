@@ -20,7 +20,7 @@ import { type CatchUpTarget, followUpstream, refuseOldEpoch, startFollowing } fr
 import { readLostWrites } from "./lost-writes.ts";
 import { rewindMember } from "./rewind.ts";
 import { startSealedStandby, walEndOfStandby } from "./sealed.ts";
-import { type ArchivedCopy, seedMember } from "./seed.ts";
+import { type ArchivedBaseBackup, seedMember } from "./seed.ts";
 import type { SeedBackoff } from "./seed-backoff.ts";
 import { compareWithUpstream, type HistoryRelation, type WalTail } from "./upstream.ts";
 
@@ -30,13 +30,13 @@ export interface RejoinDeps {
   readonly wall: () => WallMs;
   readonly backoff: SeedBackoff;
   readonly archive: SeedingArchive;
-  readonly missingWal: MissingWal;
+  readonly missingWal: MissingWalSource;
   /** Makes inspections report the diverged writes. Once the member follows a new epoch, they are the only evidence of the loss. */
   readonly refreshRetainedData: () => Promise<void>;
 }
 
 /** A source of WAL that the upstream has removed. */
-export interface MissingWal {
+export interface MissingWalSource {
   isAvailable(upstream: Upstream, signal: AbortSignal): Promise<boolean>;
   /** Whether the source has all WAL from the end of the member's WAL to the start of the upstream's. */
   coversGap(upstream: Upstream, tail: WalTail, signal: AbortSignal): Promise<boolean>;
@@ -50,7 +50,7 @@ export interface SeedingArchive {
     source: { readonly systemId: string; readonly timeline: number },
     isOnlyOption: boolean,
     signal: AbortSignal,
-  ): Promise<ArchivedCopy | null>;
+  ): Promise<ArchivedBaseBackup | null>;
   /** True if the last seed that relied on the archive could not follow its primary. */
   isOutdated: boolean;
 }
@@ -71,7 +71,7 @@ export interface Rejoined {
 }
 
 /** Changes the upstream of a running standby if its history is part of that upstream's history. */
-export async function followChecked(
+export async function followIfHistoryMatches(
   server: Server,
   file: MemberFile,
   upstream: Upstream,
@@ -80,20 +80,20 @@ export async function followChecked(
   refuseOldEpoch(file, upstream);
   const localEnd = await walEndOfStandby(server, file, signal);
   const connection = await openUpstream(server, upstream, signal);
-  let goal: CatchUpTarget;
+  let target: CatchUpTarget;
   try {
     const relation = await compareWithUpstream(server, connection, localEnd);
-    if (relation.kind !== "joins")
+    if (relation.kind !== "can-stream")
       throw new DatabaseError(
         "HOLDFAST_PG_DIVERGED",
         `${file.state.member} cannot follow ${upstream.member}: ${relation.because}; it has to rejoin`,
         { mustRejoin: true },
       );
-    goal = relation.goal;
+    target = relation.target;
   } finally {
     connection.close();
   }
-  await followUpstream(server, file, upstream, goal, signal);
+  await followUpstream(server, file, upstream, target, signal);
 }
 
 /**
@@ -125,16 +125,16 @@ export async function rejoinMember(
     }
     const relation = await compareWithUpstream(server, connection, start.end);
     if (
-      relation.kind === "joins" ||
-      (relation.kind === "too-old" && (await deps.missingWal.coversGap(upstream, relation.tail, signal)))
+      relation.kind === "can-stream" ||
+      (relation.kind === "wal-removed" && (await deps.missingWal.coversGap(upstream, relation.tail, signal)))
     ) {
       await deps.missingWal.supply(upstream, onProgress, () =>
-        followUpstream(server, file, upstream, relation.goal, signal),
+        followUpstream(server, file, upstream, relation.target, signal),
       );
       return { how: start.kind === "running" ? "followed" : "started", divergence: null };
     }
     onProgress(relation.because);
-    if (relation.kind === "too-old") return await seed(deps, request, null, signal);
+    if (relation.kind === "wal-removed") return await seed(deps, request, null, signal);
     if (relation.kind === "foreign") {
       await server.stopFast(signal);
       return await seed(deps, request, await moveDataAside(deps, lastEpoch), signal);
@@ -241,10 +241,10 @@ async function rejoinDiverged(
     return seed(deps, request, divergence, signal);
   const connection = await openUpstream(server, upstream, signal);
   try {
-    const goal = await connection.identify();
+    const target = await connection.identify();
     await rewindMember(server, file, { ...request, connection }, signal);
     await deps.missingWal.supply(upstream, onProgress, () =>
-      startFollowing(server, file, upstream, goal, signal),
+      startFollowing(server, file, upstream, target, signal),
     );
     return { how: "rewound", divergence };
   } catch (error) {
@@ -282,22 +282,22 @@ async function seed(
     const { archive, backoff } = deps;
     // A base backup that includes its WAL fails at the very end if the source has removed some of it.
     const withoutWal = !archive.isOutdated && (await deps.missingWal.isAvailable(upstream, signal));
-    const isCopied = await seedFromNeighbour(deps, { ...request, systemId, withoutWal }, signal);
+    const isSeededFromNeighbour = await seedFromNeighbour(deps, { ...request, systemId, withoutWal }, signal);
     // Damaged pages may be in the archive too.
-    const mayUseArchive = !isCopied && !request.replace && !archive.isOutdated;
+    const mayUseArchive = !isSeededFromNeighbour && !request.replace && !archive.isOutdated;
     const archived = mayUseArchive ? await archive.find(source, backoff.hasFailed, signal) : null;
     if (archived) {
       archive.isOutdated = true;
       await seedMember(server, file, { ...request, systemId, archived }, signal);
-    } else if (!isCopied)
+    } else if (!isSeededFromNeighbour)
       await backoff.run(upstream, signal, () =>
         seedMember(server, file, { ...request, systemId, withoutWal }, signal),
       );
     archive.isOutdated ||= withoutWal;
     const connection = await openUpstream(server, upstream, signal);
-    const goal = await connection.identify().finally(() => connection.close());
+    const target = await connection.identify().finally(() => connection.close());
     await deps.missingWal.supply(upstream, onProgress, () =>
-      startFollowing(server, file, upstream, goal, signal),
+      startFollowing(server, file, upstream, target, signal),
     );
     archive.isOutdated = false;
     backoff.hasTriedNeighbour = false;

@@ -3,7 +3,7 @@ import { DatabaseError } from "../database-error.ts";
 import type { Commits } from "../replication/commits.ts";
 import { restartWithRequiredSettings } from "../replication/replay.ts";
 import type { Server } from "../server/server.ts";
-import { coupledSettingsOf } from "../server/settings/settings.ts";
+import { configuredLimitsOf } from "../server/settings/settings.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 
 /**
@@ -13,7 +13,7 @@ import type { MemberFile } from "../server/storage/member-file.ts";
 export async function restartStandby(
   server: Server,
   file: MemberFile,
-  atLeast: Readonly<Record<string, number>> | undefined,
+  minimumLimits: Readonly<Record<string, number>> | undefined,
   signal: AbortSignal,
 ): Promise<void> {
   const { role, sealedBasis, member } = file.state;
@@ -22,7 +22,7 @@ export async function restartStandby(
       "HOLDFAST_PG_STATE",
       `${member} does not follow a primary now, so it was not restarted`,
     );
-  server.context.atLeast = atLeast;
+  server.context.minimumLimits = minimumLimits;
   await restartWithRequiredSettings(server, signal);
 }
 
@@ -44,12 +44,12 @@ export async function restartPrimary(
       `${member} is not a primary, so it was not restarted as one`,
     );
   await requirePreparedWithinLimit(server);
-  await server.files.prepareInPlace();
+  await server.files.preparePrimaryRestart();
   try {
     commits.reset();
     await server.stopFast(signal);
     await server.start(signal);
-    await commits.resume(quorum, signal);
+    await commits.confirmAfterRestart(quorum, signal);
   } catch (error) {
     // The member's state is now uncertain, so the error must not look like a refusal (DATABASE-3).
     throw new Error(error instanceof Error ? error.message : String(error), { cause: error });
@@ -58,7 +58,7 @@ export async function restartPrimary(
 
 /** PostgreSQL does not start with more prepared transactions than `max_prepared_transactions` allows. */
 async function requirePreparedWithinLimit(server: Server): Promise<void> {
-  const { max_prepared_transactions: limit } = coupledSettingsOf(server.context);
+  const { max_prepared_transactions: limit } = configuredLimitsOf(server.context);
   const [row] = await server.query<{ count: number; gid: string | null }>(
     "select count(*)::int as count, min(gid) as gid from pg_prepared_xacts",
   );

@@ -7,7 +7,7 @@ import type { DivergedWrites } from "../../../core/model/database/loss.ts";
 import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts";
 import type { LostTransaction } from "../../../ports/database.ts";
 import { BackgroundTask } from "../background-task.ts";
-import { retainedName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
+import { retainedDirectoryName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
 
 const everyMs = 10_000;
 /** The limit on reported divergences, which bounds the agent's status record. Older ones appear once newer ones are removed. */
@@ -23,14 +23,14 @@ export class RetainedData {
   /** A message about data directories that were set aside because PostgreSQL could not start; empty if none is left. */
   unreadableDataMessage = "";
   /** The diagnostic for data that a restore has set aside; null if there is none. */
-  beforeRestore: MemberDiagnostic | null = null;
+  restoreDiagnostic: MemberDiagnostic | null = null;
   /** The diagnostic for data that a major upgrade has set aside; null if there is none. */
-  otherVersion: MemberDiagnostic | null = null;
+  upgradeDiagnostic: MemberDiagnostic | null = null;
 
   /** Old data stays on its own filesystem, so `dataDir` is searched too. */
   constructor(directory: string, dataDir: string) {
     this.#directory = directory;
-    this.#dataDiskDirectory = join(dataDir, retainedName);
+    this.#dataDiskDirectory = join(dataDir, retainedDirectoryName);
   }
 
   /** Called when something was set aside. */
@@ -47,18 +47,18 @@ export class RetainedData {
     const names = (await readdir(this.#directory).catch(() => [])).sort().reverse();
     for (const name of names) {
       if (this.#writesByDirectory.has(name)) continue;
-      const tail = await readDivergedWrites(join(this.#directory, name), name);
-      if (tail !== undefined) this.#writesByDirectory.set(name, tail);
+      const writes = await readDivergedWrites(join(this.#directory, name), name);
+      if (writes !== undefined) this.#writesByDirectory.set(name, writes);
     }
     this.divergedWrites = names.flatMap((name) => this.#writesByDirectory.get(name) ?? []).slice(0, shownMax);
     const onDataDisk = (await readdir(this.#dataDiskDirectory).catch(() => [])).map((name) =>
       join(this.#dataDiskDirectory, name),
     );
     const preRestore = await findPreRestoreData(this.#directory, this.#dataDiskDirectory);
-    this.beforeRestore = preRestore.length === 0 ? null : await preRestoreDiagnostic(preRestore);
+    this.restoreDiagnostic = preRestore.length === 0 ? null : await preRestoreDiagnostic(preRestore);
     const versions = onDataDisk.filter((path) => path.includes(retainedVersionPrefix));
     const text = `its data of another PostgreSQL version is kept in ${versions.join(" and ")}: "holdfast upgrade postgres STORE --drop-old" frees the space`;
-    this.otherVersion = versions.length === 0 ? null : { key: "other-version", urgency: null, text };
+    this.upgradeDiagnostic = versions.length === 0 ? null : { key: "other-version", urgency: null, text };
     const unreadable = [...names.map((name) => join(this.#directory, name)), ...onDataDisk].filter(
       (path) => ![...preRestore, ...versions].includes(path) && existsSync(join(path, "PG_VERSION")),
     );
@@ -104,9 +104,9 @@ async function preRestoreDiagnostic(directories: readonly string[]): Promise<Mem
 async function readDivergedWrites(directory: string, id: string): Promise<DivergedWrites | null | undefined> {
   const text = await readFile(join(directory, "transactions.json"), "utf8").catch(() => undefined);
   if (text === undefined) return undefined;
-  const { transactions = [], tables, rows = [], epoch, early } = JSON.parse(text);
+  const { transactions = [], tables, rows = [], epoch, early: hasAsyncCommits } = JSON.parse(text);
   const times = (transactions as readonly LostTransaction[])
-    .flatMap(({ committedAt, isOwn }) => (isOwn ? [] : committedAt))
+    .flatMap(({ committedAt, isOwn: isInternal }) => (isInternal ? [] : committedAt))
     .sort();
   if (times.length === 0 || epoch === undefined) return null;
   const [from = "", to = from] = [times[0], times.at(-1)];
@@ -119,6 +119,6 @@ async function readDivergedWrites(directory: string, id: string): Promise<Diverg
     tables,
     folder: directory,
     ...(rows.length > 0 && { rows }),
-    ...(early && { early: true }),
+    ...(hasAsyncCommits && { early: true }),
   };
 }

@@ -11,8 +11,8 @@ import type { Server } from "../server/server.ts";
 import { clientTls, type MemberTls } from "../server/settings/member-tls.ts";
 import { conninfoText, keepaliveParameters } from "../server/settings/settings.ts";
 import {
-  closeStaging,
-  openStaging,
+  prepareStaging,
+  removeStaging,
   stageCurrentData,
   swapInStaged,
 } from "../server/storage/data-directory.ts";
@@ -77,7 +77,7 @@ export async function rewindMember(
   await request.connection.sql("CHECKPOINT", checkpointWithinMs);
   const { dataDir } = server;
   await requireTablespaces(dataDir, request.connection);
-  const staging = await openStaging(file, dataDir, account);
+  const staging = await prepareStaging(file, dataDir, account);
   await file.update({ unfinished: "rewind", sealedBasis: 0, sealedPosition: 0 });
   // pg_rewind removes all files that its source lacks, so it works on PostgreSQL's own files alone.
   await stageCurrentData(dataDir, staging, account);
@@ -119,5 +119,5 @@ export async function rewindMember(
   await syncTree(staging.staged, signal);
   await file.writeMarker(staging.staged, incarnation);
   await swapInStaged(dataDir, staging, signal);
-  await closeStaging(dataDir);
+  await removeStaging(dataDir);
 }

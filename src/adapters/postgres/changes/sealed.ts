@@ -1,13 +1,13 @@
 /**
  * Seals a standby: guarantees that it receives no more WAL, and records its position. It can also start a member in that state.
  *
- * `basis` is the control store revision that a seal refers to, or 0 if the seal is not part of a failover.
+ * `storeRevision` is the revision of the control store that a seal refers to, or 0 if the seal is not part of a failover.
  */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { endOfRecords } from "../replication/complete-records.ts";
-import { unwrittenHistories } from "../replication/local-timeline.ts";
+import { historyFilesWithoutWal } from "../replication/local-timeline.ts";
 import { isPausedForLowSettings, pauseState, terminateReplayBlockers } from "../replication/replay.ts";
 import { saveUnarchivedWal } from "../replication/unarchived-wal.ts";
 import {
@@ -19,7 +19,7 @@ import {
 import { runTool, signalReload } from "../server/process/postmaster.ts";
 import { RecoveryStuck } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
-import { frozenNames } from "../server/settings/settings.ts";
+import { blockAllCommitsNames } from "../server/settings/settings.ts";
 import { syncDirectory } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
@@ -30,7 +30,7 @@ export async function walEndOfStandby(server: Server, file: MemberFile, signal: 
   const row = await requireStandbyStatus(server, "compare the history of");
   const end = endOfRecords(server.dataDir, row);
   // The timelines for which a standby has no WAL are known for certain only once it has stopped receiving.
-  return unwrittenHistories(server.dataDir, end).length === 0
+  return historyFilesWithoutWal(server.dataDir, end).length === 0
     ? end
     : await sealStandby(server, file, 0, signal);
 }
@@ -43,19 +43,19 @@ export async function walEndOfStandby(server: Server, file: MemberFile, signal: 
 export async function sealStandby(
   server: Server,
   file: MemberFile,
-  basis: number,
+  storeRevision: number,
   signal: AbortSignal,
 ): Promise<Lsn> {
   const before = await requireStandbyStatus(server, "seal");
   const pidsToSignal = before.receiver === null ? [before.startup] : [before.startup, before.receiver];
-  await server.files.setRole({ conninfo: "", syncNames: frozenNames }, pidsToSignal);
+  await server.files.setRole({ conninfo: "", syncNames: blockAllCommitsNames }, pidsToSignal);
   terminateSlotSync(before);
   const state = await pauseState(server);
   if (await isPausedForLowSettings(server, state)) {
     // Resuming replay would shut this server down.
     await server.stopFast(signal);
     const position = await startWithoutUpstream(server, signal);
-    await file.seal(basis, position);
+    await file.seal(storeRevision, position);
     return position;
   }
   // If replay was already paused, the first confirmation may come before the settings are read, but not the second.
@@ -76,7 +76,7 @@ export async function sealStandby(
     signal,
   );
   const end = await dropUnwrittenTimelines(server, position, signal);
-  await file.seal(basis, end);
+  await file.seal(storeRevision, end);
   return end;
 }
 
@@ -111,7 +111,7 @@ const pollsPerBlockerCheck = 20;
  * restarts the server.
  */
 async function dropUnwrittenTimelines(server: Server, end: Lsn, signal: AbortSignal): Promise<Lsn> {
-  const files = unwrittenHistories(server.dataDir, end);
+  const files = historyFilesWithoutWal(server.dataDir, end);
   if (files.length === 0) return end;
   await server.stopFast(signal);
   for (const path of files) await rm(path, { force: true });
@@ -123,12 +123,12 @@ async function dropUnwrittenTimelines(server: Server, end: Lsn, signal: AbortSig
 export async function startSealedStandby(
   server: Server,
   file: MemberFile,
-  basis: number,
+  storeRevision: number,
   signal: AbortSignal,
 ): Promise<Lsn> {
   await file.update({ role: "standby", epoch: 0, sealedBasis: 0, sealedPosition: 0 });
   const position = await dropUnwrittenTimelines(server, await startWithoutUpstream(server, signal), signal);
-  await file.seal(basis, position);
+  await file.seal(storeRevision, position);
   return position;
 }
 
@@ -140,17 +140,17 @@ export async function startSealedStandby(
 export async function startSealedMember(
   server: Server,
   file: MemberFile,
-  basis: number,
+  storeRevision: number,
   signal: AbortSignal,
 ): Promise<Lsn> {
   try {
-    return await startSealedStandby(server, file, basis, signal);
+    return await startSealedStandby(server, file, storeRevision, signal);
   } catch (error) {
     const { quorum, floor } = file.state;
     const wasLastPrimary = 0 < floor && quorum.epoch === floor;
     if (!wasLastPrimary || !(error instanceof RecoveryStuck)) throw error;
     await recoverAsPrimary(server, signal);
-    return await startSealedStandby(server, file, basis, signal);
+    return await startSealedStandby(server, file, storeRevision, signal);
   }
 }
 
@@ -171,8 +171,8 @@ async function recoverAsPrimary(server: Server, signal: AbortSignal): Promise<vo
 /** Resolves with the position when the server has replayed all its WAL. */
 async function startWithoutUpstream(server: Server, signal: AbortSignal): Promise<Lsn> {
   await saveUnarchivedWal(server);
-  await server.files.prepare({ role: "standby", conninfo: "", syncNames: frozenNames });
-  await startStandby(server, signal, "alone");
+  await server.files.prepare({ role: "standby", conninfo: "", syncNames: blockAllCommitsNames });
+  await startStandby(server, signal, "withoutUpstream");
   return await until(
     async () => {
       const row = await requireStandbyStatus(server, "start sealed");
@@ -196,6 +196,6 @@ export async function detachFromUpstream(server: Server): Promise<void> {
   const row = await readStandbyStatus(server);
   if (!row.standby || row.startup === null || row.receiver_status === "streaming") return;
   // Signals only the process that would connect. The others do not need the change, and each takes a millisecond to read it.
-  await server.files.writeRole({ conninfo: "", syncNames: frozenNames });
+  await server.files.writeRole({ conninfo: "", syncNames: blockAllCommitsNames });
   signalReload(row.startup);
 }

@@ -28,8 +28,8 @@ export class SeedBackoff {
     this.#now = now;
   }
 
-  /** Runs `copy`, or throws HOLDFAST_PG_SEED while the pause lasts. Another upstream or epoch resets the pauses. */
-  async run<T>(upstream: Upstream, signal: AbortSignal, copy: () => Promise<T>): Promise<T> {
+  /** Runs `takeBackup`, or throws HOLDFAST_PG_SEED while the pause lasts. Another upstream or epoch resets the pauses. */
+  async run<T>(upstream: Upstream, signal: AbortSignal, takeBackup: () => Promise<T>): Promise<T> {
     const { member, address, epoch } = upstream;
     const source = `${member} ${address.host} ${address.port} ${epoch}`;
     if (source !== this.#source) this.reset();
@@ -43,7 +43,7 @@ export class SeedBackoff {
         { retryable: true },
       );
     try {
-      const result = await copy();
+      const result = await takeBackup();
       this.reset();
       return result;
     } catch (error) {

@@ -7,11 +7,11 @@ import type { OsUser } from "../server/os-user.ts";
 import { dropSharedMemory } from "../server/process/shared-memory.ts";
 import type { Server } from "../server/server.ts";
 import {
-  closeStaging,
   createStagedDirectory,
   dropUnfinished,
   isMountPoint,
-  openStaging,
+  prepareStaging,
+  removeStaging,
   swapInStaged,
 } from "../server/storage/data-directory.ts";
 import { type MemberFile, newIncarnation } from "../server/storage/member-file.ts";
@@ -24,7 +24,7 @@ import {
 } from "../server/storage/tablespaces.ts";
 
 /** The destination of a base backup. */
-export interface CopyTarget {
+export interface BaseBackupTarget {
   readonly folder: string;
   readonly tablespaces: string;
   readonly account: OsUser;
@@ -32,10 +32,10 @@ export interface CopyTarget {
 }
 
 /** A base backup from an archive. It lacks the changes made since it was taken. */
-export interface ArchivedCopy {
+export interface ArchivedBaseBackup {
   readonly title: string;
   /** Resolves when everything is synced to disk. */
-  copy(target: CopyTarget, signal: AbortSignal): Promise<void>;
+  copy(target: BaseBackupTarget, signal: AbortSignal): Promise<void>;
 }
 
 export async function seedMember(
@@ -50,7 +50,7 @@ export async function seedMember(
     readonly maxBytesPerSecond: number;
     readonly onProgress: (text: string) => void;
     /** If omitted, the base backup is taken from the upstream. */
-    readonly archived?: ArchivedCopy;
+    readonly archived?: ArchivedBaseBackup;
     /** Omits WAL from the base backup. The member fetches it when it starts, and is marked unfinished until then. */
     readonly withoutWal?: boolean;
   },
@@ -58,7 +58,7 @@ export async function seedMember(
 ): Promise<void> {
   const { conf, account } = server.context;
   const { dataDir } = server;
-  const staging = await openStaging(file, dataDir, account);
+  const staging = await prepareStaging(file, dataDir, account);
   // An incomplete copy is removed first, to free space for the new one.
   if (file.state.unfinished !== "") {
     await server.kill(signal);
@@ -70,7 +70,7 @@ export async function seedMember(
   const oldTablespaces = await foreignTablespaces(dataDir, server.context.stateDir);
   const { archived, upstream } = request;
   const source = archived?.title ?? upstream.member;
-  const into = {
+  const target = {
     folder: staging.staged,
     tablespaces: tablespacesOf(server.context.stateDir, incarnation),
     account,
@@ -85,10 +85,13 @@ export async function seedMember(
   };
   const { maxBytesPerSecond, withoutWal = false } = request;
   const copied = archived
-    ? archived.copy(into, signal)
-    : takeBaseBackup({ ...into, from, maxBytesPerSecond, withManifest: false, withWal: !withoutWal }, signal);
+    ? archived.copy(target, signal)
+    : takeBaseBackup(
+        { ...target, from, maxBytesPerSecond, withManifest: false, withWal: !withoutWal },
+        signal,
+      );
   await copied.catch(async (error: unknown) => {
-    await closeStaging(dataDir);
+    await removeStaging(dataDir);
     throw error;
   });
   await file.writeMarker(staging.staged, incarnation);
@@ -105,7 +108,7 @@ export async function seedMember(
     unfinished: withoutWal ? "seed" : "",
     isMounted,
   });
-  await closeStaging(dataDir);
+  await removeStaging(dataDir);
   await clearTablespaces(dataDir, server.context.stateDir, incarnation);
   const problem = tablespacePathProblem(await tablespaceTargets(dataDir));
   if (problem !== "") server.log(`${conf.member.name}: ${problem}`);

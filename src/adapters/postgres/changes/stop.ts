@@ -13,7 +13,7 @@ import { openWalSource } from "../replication/local-timeline.ts";
 import { readRecordEnd } from "../replication/wal-files.ts";
 import { readRecords } from "../replication/wal-reader.ts";
 import { positionOfStandby } from "../server/checks/standby-status.ts";
-import { readControlFile } from "../server/coupled-settings.ts";
+import { readControlFile } from "../server/hot-standby-limits.ts";
 import type { MonitoringQuery, Server } from "../server/server.ts";
 import type { Prepared } from "../server/session.ts";
 import { archiveSlot } from "../server/settings/slot-settings.ts";
@@ -116,8 +116,10 @@ async function awaitQuiescence(
   const quiesced = await until<QuiescedWal | "none">(
     async () => {
       const [row] = await monitoringQuery<QuiescenceRow>(quiescenceQuery, quiesceTimeoutMs);
-      if (row === undefined || row.is_waited_for || row.is_at_rest === null) return "none";
-      if (row.is_at_rest) return { timeline: row.timeline, position: parseLsn(row.position) };
+      if (row === undefined) return "none";
+      const { is_waited_for: needsShutdown, is_at_rest: isReplicated } = row;
+      if (needsShutdown || isReplicated === null) return "none";
+      if (isReplicated) return { timeline: row.timeline, position: parseLsn(row.position) };
       if (!row.is_flushed) await monitoringQuery(flush, quiesceTimeoutMs);
       return undefined;
     },

@@ -21,7 +21,7 @@ import {
   compareHistories,
   historyOf,
   parseHistory,
-  readOwnHistory,
+  readLocalHistory,
   readWalRange,
   truncateHistory,
 } from "../replication/local-timeline.ts";
@@ -46,7 +46,7 @@ const chunkStallMs: SpanMs = 100;
 const wakeEveryMs = 50;
 
 /** Resolves with the replayed position, which may be before `position`. */
-export async function takeWal(
+export async function fetchMissingWal(
   server: Server,
   file: MemberFile,
   request: { readonly basis: number; readonly position: Lsn; readonly read: ReadWalTail },
@@ -56,11 +56,11 @@ export async function takeWal(
   const refuse = (because: string) =>
     new DatabaseError("HOLDFAST_PG_DIVERGED", `${member.name} cannot fetch the remaining WAL: ${because}`);
   const row = await requireStandbyStatus(server, "complete the WAL of");
-  const { sealedBasis, ownEnd, sealedPosition } = file.state;
+  const { sealedBasis, ownEnd: endBeforeFetch, sealedPosition } = file.state;
   if (sealedBasis !== request.basis || row.receiver !== null) throw refuse("it is not sealed");
   const received = positionOf(row);
   const localEnd = endOfRecords(server.dataDir, row);
-  const history = readOwnHistory(server.dataDir, localEnd);
+  const history = readLocalHistory(server.dataDir, localEnd);
   const walDir = join(server.dataDir, "pg_wal");
   const segmentBytes = segmentSize(walDir);
 
@@ -72,10 +72,10 @@ export async function takeWal(
     throw refuse(
       `its WAL ends at ${formatLsn(localEnd)}, but the WAL copy begins at ${formatLsn(firstChunk.begins)}`,
     );
-  const newest = parseHistory(firstChunk.timeline, firstChunk.history);
+  const sourceHistory = parseHistory(firstChunk.timeline, firstChunk.history);
   const { forkedAt } = compareHistories(
     truncateHistory(history, commonEnd),
-    truncateHistory(newest, commonEnd),
+    truncateHistory(sourceHistory, commonEnd),
   );
   const localBytes = readWalRange(walDir, history, from, commonEnd);
   if (forkedAt !== null || !localBytes.equals(firstChunk.bytes.subarray(0, commonEnd - from)))
@@ -91,9 +91,9 @@ export async function takeWal(
   if (request.position <= localEnd) return replay(finalStallMs);
 
   // TAKEWAL-2
-  if (!ownEnd) await file.update({ ownEnd: Math.min(received, sealedPosition || received) });
+  if (!endBeforeFetch) await file.update({ ownEnd: Math.min(received, sealedPosition || received) });
   const files = new SegmentWriter(server, segmentBytes);
-  const goal = Math.min(request.position, localEnd + transferMaxBytes);
+  const transferEnd = Math.min(request.position, localEnd + transferMaxBytes);
   const begunAt = performance.now();
   const isOutOfTime = () => transferMaxMs < performance.now() - begunAt;
   const localTimeline = history.at(-1)?.timeline ?? firstChunk.timeline;
@@ -105,14 +105,14 @@ export async function takeWal(
       server.context.account,
     );
   try {
-    for (const { timeline, begin, end } of truncateHistory(newest, firstChunk.end)) {
-      if (end <= localEnd || goal <= begin || isOutOfTime()) continue;
+    for (const { timeline, begin, end } of truncateHistory(sourceHistory, firstChunk.end)) {
+      if (end <= localEnd || transferEnd <= begin || isOutOfTime()) continue;
       // The first segment of a timeline also has what its parent wrote there.
       let at = timeline === localTimeline ? localEnd : begin - (begin % segmentBytes);
-      while (at < Math.min(end, goal) && !isOutOfTime()) {
+      while (at < Math.min(end, transferEnd) && !isOutOfTime()) {
         const prefetched = at === localEnd ? firstChunk.bytes.subarray(localEnd - from) : Buffer.alloc(0);
-        const piece = prefetched.length > 0 ? prefetched : (await request.read(at, chunkBytes, signal)).bytes;
-        const bytes = piece.subarray(0, Math.min(end, goal) - at);
+        const chunk = prefetched.length > 0 ? prefetched : (await request.read(at, chunkBytes, signal)).bytes;
+        const bytes = chunk.subarray(0, Math.min(end, transferEnd) - at);
         if (bytes.length === 0) throw refuse(`the WAL copy ends at ${formatLsn(at)}`);
         await files.write(timeline, at, bytes);
         at += bytes.length;
@@ -121,10 +121,10 @@ export async function takeWal(
   } finally {
     await files.close();
   }
-  return replay(goal < request.position || isOutOfTime() ? chunkStallMs : finalStallMs);
+  return replay(transferEnd < request.position || isOutOfTime() ? chunkStallMs : finalStallMs);
 }
 
-/** Serves WAL to another member's `takeWal`. The standby must be sealed, so that its WAL cannot change. */
+/** Serves WAL to another member's `fetchMissingWal`. The standby must be sealed, so that its WAL cannot change. */
 export async function readSealedWal(
   server: Server,
   file: MemberFile,
@@ -135,7 +135,7 @@ export async function readSealedWal(
   if (file.state.sealedBasis === 0 || row.receiver !== null)
     throw new DatabaseError("HOLDFAST_PG_DIVERGED", `${file.state.member} is not sealed`);
   const end = endOfRecords(server.dataDir, row);
-  const ranges = readOwnHistory(server.dataDir, end);
+  const ranges = readLocalHistory(server.dataDir, end);
   const { timeline = 1, begin = 0 } = ranges.at(-1) ?? {};
   const walDir = join(server.dataDir, "pg_wal");
   const begins = begin - (begin % segmentSize(walDir));

@@ -4,13 +4,13 @@ import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import {
   compareHistories,
   parseHistory,
-  readOwnHistory,
+  readLocalHistory,
   type TimelineRange,
   truncateHistory,
 } from "../replication/local-timeline.ts";
 import type { ReplicationConnection } from "../replication/replication.ts";
 import { readSegment, segmentSize } from "../replication/wal-files.ts";
-import { readControlFile } from "../server/coupled-settings.ts";
+import { readControlFile } from "../server/hot-standby-limits.ts";
 import type { Server } from "../server/server.ts";
 import type { CatchUpTarget } from "./follow.ts";
 
@@ -22,11 +22,11 @@ export interface WalTail {
 
 export type HistoryRelation =
   /** The member can stream from the end of its WAL. */
-  | { readonly kind: "joins"; readonly goal: CatchUpTarget }
+  | { readonly kind: "can-stream"; readonly target: CatchUpTarget }
   /** The member could continue, but the upstream has removed the WAL in between. */
   | {
-      readonly kind: "too-old";
-      readonly goal: CatchUpTarget;
+      readonly kind: "wal-removed";
+      readonly target: CatchUpTarget;
       readonly tail: WalTail;
       readonly because: string;
     }
@@ -66,14 +66,14 @@ export async function compareWithUpstream(
     parseHistory(identity.timeline, text),
     Math.max(identity.position, localEnd),
   );
-  const localHistory = readOwnHistory(dataDir, localEnd);
+  const localHistory = readLocalHistory(dataDir, localEnd);
   const { common, forkedAt } = compareHistories(localHistory, upstreamHistory);
   if (forkedAt !== null) {
     const because = `diverged: the histories differ from ${formatLsn(forkedAt)} on, and its own ends at ${formatLsn(localEnd)}`;
     return { kind: "diverged", forkedAt, localHistory, hasTimelineCollision: false, because };
   }
-  const goal = { timeline: identity.timeline, position: identity.position };
-  if (common === null) return { kind: "joins", goal };
+  const target = { timeline: identity.timeline, position: identity.position };
+  if (common === null) return { kind: "can-stream", target };
   if (identity.position < localEnd)
     return {
       kind: "diverged",
@@ -82,7 +82,7 @@ export async function compareWithUpstream(
       hasTimelineCollision: true,
       because: `diverged: its own WAL ends at ${formatLsn(localEnd)}, ahead of the upstream's ${formatLsn(identity.position)}`,
     };
-  return compareBytes(dataDir, connection, common, localHistory, goal);
+  return compareBytes(dataDir, connection, common, localHistory, target);
 }
 
 /**
@@ -94,14 +94,14 @@ async function compareBytes(
   connection: ReplicationConnection,
   common: TimelineRange,
   localHistory: readonly TimelineRange[],
-  goal: CatchUpTarget,
+  target: CatchUpTarget,
 ): Promise<HistoryRelation> {
   const walDir = join(dataDir, "pg_wal");
   const segmentBytes = segmentSize(walDir);
   const { timeline, end } = common;
   const segmentBegin = end === 0 ? 0 : end - 1 - ((end - 1) % segmentBytes);
   const from = Math.max(common.begin, segmentBegin, end - comparedBytes);
-  if (end <= from) return { kind: "joins", goal };
+  if (end <= from) return { kind: "can-stream", target };
   const localBytes = readSegment(walDir, timeline, from, end - from, segmentBytes);
   let upstreamBytes: Buffer;
   try {
@@ -111,14 +111,14 @@ async function compareBytes(
     const { code, message } = error as { code?: unknown; message?: string };
     if (code === "58P01")
       return {
-        kind: "too-old",
-        goal,
+        kind: "wal-removed",
+        target,
         tail: { from, bytes: localBytes },
         because: `the upstream: ${message}`,
       };
     throw error;
   }
-  if (localBytes.equals(upstreamBytes)) return { kind: "joins", goal };
+  if (localBytes.equals(upstreamBytes)) return { kind: "can-stream", target };
   return {
     kind: "diverged",
     forkedAt: common.begin,

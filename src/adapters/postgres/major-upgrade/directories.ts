@@ -17,7 +17,7 @@ import { killTree } from "../server/process/process-tree.ts";
 import { dropSharedMemory } from "../server/process/shared-memory.ts";
 import type { Server } from "../server/server.ts";
 import { setAside } from "../server/storage/data-directory.ts";
-import { retainedName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
+import { retainedDirectoryName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
 import {
   makePrivateDirectory,
   readMarker,
@@ -39,7 +39,7 @@ export interface Workspace {
 }
 
 export function workspaceOf(dataDir: string, incarnation: Incarnation): Workspace {
-  const root = join(dataDir, retainedName, scratchPrefix + incarnation);
+  const root = join(dataDir, retainedDirectoryName, scratchPrefix + incarnation);
   return { incarnation, root, oldData: join(root, "old"), newData: join(root, "data") };
 }
 
@@ -54,7 +54,7 @@ export async function createWorkspace(
 }
 
 export function retainedDataOf(dataDir: string, incarnation: Incarnation): string {
-  return join(dataDir, retainedName, retainedVersionPrefix + incarnation);
+  return join(dataDir, retainedDirectoryName, retainedVersionPrefix + incarnation);
 }
 
 /** Written before each move, so that an interrupted switch can continue. */
@@ -130,7 +130,7 @@ export async function removeCopies(
       "HOLDFAST_PG_STATE",
       "a switch of its data directory is incomplete: restart its agent",
     );
-  const parent = join(dataDir, retainedName);
+  const parent = join(dataDir, retainedDirectoryName);
   for (const { name } of await listDirectory(parent)) {
     const prefix = [scratchPrefix, retainedVersionPrefix].find((one) => name.startsWith(one));
     if (prefix === undefined) continue;

@@ -9,7 +9,7 @@ import type { Incarnation } from "../../../core/model/id.ts";
 import { noFollow } from "../../../host/files/no-follow.ts";
 import type { MajorUpgrade, ReadPiece, StepContext } from "../../../ports/major-upgrade.ts";
 import { readRecordEnd } from "../replication/wal-files.ts";
-import { readControlFile } from "../server/coupled-settings.ts";
+import { readControlFile } from "../server/hot-standby-limits.ts";
 import { majorOf } from "../server/process/binaries.ts";
 import { hasSandbox } from "../server/process/landlock.ts";
 import type { Server } from "../server/server.ts";

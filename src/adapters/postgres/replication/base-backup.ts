@@ -163,10 +163,10 @@ export class DirectorySink implements BackupSink {
   readonly #withManifest: boolean;
   #file: FileHandle | null = null;
   #inManifest = false;
-  #work: Promise<void> = Promise.resolve();
+  #pendingWrite: Promise<void> = Promise.resolve();
   #abandoned = false;
   #skipping = false;
-  #sawControl = false;
+  #hasControlFile = false;
   /** True when resuming an interrupted run: existing entries are overwritten. */
   readonly #isResuming: boolean;
   readonly #pacer: WritePacer | null;
@@ -180,7 +180,7 @@ export class DirectorySink implements BackupSink {
   ) {
     this.#pacer = isPaced ? new WritePacer() : null;
     this.#isResuming = isResuming;
-    this.#sawControl = isResuming;
+    this.#hasControlFile = isResuming;
     this.#root = root;
     this.#directory = root;
     this.#tablespaces = tablespaces;
@@ -222,8 +222,8 @@ export class DirectorySink implements BackupSink {
   /** Writes the next chunk. Chunks that arrive after `abandon` are dropped. */
   async write(bytes: Buffer): Promise<void> {
     if (this.#abandoned) return;
-    this.#work = this.#store(bytes);
-    await this.#work;
+    this.#pendingWrite = this.#store(bytes);
+    await this.#pendingWrite;
   }
 
   async #store(bytes: Buffer): Promise<void> {
@@ -246,14 +246,14 @@ export class DirectorySink implements BackupSink {
       this.#skipping = (isSourceSpecific && !this.#withManifest) || entry.name === "postmaster.pid";
       if (this.#skipping) continue;
       const path = this.#resolveInside(entry.name);
-      if (entry.kind === "folder") await this.#makeDirectory(path);
+      if (entry.kind === "directory") await this.#makeDirectory(path);
       else if (entry.kind === "link") {
         const target = this.#targetOf(entry);
         if (target !== path) await symlink(target, path);
       } else {
         this.#file = await open(path, this.#isResuming ? "w" : "wx", entry.mode & 0o600);
         if (this.#account.switches) await this.#file.chown(this.#account.uid, this.#account.gid);
-        if (entry.name === "global/pg_control") this.#sawControl = true;
+        if (entry.name === "global/pg_control") this.#hasControlFile = true;
       }
     }
   }
@@ -274,7 +274,7 @@ export class DirectorySink implements BackupSink {
   /** Like `finish`, without waiting for the disk. */
   async finishUnsynced(): Promise<void> {
     await this.#closeFile();
-    if (!this.#tar.isComplete || !this.#sawControl || this.#inManifest !== this.#withManifest)
+    if (!this.#tar.isComplete || !this.#hasControlFile || this.#inManifest !== this.#withManifest)
       throw new DatabaseError("HOLDFAST_PG_SEED", "the base backup ended before it was complete", {
         retryable: true,
       });
@@ -290,7 +290,7 @@ export class DirectorySink implements BackupSink {
   /** Stops before the backup is complete, and keeps the files written so far. */
   async close(): Promise<void> {
     this.#abandoned = true;
-    await this.#work.catch(() => undefined);
+    await this.#pendingWrite.catch(() => undefined);
     await this.#file?.close().catch(() => undefined);
     this.#file = null;
   }

@@ -3,7 +3,7 @@
 import { isAsleep } from "../server/process/process-tree.ts";
 import type { Server } from "../server/server.ts";
 import type { Prepared, Session } from "../server/session.ts";
-import { frozenNames, quorumNames, standbyName } from "../server/settings/settings.ts";
+import { blockAllCommitsNames, standbyName, syncStandbyNamesFor } from "../server/settings/settings.ts";
 import type { MemberFile, Quorum } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
 
@@ -11,7 +11,7 @@ import { until } from "../until.ts";
  * The delay before the probe session is opened. That takes 20 ms of CPU on a busy host, and after a failover all clients reconnect
  * first.
  */
-const warmUpAfterMs = 5000;
+const openProbeAfterMs = 5000;
 
 /** How long a restarted primary tries to observe a waiting probe commit. A standby reconnects after about 100 ms. */
 const confirmTimeoutMs = 300;
@@ -59,7 +59,7 @@ export class Commits {
   readonly #probe: Session;
   /** COMMIT-1: whether the flag is known to be set. */
   #isSyncRepDefined = false;
-  #warmingUp: NodeJS.Timeout | undefined;
+  #probeOpenTimer: NodeJS.Timeout | undefined;
 
   constructor(server: Server, file: MemberFile) {
     this.#server = server;
@@ -69,26 +69,26 @@ export class Commits {
 
   /** Called when the server has restarted, or another server runs. */
   reset(): void {
-    clearTimeout(this.#warmingUp);
+    clearTimeout(this.#probeOpenTimer);
     this.#isSyncRepDefined = false;
     this.#probe.drop();
   }
 
-  /** Opens the session that `begin` needs, on a standby that is about to be promoted. A failure does no harm. */
-  async warmUp(): Promise<void> {
-    clearTimeout(this.#warmingUp);
+  /** Opens the session that `confirmAfterPromotion` needs, on a standby that is about to be promoted. A failure does no harm. */
+  async openProbeSession(): Promise<void> {
+    clearTimeout(this.#probeOpenTimer);
     this.#isSyncRepDefined = false;
     await this.#probe.query("set synchronous_commit = on", [], 2000).catch(() => undefined);
   }
 
-  /** Schedules `warmUp` on a standby that may be promoted later, once the clients that waited for the failover have reconnected. */
-  warmUpLater(): void {
-    clearTimeout(this.#warmingUp);
-    this.#warmingUp = setTimeout(() => void this.warmUp(), warmUpAfterMs).unref();
+  /** Schedules `openProbeSession` on a standby that may be promoted later, once the clients that waited for the failover have reconnected. */
+  openProbeSessionLater(): void {
+    clearTimeout(this.#probeOpenTimer);
+    this.#probeOpenTimer = setTimeout(() => void this.openProbeSession(), openProbeAfterMs).unref();
   }
 
   /** Resolves when a new primary applies the `quorum` that its settings already contain. No standby has attached to it yet. */
-  async begin(quorum: Quorum, signal: AbortSignal): Promise<void> {
+  async confirmAfterPromotion(quorum: Quorum, signal: AbortSignal): Promise<void> {
     if (quorum.acknowledgements !== 0) await this.#confirmSyncRepDefined(signal);
   }
 
@@ -99,22 +99,22 @@ export class Commits {
     return rows[0]?.names ?? "";
   }
 
-  /** Once this resolves, no commit is acknowledged until `thaw`. */
+  /** Once this resolves, no commit is acknowledged until `unfreeze`. */
   async freeze(signal: AbortSignal): Promise<void> {
-    await this.hold(signal);
+    await this.blockCommits(signal);
     await this.#awaitClientsBlocked(signal);
   }
 
   /** Like `freeze`, for a primary without clients. */
-  async hold(signal: AbortSignal): Promise<void> {
+  async blockCommits(signal: AbortSignal): Promise<void> {
     // An operator may have cleared `synchronous_standby_names`, which also clears the flag.
     if (this.#isSyncRepDefined && (await this.syncStandbyNames()) === "") this.#isSyncRepDefined = false;
-    await this.#applyNames(frozenNames, new Set(), signal);
+    await this.#applyNames(blockAllCommitsNames, new Set(), signal);
     if (!this.#isSyncRepDefined) await this.#confirmSyncRepDefined(signal);
   }
 
-  async thaw(signal: AbortSignal): Promise<void> {
-    if ((await this.syncStandbyNames()) !== frozenNames) return;
+  async unfreeze(signal: AbortSignal): Promise<void> {
+    if ((await this.syncStandbyNames()) !== blockAllCommitsNames) return;
     await this.#applyQuorum(this.#file.state.quorum, signal);
   }
 
@@ -122,23 +122,23 @@ export class Commits {
   async setQuorum(quorum: Quorum, signal: AbortSignal): Promise<void> {
     await this.#file.update({ quorum });
     const current = await this.syncStandbyNames();
-    if (current === frozenNames) return;
-    if (current === quorumNames(quorum) && this.#isSyncRepDefined === (current !== "")) return;
-    if (quorum.acknowledgements !== 0) await this.hold(signal);
+    if (current === blockAllCommitsNames) return;
+    if (current === syncStandbyNamesFor(quorum) && this.#isSyncRepDefined === (current !== "")) return;
+    if (quorum.acknowledgements !== 0) await this.blockCommits(signal);
     await this.#applyQuorum(quorum, signal);
   }
 
   /** Like `setQuorum`, but also ends a freeze. */
-  async release(quorum: Quorum, signal: AbortSignal): Promise<void> {
+  async unfreezeWithQuorum(quorum: Quorum, signal: AbortSignal): Promise<void> {
     await this.#file.update({ quorum });
     await this.#applyQuorum(quorum, signal);
   }
 
   /** Applies a quorum from the frozen state (COMMIT-3), or lets commits wait for no standby. */
   async #applyQuorum(quorum: Quorum, signal: AbortSignal): Promise<void> {
-    const names = quorumNames(quorum);
+    const names = syncStandbyNamesFor(quorum);
     if (names === "") this.#isSyncRepDefined = false;
-    else if (!this.#isSyncRepDefined) await this.hold(signal);
+    else if (!this.#isSyncRepDefined) await this.blockCommits(signal);
     const standbyNames =
       names === "" ? [] : quorum.standbys.map((member) => standbyName(member, quorum.epoch));
     await this.#applyNames(names, new Set(standbyNames), signal);
@@ -162,7 +162,7 @@ export class Commits {
         );
         // ALTER SYSTEM overrides the role file until it is reverted.
         if (!isApplied && reloadDeadline < performance.now()) {
-          await this.#server.files.restore();
+          await this.#server.files.revertManagedSettings();
           reloadDeadline = Number.POSITIVE_INFINITY;
         }
         return isApplied ? true : undefined;
@@ -177,14 +177,14 @@ export class Commits {
    * wait for have all its data. A standby that attaches at once may release the probe before it is seen to wait. Then commits
    * are frozen first, so that the probe has to wait.
    */
-  async resume(quorum: Quorum, signal: AbortSignal): Promise<void> {
+  async confirmAfterRestart(quorum: Quorum, signal: AbortSignal): Promise<void> {
     if (quorum.acknowledgements === 0) return;
     try {
       await this.#confirmSyncRepDefined(AbortSignal.any([signal, AbortSignal.timeout(confirmTimeoutMs)]));
     } catch {
       signal.throwIfAborted();
-      await this.hold(signal);
-      await this.release(quorum, signal);
+      await this.blockCommits(signal);
+      await this.unfreezeWithQuorum(quorum, signal);
     }
     await this.#awaitStandbys(signal);
   }
@@ -257,12 +257,12 @@ export class Commits {
       async () => {
         const rows: readonly { pid: number; idle: boolean; waits: boolean }[] =
           await this.#server.query(clientActivityQuery);
-        const unsettled = rows
+        const unblockedPids = rows
           .filter((row) => !row.idle && !(row.waits && isAsleep(row.pid)))
           .map((row) => row.pid);
         // Backends that appeared after the first poll started under the freeze.
-        const before: ReadonlySet<number> = unconfirmedPids ?? new Set(unsettled);
-        unconfirmedPids = new Set(unsettled.filter((pid) => before.has(pid)));
+        const before: ReadonlySet<number> = unconfirmedPids ?? new Set(unblockedPids);
+        unconfirmedPids = new Set(unblockedPids.filter((pid) => before.has(pid)));
         if (unconfirmedPids.size === 0) return true;
         roundsLeft -= 1;
         if (roundsLeft <= 0)
@@ -281,7 +281,7 @@ export class Commits {
   }
 
   close(): void {
-    clearTimeout(this.#warmingUp);
+    clearTimeout(this.#probeOpenTimer);
     this.#probe.close();
   }
 }

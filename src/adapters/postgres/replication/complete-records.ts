@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import { positionOf, type StandbyRow } from "../server/checks/standby-status.ts";
-import { openWalSource, readOwnHistory } from "./local-timeline.ts";
+import { openWalSource, readLocalHistory } from "./local-timeline.ts";
 import { findFirstRecord, readRecords } from "./wal-reader.ts";
 
 const pageBytes = 8192;
@@ -11,7 +11,7 @@ const pageBytes = 8192;
 export function endOfRecords(dataDir: string, row: StandbyRow): Lsn {
   const replayed = parseLsn(row.replayed);
   const received = positionOf(row);
-  const wal = openWalSource(join(dataDir, "pg_wal"), readOwnHistory(dataDir, received));
+  const wal = openWalSource(join(dataDir, "pg_wal"), readLocalHistory(dataDir, received));
   // Replay may be far behind, and a record many pages long.
   for (let span = 8 * pageBytes; ; span *= 8) {
     const page = received - (received % pageBytes) - span;

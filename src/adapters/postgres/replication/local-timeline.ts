@@ -5,7 +5,7 @@ import { historyFileName, segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";
 import { textNoFollow } from "../../../host/files/no-follow.ts";
-import { readControlFile } from "../server/coupled-settings.ts";
+import { readControlFile } from "../server/hot-standby-limits.ts";
 import { readSegment, segmentSize } from "./wal-files.ts";
 import type { WalSource } from "./wal-reader.ts";
 
@@ -13,17 +13,17 @@ import type { WalSource } from "./wal-reader.ts";
  * The history up to the end of the WAL. Like recovery, it uses the newest history file, but only of a timeline that has WAL
  * here: a receiver fetches every history of a primary that it connects to, even if that primary then refuses it.
  */
-export function readOwnHistory(dataDir: string, end: Lsn): readonly TimelineRange[] {
-  return writtenHistoryOf(readWalDirectory(dataDir), end);
+export function readLocalHistory(dataDir: string, end: Lsn): readonly TimelineRange[] {
+  return newestHistoryWithWal(readWalDirectory(dataDir), end);
 }
 
 /**
  * History files of timelines that a member knows but has no WAL of; `end`: the end of its WAL. The timeline of its last
  * checkpoint is never among them, because the member needs that file to start.
  */
-export function unwrittenHistories(dataDir: string, end: Lsn): readonly string[] {
+export function historyFilesWithoutWal(dataDir: string, end: Lsn): readonly string[] {
   const directory = readWalDirectory(dataDir);
-  const current = writtenHistoryOf(directory, end).at(-1)?.timeline ?? 1;
+  const current = newestHistoryWithWal(directory, end).at(-1)?.timeline ?? 1;
   const newestUsed = Math.max(current, readControlFile(dataDir)?.timeline ?? Number.POSITIVE_INFINITY);
   return directory.histories
     .map((history) => history.at(-1)?.timeline ?? 1)
@@ -52,14 +52,14 @@ function readWalDirectory(dataDir: string): WalDirectory {
   return { files, histories: [...fromFiles, ...first], segmentBytes: segmentSize(walDir) };
 }
 
-function writtenHistoryOf(
+function newestHistoryWithWal(
   { files, histories, segmentBytes }: WalDirectory,
   end: Lsn,
 ): readonly TimelineRange[] {
   const truncated = histories.map((history) => truncateHistory(history, end));
-  const isWritten = (history: readonly TimelineRange[]) =>
+  const hasWal = (history: readonly TimelineRange[]) =>
     files.has(segmentName(history.at(-1)?.timeline ?? 1, Math.max(0, end - 1), segmentBytes));
-  return truncated.find(isWritten) ?? truncated[0] ?? [];
+  return truncated.find(hasWal) ?? truncated[0] ?? [];
 }
 
 /**
@@ -109,7 +109,7 @@ export class LocalTimeline {
     if (this.#directory === null || mtimeNs !== this.#changedAt)
       this.#directory = readWalDirectory(this.#dataDir);
     this.#changedAt = mtimeNs;
-    return writtenHistoryOf(this.#directory, end).at(-1)?.timeline ?? 1;
+    return newestHistoryWithWal(this.#directory, end).at(-1)?.timeline ?? 1;
   }
 }
 

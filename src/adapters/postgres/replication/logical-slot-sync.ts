@@ -19,7 +19,7 @@ import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.
 import type { Upstream } from "../../../ports/database.ts";
 import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
-import { isOurSlot, slotOf } from "../server/settings/slot-settings.ts";
+import { isHoldfastSlot, slotOf } from "../server/settings/slot-settings.ts";
 import { makePrivateDirectory, syncDirectory, writeDurable } from "../server/storage/durable-file.ts";
 import { openUpstream } from "./open-upstream.ts";
 import { readPublishedSlots } from "./published-slots.ts";
@@ -76,29 +76,35 @@ export class LogicalSlotSync {
     const complete: string[] = [];
     const missing: string[] = [];
     for (const name of names) {
-      const slot = primarySlots.find((each) => each.name === name);
-      const copy = localSlots.find((each) => each.name === name);
-      if (!slot?.isUsable || slot.confirmed === null || slot.xmin === null || slot.restart === null) continue;
-      if (copy === undefined) {
+      const primarySlot = primarySlots.find((each) => each.name === name);
+      const localSlot = localSlots.find((each) => each.name === name);
+      if (
+        !primarySlot?.isUsable ||
+        primarySlot.confirmed === null ||
+        primarySlot.xmin === null ||
+        primarySlot.restart === null
+      )
+        continue;
+      if (localSlot === undefined) {
         this.#safeCatalogXmins.delete(name);
-        if (this.#hasWal(parseLsn(slot.restart))) missing.push(name);
+        if (this.#hasWal(parseLsn(primarySlot.restart))) missing.push(name);
         continue;
       }
-      if (!copy.isUsable || copy.confirmed === null || copy.xmin === null) {
+      if (!localSlot.isUsable || localSlot.confirmed === null || localSlot.xmin === null) {
         await this.#server.query("select pg_drop_replication_slot($1)", [name]);
         continue;
       }
       // SLOTCOPY-3: if the standby's physical slot was recreated, the primary may have removed catalog rows in between.
-      if (!protectedXmin || !xidPrecedesOrEquals(protectedXmin, copy.xmin))
+      if (!protectedXmin || !xidPrecedesOrEquals(protectedXmin, localSlot.xmin))
         this.#safeCatalogXmins.delete(name);
-      else if (!this.#safeCatalogXmins.has(name)) this.#safeCatalogXmins.set(name, slot.xmin);
+      else if (!this.#safeCatalogXmins.has(name)) this.#safeCatalogXmins.set(name, primarySlot.xmin);
       const safeCatalogXmin = this.#safeCatalogXmins.get(name);
-      const isAhead = parseLsn(slot.confirmed) < parseLsn(copy.confirmed);
-      if (!isAhead && safeCatalogXmin !== undefined && xidPrecedesOrEquals(safeCatalogXmin, copy.xmin))
+      const isAhead = parseLsn(primarySlot.confirmed) < parseLsn(localSlot.confirmed);
+      if (!isAhead && safeCatalogXmin !== undefined && xidPrecedesOrEquals(safeCatalogXmin, localSlot.xmin))
         complete.push(name);
       // SLOTCOPY-2
-      const targetLsn = Math.min(parseLsn(slot.confirmed), parseLsn(replayed ?? "0/0"));
-      if (parseLsn(copy.confirmed) < targetLsn) await this.#advance(copy, targetLsn);
+      const targetLsn = Math.min(parseLsn(primarySlot.confirmed), parseLsn(replayed ?? "0/0"));
+      if (parseLsn(localSlot.confirmed) < targetLsn) await this.#advance(localSlot, targetLsn);
     }
     this.missing = missing;
     this.#server.slotCopies = new Set(complete);
@@ -200,7 +206,7 @@ const walSkipBytes = 8 * 1024 * 1024;
 /** Runs on a new primary before clients write. `isFailover` is true after a failover, and false after a switchover. */
 export async function finalizeSyncedSlots(server: Server, isFailover: boolean): Promise<void> {
   const names = readdirSync(join(server.dataDir, "pg_replslot")).filter(
-    (name) => !isOurSlot(name) && !name.endsWith(".tmp"),
+    (name) => !isHoldfastSlot(name) && !name.endsWith(".tmp"),
   );
   if (names.length === 0) return;
   const published = (await readPublishedSlots(server))?.slots ?? [];

@@ -3,9 +3,9 @@
 import type { Credentials } from "../../../host/trust/credentials.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
-import { requireOwnSchema } from "../server/own-schema.ts";
 import { isRefusedLogin } from "../server/passwords.ts";
-import { adoptedDatabase, isWrongDatabase, loginDatabases } from "../server/storage/adopted-settings.ts";
+import { requireHoldfastSchema } from "../server/schema-owner.ts";
+import { isWrongDatabase, loginDatabases, maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import { ReplicationConnection } from "./replication.ts";
 
 const connectTimeoutMs = 3000;
@@ -47,7 +47,7 @@ export async function openUpstream(
 /** Whether to try the next database. `cause` is the server's error, or undefined if the canary row has another epoch. */
 function shouldTryNextDatabase(database: string, cause: unknown): boolean {
   // Only later Holdfast versions update the canary in the first database.
-  if (cause === undefined) return database === adoptedDatabase;
+  if (cause === undefined) return database === maintenanceDatabase;
   return /^\d\w{4}$/.test(String((cause as { code?: unknown }).code));
 }
 
@@ -85,19 +85,20 @@ async function openDatabase(
 /** Requires the epoch's row in `holdfast.epoch` (the canary row), which a primary writes before standbys may follow it. */
 async function requirePrimary(connection: ReplicationConnection, upstream: Upstream): Promise<void> {
   let missing: unknown;
-  const canary = await connection
-    .sql(`${requireOwnSchema} select pg_is_in_recovery() as standby, epoch, member from holdfast.epoch`)
+  const epochRow = await connection
+    .sql(`${requireHoldfastSchema} select pg_is_in_recovery() as standby, epoch, member from holdfast.epoch`)
     .then((rows) => rows[0])
     .catch((error: unknown) => {
       if (!isWrongDatabase(error)) throw error;
       missing = error;
       return undefined;
     });
-  if (canary !== undefined && canary.standby === false && Number(canary.epoch) === upstream.epoch) return;
+  if (epochRow !== undefined && epochRow.standby === false && Number(epochRow.epoch) === upstream.epoch)
+    return;
   const state =
-    canary === undefined
+    epochRow === undefined
       ? "has no canary row"
-      : `is ${canary.standby === true ? "a standby" : "a primary"} with the canary of epoch ${canary.epoch} (${canary.member})`;
+      : `is ${epochRow.standby === true ? "a standby" : "a primary"} with the canary of epoch ${epochRow.epoch} (${epochRow.member})`;
   throw new DatabaseError(
     "HOLDFAST_PG_UPSTREAM",
     `${upstream.member} is not the primary of epoch ${upstream.epoch}: it ${state}; wait until it has committed`,

@@ -4,9 +4,9 @@
  * subscribe to all tables.
  */
 import type { Epoch, MemberName } from "../../../core/model/id.ts";
-import { type RunQuery, readCanary, tryInAppDatabase } from "../server/canary.ts";
-import { hasOwnSchema } from "../server/own-schema.ts";
+import { type RunQuery, readEpochRow, tryInAppDatabase } from "../server/epoch-row.ts";
 import { quoteText } from "../server/quote.ts";
+import { hasHoldfastSchema } from "../server/schema-owner.ts";
 import type { Server } from "../server/server.ts";
 
 const table = "holdfast.epoch";
@@ -43,7 +43,7 @@ export function readPublishedInAgentDatabase(server: Server): Promise<PublishedS
 async function read(query: RunQuery): Promise<PublishedSlots | null> {
   const [row] = await query<{ database: string; text: string | null }>(
     `select current_database() as database,
-       case when ${hasOwnSchema} then obj_description(to_regclass('${table}'), 'pg_class') end as text`,
+       case when ${hasHoldfastSchema} then obj_description(to_regclass('${table}'), 'pg_class') end as text`,
   );
   try {
     const { epoch, slots, physical = [] } = JSON.parse(row?.text ?? "") as Partial<PublishedSlots>;
@@ -61,6 +61,6 @@ export async function publishSlots(server: Server, slots: Omit<PublishedSlots, "
 
 /** The primary of `epoch` according to the local row of `holdfast.epoch` (the canary); null if the row has another epoch. */
 export async function primaryOfEpoch(server: Server, epoch: Epoch): Promise<MemberName | null> {
-  const canary = await readCanary(server, epoch);
-  return canary?.epoch === epoch ? canary.member : null;
+  const epochRow = await readEpochRow(server, epoch);
+  return epochRow?.epoch === epoch ? epochRow.member : null;
 }

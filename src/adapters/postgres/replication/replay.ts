@@ -8,12 +8,12 @@ import { hotStandbySettingNames } from "../../../core/model/database/postgres.ts
 import type { ReplayLag } from "../../../core/model/record.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { psqlInstruction } from "../server/checks/psql-command.ts";
-import { type CoupledSettings, findLowSettings, readRequiredSettings } from "../server/coupled-settings.ts";
+import { findLowSettings, type HotStandbyLimits, readPrimaryLimits } from "../server/hot-standby-limits.ts";
 import { signalReload, treePathsOf } from "../server/process/postmaster.ts";
 import { killCommandOf } from "../server/process/process-tree.ts";
 import type { Server } from "../server/server.ts";
 import type { Prepared } from "../server/session.ts";
-import { coupledSettingsOf, userSettingsOf } from "../server/settings/settings.ts";
+import { configuredLimitsOf, userSettingsOf } from "../server/settings/settings.ts";
 
 interface BlockingSession {
   readonly pid: number;
@@ -34,7 +34,7 @@ interface BlockerRow {
   /** Whether `restore_command` is set. The startup process notices its removal only after the running command returns. */
   readonly restores: boolean;
   /** The settings that must be at least as high as on the primary, such as `max_connections`. */
-  readonly coupled: CoupledSettings;
+  readonly coupled: HotStandbyLimits;
   readonly readers: readonly BlockingSession[] | null;
 }
 
@@ -75,8 +75,8 @@ type ReplayBlocker = Pick<ReplayLag, "heldBy" | "isPausedByUser">;
 async function findReplayBlocker(server: Server, timeoutMs: number): Promise<ReplayBlocker> {
   const [row] = await server.monitoringQuery<BlockerRow>(replayBlockersQuery, timeoutMs);
   if (!row?.standby) return { heldBy: "" };
-  if (!isPaused(row)) return { heldBy: describe(row) };
-  const low = findLowSettings(row.coupled, readRequiredSettings(server.dataDir));
+  if (!isPaused(row)) return { heldBy: describeBlocker(row) };
+  const low = findLowSettings(row.coupled, readPrimaryLimits(server.dataDir));
   if (low.length > 0)
     return {
       heldBy: `settings that are lower than its primary's: ${low.map(({ name, current, needed }) => `${name} = ${current}, ${needed} there`).join("; ")}`,
@@ -87,15 +87,15 @@ async function findReplayBlocker(server: Server, timeoutMs: number): Promise<Rep
   };
 }
 
-function describe(row: BlockerRow): string {
+function describeBlocker(row: BlockerRow): string {
   if (row.waits === "RecoveryApplyDelay") return `the setting recovery_min_apply_delay = ${row.delay}`;
-  const [reader, ...more] = row.readers ?? [];
-  if (!reader) return "";
+  const [session, ...more] = row.readers ?? [];
+  if (!session) return "";
   const others = more.length === 0 ? "" : `, and ${more.length} more`;
-  return `a reader: ${describeReader(reader)}${others}`;
+  return `a reader: ${describeSession(session)}${others}`;
 }
 
-function describeReader({ pid, user, name, client, since, query }: BlockingSession): string {
+function describeSession({ pid, user, name, client, since, query }: BlockingSession): string {
   const from = [name, client && `from ${client}`].filter(Boolean).join(" ");
   const begun = since === null ? "" : `, in a transaction since ${since}`;
   return `pid ${pid}, user ${user}${from && ` (${from})`}${begun}: ${redactLiterals(query)}`;
@@ -129,10 +129,10 @@ export async function terminateReplayBlockers(server: Server): Promise<void> {
   if (!row || !first || row.startup === null) return;
   // Terminate all holders of a lock at once. Terminate other sessions one per call, for as long as the startup process waits.
   const isLock = row.waits !== null && !/^(RecoveryConflict|BufferPin)/.test(row.waits);
-  for (const reader of isLock ? [first, ...others] : [first]) {
-    await server.query("select pg_terminate_backend($1)", [reader.pid]);
+  for (const session of isLock ? [first, ...others] : [first]) {
+    await server.query("select pg_terminate_backend($1)", [session.pid]);
     server.log(
-      `${server.context.conf.member.name} terminates a query that blocks its replay: ${describeReader(reader)}`,
+      `${server.context.conf.member.name} terminates a query that blocks its replay: ${describeSession(session)}`,
     );
   }
   // The process checks again after up to a second, or when it receives a signal.
@@ -173,7 +173,7 @@ export async function pauseState(server: Server): Promise<string> {
 export async function isPausedForLowSettings(server: Server, state: string): Promise<boolean> {
   if (state !== "paused") return false;
   const [row] = await server.query<BlockerRow>(replayBlockersQuery);
-  return row !== undefined && findLowSettings(row.coupled, readRequiredSettings(server.dataDir)).length > 0;
+  return row !== undefined && findLowSettings(row.coupled, readPrimaryLimits(server.dataDir)).length > 0;
 }
 
 /** Restarts a standby with its configured settings, or higher ones where its primary's are higher. */
@@ -193,8 +193,8 @@ export async function settingsToRaise(server: Server, timeoutMs: number): Promis
   const [row] = await server.monitoringQuery<BlockerRow>(replayBlockersQuery, timeoutMs);
   if (!row?.standby) return "";
   const low = [
-    ...findLowSettings(row.coupled, coupledSettingsOf(server.context)),
-    ...findLowSettings(row.coupled, readRequiredSettings(server.dataDir)),
+    ...findLowSettings(row.coupled, configuredLimitsOf(server.context)),
+    ...findLowSettings(row.coupled, readPrimaryLimits(server.dataDir)),
   ];
   const highest = new Map(low.sort((a, b) => a.needed - b.needed).map((one) => [one.name, one]));
   return [...highest.values()]
@@ -220,7 +220,7 @@ export class ReplayWatch {
 
   /** Returns undefined if replay is current and not paused. `replayedMsAgo` is the age of the last replayed transaction. */
   async check(
-    { behindBytes, isPaused, replayedMsAgo }: Replayed,
+    { behindBytes, isPaused, replayedMsAgo }: ReplayProgress,
     timeoutMs: SpanMs,
   ): Promise<ReplayLag | undefined> {
     const now = performance.now();
@@ -242,7 +242,7 @@ export class ReplayWatch {
   }
 }
 
-interface Replayed {
+interface ReplayProgress {
   readonly behindBytes: number;
   readonly isPaused: boolean;
   readonly replayedMsAgo: number | null;

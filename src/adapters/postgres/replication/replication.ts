@@ -217,15 +217,15 @@ export class ReplicationConnection {
     const client = this.#client;
     await new Promise<void>((resolve, reject) => {
       const fail = (error: unknown) => {
-        client.off("end", lost);
+        client.off("end", onConnectionLost);
         reject(this.#signal.aborted ? this.#signal.reason : error);
       };
-      const lost = () => fail(new Error("the connection was lost in the middle of the stream"));
+      const onConnectionLost = () => fail(new Error("the connection was lost in the middle of the stream"));
       const query = new CopyQuery(text, sink, fail, () => {
-        client.off("end", lost);
+        client.off("end", onConnectionLost);
         resolve();
       });
-      client.once("end", lost);
+      client.once("end", onConnectionLost);
       client.query(query);
     });
   }
@@ -250,7 +250,7 @@ class CopyQuery {
   readonly #succeed: () => void;
   #resultSet = -1;
   #backlogBytes = 0;
-  #work: Promise<void> = Promise.resolve();
+  #pendingWrites: Promise<void> = Promise.resolve();
   #error: unknown = null;
 
   constructor(text: string, sink: CopySink, fail: (error: unknown) => void, succeed: () => void) {
@@ -277,7 +277,7 @@ class CopyQuery {
     const bytes = Buffer.from(message.chunk);
     this.#backlogBytes += bytes.length;
     if (backlogMaxBytes < this.#backlogBytes) connection.stream.pause();
-    this.#work = this.#work
+    this.#pendingWrites = this.#pendingWrites
       .then(async () => {
         if (this.#error === null) await this.#sink.onCopy(bytes);
       })
@@ -303,7 +303,7 @@ class CopyQuery {
   }
 
   handleReadyForQuery(): void {
-    void this.#work.then(() => {
+    void this.#pendingWrites.then(() => {
       if (this.#error === null) this.#succeed();
     });
   }

@@ -1,7 +1,7 @@
 /** Enables `failover` on logical slots that were created without it, because PostgreSQL 17 and later synchronize only such slots. */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Server } from "../server/server.ts";
-import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import { ReplicationConnection } from "./replication.ts";
 import type { Slot } from "./slot-plan.ts";
 
@@ -47,7 +47,7 @@ export class SlotFailoverFlags {
       address: { host: conf.socketDir, port: conf.member.address.port },
       user: "holdfast",
       password: secrets.admin,
-      database: adoptedDatabase,
+      database: maintenanceDatabase,
       timeoutMs: alterTimeoutMs,
     };
     const signal = AbortSignal.any([this.#closing, AbortSignal.timeout(alterTimeoutMs)]);

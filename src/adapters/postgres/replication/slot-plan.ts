@@ -9,7 +9,7 @@
  */
 import type { InstantMs } from "../../../core/model/time.ts";
 import type { Server } from "../server/server.ts";
-import { isOurSlot } from "../server/settings/slot-settings.ts";
+import { isHoldfastSlot } from "../server/settings/slot-settings.ts";
 
 export interface PhysicalSlot {
   readonly name: string;
@@ -50,7 +50,7 @@ export function slotRoleOf(epoch: number, isStandby: boolean, streams: boolean):
 }
 
 /** Consumers stop waiting for a standby that has not used its slot for this long. */
-const awaitedForMs = 20_000;
+const consumersWaitForMs = 20_000;
 /** How long WAL and rows are kept for an absent standby; `wal_keep_size` then bounds what it can miss. */
 const retainedForMs = 60_000;
 
@@ -78,7 +78,7 @@ export function planPrimarySlots(
     const slot = findPhysical(slots, name);
     if (!slot?.isActive) idle.set(name, before.get(name) ?? now);
     const idleMs = now - (idle.get(name) ?? now);
-    if (idleMs < awaitedForMs) awaited.add(name);
+    if (idleMs < consumersWaitForMs) awaited.add(name);
     if (slot === undefined) changes.push({ kind: "create", name });
     // SLOT-4
     else if (retainsWalWhileInactive(slot) && (slot.status === "lost" || retainedForMs < idleMs))
@@ -102,14 +102,15 @@ export function planStandbySlots(
 /** Drops the standbys' physical slots, which are unnecessary when there is no logical slot. */
 export function planSlotCleanup(slots: readonly Slot[]): readonly SlotChange[] {
   return slots
-    .filter(({ name, isLogical, isActive }) => !isLogical && !isActive && isOurSlot(name))
+    .filter(({ name, isLogical, isActive }) => !isLogical && !isActive && isHoldfastSlot(name))
     .map(({ name }) => ({ kind: "drop", name }));
 }
 
 const findPhysical = (slots: readonly Slot[], name: string): Slot | undefined =>
   slots.find((slot) => !slot.isLogical && slot.name === name);
 
-const retainsWalWhileInactive = ({ isActive, keepsFrom }: Slot): boolean => !isActive && keepsFrom !== null;
+const retainsWalWhileInactive = ({ isActive, keepsFrom: restartLsn }: Slot): boolean =>
+  !isActive && restartLsn !== null;
 
 export async function changeSlots(
   server: Pick<Server, "query">,

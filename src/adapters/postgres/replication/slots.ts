@@ -43,7 +43,7 @@ import {
 } from "./slot-plan.ts";
 import { UserPhysicalSlots, userPhysicalSlots } from "./user-physical-slots.ts";
 
-interface Row {
+interface SlotsRow {
   readonly version: number;
   readonly standby: boolean;
   /** Whether the WAL receiver is streaming. */
@@ -75,7 +75,7 @@ const pollEveryMs = 3000;
 const fastPollEveryMs = 1000;
 const fastPollForMs = 30_000;
 /** A standby must reconnect to use its slot. This delay avoids doing so while a new primary's first commits wait for it. */
-const settledAfterMs = 2000;
+const useSlotAfterMs = 2000;
 /** How long the agent speeds up synchronization after a slot is created or a standby is promoted. */
 const snapshotsForMs = 120_000;
 /** A standby that did not stream for this long may lack rows that its copies need. Its slot keeps them for longer. */
@@ -131,15 +131,16 @@ export class Slots {
   /** On a standby: the slot names that the primary last published. A local slot with such a name is a copy. */
   #publishedNames: readonly string[] = [];
   /** Names of slots that were dropped here because a failover had made them useless. */
-  lost: readonly string[] = [];
+  droppedAfterFailover: readonly string[] = [];
   /** On a primary: a diagnostic about an inactive slot that retains much WAL. */
   inactiveSlotDiagnostic: MemberDiagnostic | null = null;
   /** The primary's slots that have a complete copy on this standby, or null if this member keeps no slot copies. */
-  copies: readonly string[] | null = null;
+  syncedSlots: readonly string[] | null = null;
   /** The slot to write to the role file, and the database through which a standby synchronizes slots; null if no change is needed. */
-  wanted: { readonly epoch: Epoch; readonly slot: string; readonly database: string } | null = null;
+  pendingSlotSettings: { readonly epoch: Epoch; readonly slot: string; readonly database: string } | null =
+    null;
   /** The slots that a restart of this standby would copy, or null if there are none. */
-  toCopy: { readonly upstream: Upstream; readonly names: readonly string[] } | null = null;
+  pendingSlotCopy: { readonly upstream: Upstream; readonly names: readonly string[] } | null = null;
 
   constructor(server: Server, now: () => InstantMs = () => performance.now()) {
     this.#task = new BackgroundTask(now);
@@ -151,23 +152,23 @@ export class Slots {
   }
 
   /** The member's own logical slots, excluding copies. */
-  get known(): readonly string[] {
+  get localLogicalSlots(): readonly string[] {
     return this.#localNames.filter((name) => !this.#publishedNames.includes(name));
   }
 
   /** Called with each inspection, and works in the background. `epoch` is the member's current epoch, or 0 if it has none. */
   refresh(
     { epoch, role }: Pick<MemberFileState, "epoch" | "role">,
-    streams: boolean,
+    isStreaming: boolean,
     timeoutMs: number,
   ): void {
     const now = this.#now();
-    if (streams && this.#interruptedAt !== null && interruptedAfterMs < now - this.#interruptedAt)
+    if (isStreaming && this.#interruptedAt !== null && interruptedAfterMs < now - this.#interruptedAt)
       this.#logicalSync.reset();
-    this.#interruptedAt = streams ? null : (this.#interruptedAt ?? now);
+    this.#interruptedAt = isStreaming ? null : (this.#interruptedAt ?? now);
     if (epoch !== this.#state.epoch) {
       this.#state = initialState(epoch, now);
-      this.wanted = this.toCopy = null;
+      this.pendingSlotSettings = this.pendingSlotCopy = null;
       this.#userSlots.reset();
       // A sealed standby may be the next primary, and one that is being promoted has not finalized its slot copies yet.
       if (epoch !== 0 && role !== "primary") this.#logicalSync.reset();
@@ -193,7 +194,7 @@ export class Slots {
   }
 
   async #reconcile(state: EpochState, timeoutMs: number): Promise<void> {
-    const [row] = await this.#server.monitoringQuery<Row>(slotsQuery, timeoutMs);
+    const [row] = await this.#server.monitoringQuery<SlotsRow>(slotsQuery, timeoutMs);
     if (row === undefined) return;
     const slots = (row.slots ?? []).filter(({ name }) => name !== archiveSlot && !isTableSyncSlot(name));
     // On a primary `synced` only says that the slot was a copy before its promotion.
@@ -201,7 +202,7 @@ export class Slots {
       ({ isLogical, synced }) => isLogical && (!row.standby || synced !== true),
     );
     this.#localNames = localSlots.map(({ name }) => name).slice(0, namesMax);
-    if (!row.standby) this.lost = this.#publishedNames = [];
+    if (!row.standby) this.droppedAfterFailover = this.#publishedNames = [];
     this.inactiveSlotDiagnostic = row.standby ? null : inactiveSlotDiagnostic(this.#server, slots);
     const role = slotRoleOf(state.epoch, row.standby, row.follows);
     switch (role) {
@@ -218,7 +219,7 @@ export class Slots {
   }
 
   async #reconcilePrimary(state: EpochState, slots: readonly Slot[], version: number): Promise<void> {
-    this.copies = null;
+    this.syncedSlots = null;
     const logical = slots.filter(({ isLogical }) => isLogical);
     const primarySlots = this.#trackPrimarySlots(state, logical);
     if (primarySlots === null) return this.#dropStandbySlots(state, slots);
@@ -229,7 +230,7 @@ export class Slots {
     const { changes, idle, awaited } = planPrimarySlots(slots, peerSlots, state.idle, now);
     state.idle = idle;
     await changeSlots(this.#server, changes);
-    if (nativeSyncVersion <= version) this.#awaitStandbys(state, awaited);
+    if (nativeSyncVersion <= version) this.#setSynchronizedStandbySlots(state, awaited);
     // A copy is complete when its slot has passed a running-transactions record, which PostgreSQL writes every 15 s, and not while it
     // is idle.
     if (now - primarySlots.since < snapshotsForMs && standbyDecodingVersion <= version)
@@ -253,16 +254,16 @@ export class Slots {
   async #reconcileStandby(
     state: EpochState,
     slots: readonly Slot[],
-    { isLogical, version }: Row,
+    { isLogical, version }: SlotsRow,
   ): Promise<void> {
     const published = await readPublishedInAgentDatabase(this.#server);
     if (published?.epoch === state.epoch) await this.#userSlots.sync(published.physical, slots);
-    this.copies = isLogical ? await this.#syncLogicalSlots(state, slots, version) : null;
+    this.syncedSlots = isLogical ? await this.#syncLogicalSlots(state, slots, version) : null;
     // Drop the copies of slots that a user has dropped on the primary.
     await this.#dropLocal((name) => state.seenOnPrimary.has(name));
     if (standbyDecodingVersion <= version || this.#now() - state.since < publishedWithinMs) return;
     const lost = await this.#dropLocal(() => true);
-    this.lost = [...new Set([...this.lost, ...lost])].slice(0, namesMax);
+    this.droppedAfterFailover = [...new Set([...this.droppedAfterFailover, ...lost])].slice(0, namesMax);
   }
 
   async #dropLocal(isDropped: (name: string) => boolean): Promise<readonly string[]> {
@@ -294,13 +295,13 @@ export class Slots {
     await changeSlots(this.#server, planStandbySlots(slots, this.#peerSlots()));
     this.#localNames = this.#localNames.filter((name) => !names.includes(name));
     for (const name of names) state.seenOnPrimary.add(name);
-    const copies =
+    const syncedSlots =
       nativeSyncVersion <= version
         ? await this.#syncNatively(slots, names)
         : await this.#syncByAgent(state, names);
-    if (settledAfterMs < this.#now() - state.since)
+    if (useSlotAfterMs < this.#now() - state.since)
       this.#requestSlot(state, slotOf(this.#server.context.conf.member.name), published.database);
-    return copies.slice(0, namesMax);
+    return syncedSlots.slice(0, namesMax);
   }
 
   async #syncNatively(slots: readonly Slot[], names: readonly string[]): Promise<readonly string[]> {
@@ -322,11 +323,11 @@ export class Slots {
     if (primary === undefined) return [];
     const { conninfo, slot } = this.#server.files.role();
     // The standby was sealed or promoted after this check began.
-    if (conninfo === "") return this.copies ?? [];
+    if (conninfo === "") return this.syncedSlots ?? [];
     // The primary retains no catalog rows for this standby until the standby uses its physical slot.
     if (slot !== slotOf(member.name)) this.#logicalSync.reset();
     const upstream = { member: primary.name, address: primary.address, epoch: state.epoch };
-    const copies = await this.#logicalSync.sync(upstream, names, this.#closing.signal);
+    const syncedSlots = await this.#logicalSync.sync(upstream, names, this.#closing.signal);
     const now = this.#now();
     const missing = this.#logicalSync.missing.filter(
       (name) => copyRetryAfterMs < now - (this.#copiedAt.get(name) ?? Number.NEGATIVE_INFINITY),
@@ -335,11 +336,11 @@ export class Slots {
     const standbys = store.members.filter((one) => one !== primary);
     const restartIndex = standbys.findIndex(({ name }) => name === member.name);
     if (state.missingSince !== null && restartIndex * restartStaggerMs <= now - state.missingSince) {
-      this.toCopy = { upstream, names: missing };
+      this.pendingSlotCopy = { upstream, names: missing };
       state.missingSince = null;
       for (const name of missing) this.#copiedAt.set(name, now);
     }
-    return copies;
+    return syncedSlots;
   }
 
   #trackPrimarySlots(
@@ -356,18 +357,18 @@ export class Slots {
     const current = this.#server.files.role();
     const isCurrent =
       (current.slot ?? "") === slot && (slot === "" || databaseIn(current.conninfo) === database);
-    this.wanted = isCurrent ? null : { epoch, slot, database };
+    this.pendingSlotSettings = isCurrent ? null : { epoch, slot, database };
   }
 
-  #awaitStandbys({ epoch }: EpochState, awaited: ReadonlySet<string>): void {
+  #setSynchronizedStandbySlots({ epoch }: EpochState, awaited: ReadonlySet<string>): void {
     const before = this.#server.files.standbySlots;
     if (before.size === awaited.size && [...awaited].every((name) => before.has(name))) return;
     this.#server.files.standbySlots = awaited;
-    this.wanted = { epoch, slot: "", database: "" };
+    this.pendingSlotSettings = { epoch, slot: "", database: "" };
   }
 
   async #dropStandbySlots(state: EpochState, slots: readonly Slot[]): Promise<void> {
-    if (this.#server.files.standbySlots.size > 0) this.#awaitStandbys(state, new Set());
+    if (this.#server.files.standbySlots.size > 0) this.#setSynchronizedStandbySlots(state, new Set());
     await changeSlots(this.#server, planSlotCleanup(slots));
   }
 

@@ -2,7 +2,7 @@
 
 export interface TarEntry {
   readonly name: string;
-  readonly kind: "file" | "folder" | "link";
+  readonly kind: "file" | "directory" | "link";
   readonly size: number;
   readonly mode: number;
   readonly linkTarget: string;
@@ -20,7 +20,7 @@ const kindsByTypeFlag: Readonly<Record<string, TarEntry["kind"]>> = {
   "\0": "file",
   "0": "file",
   "2": "link",
-  "5": "folder",
+  "5": "directory",
 };
 
 export class TarReader {

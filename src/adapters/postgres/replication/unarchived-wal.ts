@@ -18,9 +18,9 @@ import { noFollow } from "../../../host/files/no-follow.ts";
 import { BackgroundTask } from "../background-task.ts";
 import { runTool } from "../server/process/postmaster.ts";
 import type { Server } from "../server/server.ts";
-import { unarchivedIn } from "../server/settings/server-files.ts";
+import { unarchivedWalDirectory } from "../server/settings/server-files.ts";
 import { userSettingsOf } from "../server/settings/settings.ts";
-import { findLinkedWal, retainedName } from "../server/storage/directory-checks.ts";
+import { findLinkedWal, retainedDirectoryName } from "../server/storage/directory-checks.ts";
 import { makePrivateDirectory, writeDurable } from "../server/storage/durable-file.ts";
 
 const everyMs: SpanMs = 5000;
@@ -29,7 +29,7 @@ const retryMs: SpanMs = 60_000;
 /** Long enough to upload a segment over a slow link. */
 const archivedWithinMs: SpanMs = 300_000;
 
-const directoryOf = ({ context }: Server) => unarchivedIn(context.stateDir);
+const directoryOf = ({ context }: Server) => unarchivedWalDirectory(context.stateDir);
 
 function archiveCommandOf({ context }: Server): string {
   const { archive_mode: mode = "off", archive_command: command = "" } = userSettingsOf(context.conf);
@@ -53,8 +53,9 @@ export async function saveUnarchivedWal(server: Server): Promise<void> {
     await rm(directory, { force: true });
     const wal = await findLinkedWal(server.dataDir);
     if (wal !== null) {
-      const onWalDisk = join(wal, retainedName, "pgsql_tmp.unarchived");
-      for (const each of [join(wal, retainedName), onWalDisk]) await makePrivateDirectory(each, account);
+      const onWalDisk = join(wal, retainedDirectoryName, "pgsql_tmp.unarchived");
+      for (const each of [join(wal, retainedDirectoryName), onWalDisk])
+        await makePrivateDirectory(each, account);
       await symlink(onWalDisk, directory);
     }
   }
@@ -109,7 +110,7 @@ export class UnarchivedWal {
     for (const name of names.filter((one) => /^[0-9A-F]{8}/.test(one)).sort()) {
       const path = join(directory, name);
       const values: Readonly<Record<string, string>> = { "%p": path, "%f": name, "%%": "%" };
-      const text = command.replace(/%[pf%]/g, (word) => values[word] ?? word);
+      const text = command.replace(/%[pf%]/g, (placeholder) => values[placeholder] ?? placeholder);
       const { binaries, account } = this.#server.context;
       const signal = AbortSignal.timeout(archivedWithinMs);
       const cwd = this.#server.dataDir;

@@ -11,13 +11,13 @@
 import { parseLsn } from "../../../core/model/database/lsn.ts";
 import { positionOfStandby } from "../server/checks/standby-status.ts";
 import type { Server } from "../server/server.ts";
-import { isOurSlot } from "../server/settings/slot-settings.ts";
-import { readOwnHistory } from "./local-timeline.ts";
+import { isHoldfastSlot } from "../server/settings/slot-settings.ts";
+import { readLocalHistory } from "./local-timeline.ts";
 import { changeSlots, type PhysicalSlot, type SlotChange } from "./slot-plan.ts";
 
 /** The names of the user-created physical slots. */
 export function userPhysicalSlots(slots: readonly PhysicalSlot[]): readonly string[] {
-  return slots.filter(({ name, isLogical }) => !isLogical && !isOurSlot(name)).map(({ name }) => name);
+  return slots.filter(({ name, isLogical }) => !isLogical && !isHoldfastSlot(name)).map(({ name }) => name);
 }
 
 export class UserPhysicalSlots {
@@ -40,7 +40,11 @@ export class UserPhysicalSlots {
       this.#published.add(name);
       const slot = physical.find((one) => one.name === name);
       if (slot === undefined) await this.#change("create", name);
-      else if (!slot.isActive && slot.keepsFrom !== null && (await this.#isLeftOver(slot.keepsFrom)))
+      else if (
+        !slot.isActive &&
+        slot.keepsFrom !== null &&
+        (await this.#predatesCurrentTimeline(slot.keepsFrom))
+      )
         await this.#change("recreate", name);
     }
     for (const name of this.#published) {
@@ -52,8 +56,8 @@ export class UserPhysicalSlots {
   }
 
   /** MOVING-2. Whether a position is from before the current timeline. */
-  async #isLeftOver(restartLsn: string): Promise<boolean> {
-    const [current] = readOwnHistory(this.#server.dataDir, await positionOfStandby(this.#server)).slice(-1);
+  async #predatesCurrentTimeline(restartLsn: string): Promise<boolean> {
+    const [current] = readLocalHistory(this.#server.dataDir, await positionOfStandby(this.#server)).slice(-1);
     return current !== undefined && parseLsn(restartLsn) < current.begin;
   }
 

@@ -262,7 +262,7 @@ export function readNewTablespace(record: WalRecord): readonly string[] {
 const messageManager = 21;
 
 /** Whether this is a logical message that Holdfast wrote to make standbys reply (`commits.ts`). */
-export function isOwnMessage({ resourceManager, bytes }: WalRecord): boolean {
+export function isHoldfastMessage({ resourceManager, bytes }: WalRecord): boolean {
   return resourceManager === messageManager && bytes.includes("holdfast\0");
 }
 

@@ -26,9 +26,9 @@ export class WalRetention {
   readonly #now: () => InstantMs;
   readonly #task: BackgroundTask;
   /** The primary's position when all standbys were last current. */
-  #currentAt: Lsn | null = null;
+  #caughtUpLsn: Lsn | null = null;
   #laggedAt: InstantMs;
-  #isNeeded: boolean;
+  #isRetaining: boolean;
   /** The `wal_keep_size` to write to the role file, in MB; null if no change is needed. */
   wantedKeepSizeMb: number | null = null;
   /** The default `max_slot_wal_keep_size` no longer fits the free space. */
@@ -40,42 +40,42 @@ export class WalRetention {
     this.#task = new BackgroundTask(now);
     this.#task.scheduleIn(measureEveryMs);
     this.#laggedAt = now();
-    this.#isNeeded = server.files.walKeepSizeMb > 0;
+    this.#isRetaining = server.files.walKeepSizeMb > 0;
   }
 
   /** Called with each inspection, and measures in the background. `primary` is null on a standby. */
   refresh(primary: Pick<MemberInspection, "inserted" | "replicas"> | null): void {
-    const isNeeded = primary !== null && this.#needsWal(primary);
-    if (primary === null) this.#currentAt = null;
-    if (isNeeded !== this.#isNeeded) this.#task.scheduleIn(0);
-    this.#isNeeded = isNeeded;
-    if (!isNeeded && this.#server.files.walKeepSizeMb > 0) this.wantedKeepSizeMb = 0;
-    this.#task.run(isNeeded && this.#server.files.walKeepSizeMb === 0 ? 1000 : measureEveryMs, () =>
+    const shouldRetain = primary !== null && this.#needsWal(primary);
+    if (primary === null) this.#caughtUpLsn = null;
+    if (shouldRetain !== this.#isRetaining) this.#task.scheduleIn(0);
+    this.#isRetaining = shouldRetain;
+    if (!shouldRetain && this.#server.files.walKeepSizeMb > 0) this.wantedKeepSizeMb = 0;
+    this.#task.run(shouldRetain && this.#server.files.walKeepSizeMb === 0 ? 1000 : measureEveryMs, () =>
       this.#measure(),
     );
   }
 
   #needsWal({ inserted, replicas }: Pick<MemberInspection, "inserted" | "replicas">): boolean {
     const { store, member: self } = this.#server.context.conf;
-    const confirming = replicas.filter(({ isMute }) => !isMute);
+    const responsive = replicas.filter(({ isMute }) => !isMute);
     const isAbsent = store.members.some(
-      ({ name }) => name !== self.name && confirming.every(({ member }) => member !== name),
+      ({ name }) => name !== self.name && responsive.every(({ member }) => member !== name),
     );
     // A flush position of 0 means that it is older than every position that recent inspections recorded.
-    const isLagging = isAbsent || confirming.some(({ flushed }) => flushed + behindMinBytes < inserted);
+    const isLagging = isAbsent || responsive.some(({ flushed }) => flushed + behindMinBytes < inserted);
     if (isLagging) this.#laggedAt = this.#now();
-    else this.#currentAt = Math.min(inserted, ...confirming.map(({ flushed }) => flushed));
-    this.#currentAt ??= inserted;
-    return this.#isNeeded
+    else this.#caughtUpLsn = Math.min(inserted, ...responsive.map(({ flushed }) => flushed));
+    this.#caughtUpLsn ??= inserted;
+    return this.#isRetaining
       ? this.#now() < this.#laggedAt + releaseAfterMs
-      : this.#currentAt + behindMinBytes < inserted;
+      : this.#caughtUpLsn + behindMinBytes < inserted;
   }
 
   async #measure(): Promise<void> {
     const { dataDir, context, files } = this.#server;
     const { usedMb, budgetMb } = await measureWal(dataDir);
     // Far below every limit, there is no reason to query or reload the server.
-    if (this.#server.isStopping || (!this.#isNeeded && usedMb < slotLimitMb(0) / 2)) return;
+    if (this.#server.isStopping || (!this.#isRetaining && usedMb < slotLimitMb(0) / 2)) return;
     const { wal_keep_size: minimum = "256MB", max_slot_wal_keep_size: configured } = userSettingsOf(
       context.conf,
     );
@@ -86,14 +86,15 @@ export class WalRetention {
     );
     if (!row) return;
     const isDefault = configured === undefined && !row.is_altered;
-    this.isLimitOutdated = isDefault && differs(row.limit_mb, slotLimitMb(budgetMb));
+    this.isLimitOutdated = isDefault && differsSignificantly(row.limit_mb, slotLimitMb(budgetMb));
     const limitMb = isDefault || row.limit_mb < 0 ? budgetMb : Math.min(budgetMb, row.limit_mb);
     const keepSizeMb = Math.max(row.minimum_mb, limitMb);
-    if (this.#isNeeded && differs(files.walKeepSizeMb, keepSizeMb)) this.wantedKeepSizeMb = keepSizeMb;
+    if (this.#isRetaining && differsSignificantly(files.walKeepSizeMb, keepSizeMb))
+      this.wantedKeepSizeMb = keepSizeMb;
   }
 }
 
 /** Each change makes every process of the server reload its settings, so small ones are skipped. */
-function differs(currentMb: number, wantedMb: number): boolean {
+function differsSignificantly(currentMb: number, wantedMb: number): boolean {
   return wantedMb / 5 < Math.abs(currentMb - wantedMb);
 }

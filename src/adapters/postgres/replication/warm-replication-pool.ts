@@ -8,7 +8,7 @@ import type { Upstream } from "../../../ports/database.ts";
 import { readReplayedLsn } from "../server/checks/standby-status.ts";
 import type { Server } from "../server/server.ts";
 import { standbyName } from "../server/settings/settings.ts";
-import { readOwnHistory } from "./local-timeline.ts";
+import { readLocalHistory } from "./local-timeline.ts";
 import { readSegment, segmentSize } from "./wal-files.ts";
 import { WarmReplication } from "./warm-replication.ts";
 
@@ -93,7 +93,7 @@ export class WarmReplicationPool {
     if (connection === undefined || upstream.epoch !== this.#epoch + 1) return;
     const { dataDir } = this.#server;
     const end = await readReplayedLsn(this.#server);
-    const timeline = readOwnHistory(dataDir, end).at(-1)?.timeline ?? 1;
+    const timeline = readLocalHistory(dataDir, end).at(-1)?.timeline ?? 1;
     const walDir = join(dataDir, "pg_wal");
     const segmentBytes = segmentSize(walDir);
     const segment = end - (end % segmentBytes);

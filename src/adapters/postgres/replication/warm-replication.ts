@@ -54,7 +54,7 @@ const readyWithinMs = 1000;
  * This connection passes through the agent, which may exit or stall. So it closes when no WAL arrives for a while, and the
  * receiver connects directly.
  */
-const quietMs = 500;
+const idleTimeoutMs = 500;
 const relayMinMs = 5000;
 const relayMaxMs = 60_000;
 /** The port in the socket's file name. */
@@ -86,7 +86,7 @@ export class WarmReplication {
   #history: Buffer | null = null;
   #historyText = "";
   /** The CopyBothResponse and the stream after it. */
-  #start: Buffer | null = null;
+  #copyBothResponse: Buffer | null = null;
   /** Whether the WAL that arrives now is new to the standby. */
   #hasNewWal = false;
   #buffered: WalMessage[] = [];
@@ -94,7 +94,7 @@ export class WarmReplication {
   #onData: (chunk: Buffer) => void = (chunk) => this.#read(chunk);
   #isClosed = false;
   readonly #closeListeners: (() => void)[] = [];
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiters: (() => void)[] = [];
 
   private constructor(client: Client, socket: Socket, parameters: Buffer) {
     this.#client = client;
@@ -141,7 +141,7 @@ export class WarmReplication {
     const sentAt = performance.now();
     await new Promise<void>((resolve, reject) => {
       this.#closeListeners.push(() => reject(new Error("the connection was lost")));
-      this.#waiting.push(resolve);
+      this.#waiters.push(resolve);
       this.#request("identify", "IDENTIFY_SYSTEM");
     });
     return performance.now() - sentAt;
@@ -204,7 +204,7 @@ export class WarmReplication {
 
   #read(chunk: Buffer): void {
     for (const each of this.#reader.read(chunk)) {
-      if (this.#start !== null) this.#buffer(each);
+      if (this.#copyBothResponse !== null) this.#buffer(each);
       else this.#onResponse(each);
     }
   }
@@ -218,7 +218,7 @@ export class WarmReplication {
     }
     reply.parts.push(received.bytes);
     if (received.type === "W" && reply.to === "start") {
-      this.#start = received.bytes;
+      this.#copyBothResponse = received.bytes;
       this.#wake();
     }
     if (received.type === "D" && reply.to === "identify") this.#onIdentity(fieldsOf(received));
@@ -250,7 +250,7 @@ export class WarmReplication {
   }
 
   #wake(): void {
-    for (const wake of this.#waiting.splice(0)) wake();
+    for (const wake of this.#waiters.splice(0)) wake();
   }
 
   /**
@@ -288,7 +288,7 @@ export class WarmReplication {
       const text = await session.query();
       const history = /^TIMELINE_HISTORY (\d+)/.exec(text);
       const start = /^START_REPLICATION (?:PHYSICAL )?([0-9A-F]+\/[0-9A-F]+) TIMELINE (\d+)/.exec(text);
-      await this.#until(() => this.#start !== null);
+      await this.#until(() => this.#copyBothResponse !== null);
       // The connection may have closed during the wait.
       if (this.#isClosed) throw new Error("the upstream is gone");
       if (text.startsWith("IDENTIFY_SYSTEM")) receiver.write(this.#identity());
@@ -300,7 +300,7 @@ export class WarmReplication {
         if (from === null || lsn !== from.segment || fork === undefined || fork.end < from.end)
           throw new Error("the WAL receiver requested WAL that was not buffered");
         await this.#until(() => this.#hasNewWal);
-        receiver.write(this.#require(this.#start));
+        receiver.write(this.#require(this.#copyBothResponse));
         for (const each of this.#localMessages) receiver.write(each);
         if (Number(start[2]) === this.#timeline) return this.#relay(receiver, session);
         if (Number(start[2]) !== fork.timeline)
@@ -350,9 +350,9 @@ export class WarmReplication {
     this.#socket.resume();
     const closeTimer = setInterval(() => {
       const now = performance.now();
-      const isQuiet = lastAt + quietMs < now && since + relayMinMs < now;
-      if (isQuiet || since + relayMaxMs < now) this.close();
-    }, quietMs / 5);
+      const isIdle = lastAt + idleTimeoutMs < now && since + relayMinMs < now;
+      if (isIdle || since + relayMaxMs < now) this.close();
+    }, idleTimeoutMs / 5);
     closeTimer.unref();
     this.#closeListeners.push(() => clearInterval(closeTimer));
   }
@@ -363,7 +363,7 @@ export class WarmReplication {
     while (!isReady()) {
       if (this.#isClosed || timeout.aborted) throw new Error("the upstream did not respond in time");
       await new Promise<void>((resolve) => {
-        this.#waiting.push(resolve);
+        this.#waiters.push(resolve);
         this.#closeListeners.push(resolve);
         timeout.addEventListener("abort", () => resolve(), { once: true });
       });

@@ -9,7 +9,7 @@ import { defaultDatabase, defaultRole, type PostgresConfig } from "../../../core
 import { messageOf } from "../../../core/model/error-code.ts";
 import { secondLoginOf } from "../../../core/model/secrets.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import { hasPassword, mirrorRoleSql, verifierOf } from "./passwords.ts";
+import { matchesVerifier, mirrorRoleSql, verifierOf } from "./passwords.ts";
 import { quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
 import type { Session } from "./session.ts";
@@ -158,7 +158,7 @@ async function createRoles(
     const passwordOf = (role: string) => (Object.hasOwn(passwords, role) ? passwords[role] : undefined);
     const setPassword = async (role: string, password: string) => {
       const verifier = find(role)?.verifier ?? null;
-      if (verifier !== null && (await hasPassword(verifier, password))) return;
+      if (verifier !== null && (await matchesVerifier(verifier, password))) return;
       // The statement contains a verifier instead of the password, so it may appear in a log.
       await query(
         session,

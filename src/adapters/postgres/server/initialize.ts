@@ -1,22 +1,22 @@
-/** Creates the first primary of an empty data store: initdb, start, roles, database and the canary row (`canary.ts`). */
+/** Creates the first primary of an empty data store: initdb, start, roles, database and the canary row (`epoch-row.ts`). */
 
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { defaultsOf, type LocaleSpec } from "../../../core/model/database/postgres.ts";
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
 import { DatabaseError } from "../database-error.ts";
-import { canarySchema, writeCanary } from "./canary.ts";
+import { epochSchemaSql, writeEpochRow } from "./epoch-row.ts";
 import type { OsUser } from "./os-user.ts";
 import { runTool } from "./process/postmaster.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
-import { defaultsFile, frozenNames, type ServerConfig } from "./settings/settings.ts";
-import { type AdoptedSettings, adoptedDatabase, adoptedFile } from "./storage/adopted-settings.ts";
+import { blockAllCommitsNames, defaultsFile, type ServerConfig } from "./settings/settings.ts";
+import { type AdoptedSettings, adoptedFile, maintenanceDatabase } from "./storage/adopted-settings.ts";
 import {
-  closeStaging,
   dropUnfinished,
   isMountPoint,
-  openStaging,
+  prepareStaging,
+  removeStaging,
   swapInStaged,
 } from "./storage/data-directory.ts";
 import { makePrivateDirectory, writeDurable } from "./storage/durable-file.ts";
@@ -35,7 +35,7 @@ export async function initializeMember(
       "HOLDFAST_PG_EPOCH",
       `cannot initialize ${conf.member.name} in epoch ${epoch}: it has already seen epoch ${file.state.floor}`,
     );
-  const staging = await openStaging(file, dataDir, account);
+  const staging = await prepareStaging(file, dataDir, account);
   if (file.state.unfinished !== "") await dropUnfinished(file, dataDir, staging, null);
   // Holdfast makes these directories, because PostgreSQL's user may not write to the parent.
   for (const directory of staging.wal ? [staging.staged, staging.wal.staged] : [staging.staged])
@@ -82,7 +82,7 @@ export async function initializeMember(
   } finally {
     await rm(passwordFile, { force: true });
   }
-  await keepSearchDefault(staging.staged, account);
+  await saveTextSearchDefault(staging.staged, account);
   const layout = customLayout(conf);
   if (layout)
     await writeDurable(join(staging.staged, adoptedFile), `${JSON.stringify(layout, null, 2)}\n`, account);
@@ -90,11 +90,11 @@ export async function initializeMember(
   await file.writeMarker(staging.staged, incarnation);
   await file.update({ unfinished: "initialize", floor: epoch, sealedBasis: 0, sealedPosition: 0 });
   await swapInStaged(dataDir, staging, signal);
-  await closeStaging(dataDir);
-  await server.files.prepare({ role: "primary", conninfo: "", syncNames: frozenNames });
+  await removeStaging(dataDir);
+  await server.files.prepare({ role: "primary", conninfo: "", syncNames: blockAllCommitsNames });
   await server.start(signal);
   await createRoles(server);
-  await writeCanary(server, epoch, conf.member.name);
+  await writeEpochRow(server, epoch, conf.member.name);
   await file.update({
     incarnation,
     role: "primary",
@@ -107,7 +107,7 @@ export async function initializeMember(
 }
 
 /** initdb chooses a text search configuration by the locale, and writes it to the file that Holdfast replaces. */
-async function keepSearchDefault(dataDir: string, account: OsUser): Promise<void> {
+async function saveTextSearchDefault(dataDir: string, account: OsUser): Promise<void> {
   const written = await readFile(join(dataDir, "postgresql.conf"), "utf8");
   const defaults = { default_text_search_config: /^default_text_search_config = '(.+)'/m.exec(written)?.[1] };
   await writeDurable(join(dataDir, defaultsFile), `${JSON.stringify(defaults)}\n`, account);
@@ -119,7 +119,7 @@ function customLayout({ store, database, appRole }: ServerConfig): AdoptedSettin
   if (hasDatabase && hasRole) return null;
   return {
     schema: 1,
-    database: hasDatabase ? database : adoptedDatabase,
+    database: hasDatabase ? database : maintenanceDatabase,
     ...(hasRole && appRole !== null && { appRole }),
     superuser: "holdfast",
     settings: {},
@@ -143,7 +143,7 @@ async function createRoles(server: Server): Promise<void> {
   const { conf, secrets } = server.context;
   const app = conf.appRole === null ? null : quoteIdentifier(conf.appRole);
   const database = quoteIdentifier(conf.database);
-  const isDefault = conf.database !== adoptedDatabase;
+  const isDefault = conf.database !== maintenanceDatabase;
   const postgresSession = server.openSession("holdfast-initialize", "postgres");
   try {
     const statements = [
@@ -173,7 +173,7 @@ async function createRoles(server: Server): Promise<void> {
      -- PostgreSQL reports a commit as successful even if its wait for synchronous replication was cancelled.
      revoke execute on function pg_cancel_backend(integer) from public;
      revoke execute on function pg_terminate_backend(integer, bigint) from public;
-     ${canarySchema(conf.appRole)}`,
+     ${epochSchemaSql(conf.appRole)}`,
       [],
       30_000,
     );

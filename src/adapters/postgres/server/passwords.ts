@@ -39,7 +39,7 @@ const verifiersQuery: Prepared = {
 const lastMatches = new WeakMap<Server, Map<string, string>>();
 
 /** Determines the valid passwords from the member's `pg_authid`. Returns true if they differ from the secrets file. */
-export async function comparePasswords(server: Server, timeoutMs: number): Promise<boolean> {
+export async function havePasswordsChanged(server: Server, timeoutMs: number): Promise<boolean> {
   const { conf, secrets } = server.context;
   const rows = await server.monitoringQuery<{ role: string; verifier: string }>(verifiersQuery, timeoutMs);
   const matched = lastMatches.get(server) ?? new Map<string, string>();
@@ -48,7 +48,7 @@ export async function comparePasswords(server: Server, timeoutMs: number): Promi
     const row = rows.find((candidate) => candidate.role === role);
     if (row === undefined) return !mustExist;
     const pair = `${row.verifier} ${password}`;
-    if (matched.get(role) !== pair && !(await hasPassword(row.verifier, password))) return false;
+    if (matched.get(role) !== pair && !(await matchesVerifier(row.verifier, password))) return false;
     matched.set(role, pair);
     return true;
   };
@@ -75,7 +75,7 @@ async function allowSecondLogin(server: Server, appRole: string): Promise<void> 
 }
 
 /** Changes the passwords on the primary. The statements contain verifiers instead of passwords, so they may appear in a log. */
-export async function renewPasswords(server: Server): Promise<void> {
+export async function applyNewPasswords(server: Server): Promise<void> {
   const { conf, secrets } = server.context;
   const { appRole } = conf;
   const logins = appRole === null ? [] : loginsOf(appRole, secrets);
@@ -98,7 +98,7 @@ export async function renewPasswords(server: Server): Promise<void> {
       const verifier = verifiers.get(role);
       // Keep the verifier of an unchanged password. Open sessions move to the next primary with their SCRAM keys, which a new
       // salt would invalidate.
-      if (verifier === undefined || (await hasPassword(verifier, password))) return "";
+      if (verifier === undefined || (await matchesVerifier(verifier, password))) return "";
       return `alter role ${quoteIdentifier(role)} password ${quoteText(await verifierOf(password))}`;
     }),
   );
@@ -171,7 +171,7 @@ export async function inspectLogins(
 ): Promise<Omit<MemberLogins, "member" | "dataStore">> {
   const { conf } = server.context;
   const { appRole } = conf;
-  const isInForce = !(await comparePasswords(server, timeoutMs));
+  const isInForce = !(await havePasswordsChanged(server, timeoutMs));
   const [row] = await server.monitoringQuery<{
     standby: boolean;
     sessions: Readonly<Record<string, number>> | null;
@@ -198,7 +198,7 @@ export async function verifierOf(password: string): Promise<string> {
 }
 
 /** A password of another kind (MD5) never matches, and is replaced. */
-export async function hasPassword(verifier: string, password: string): Promise<boolean> {
+export async function matchesVerifier(verifier: string, password: string): Promise<boolean> {
   const match = /^SCRAM-SHA-256\$(\d+):([^$]+)\$([^:]+):/.exec(verifier);
   if (!match) return false;
   const [, count, salt, stored] = match as unknown as [string, string, string, string];

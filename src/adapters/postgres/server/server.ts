@@ -10,7 +10,7 @@ import { agentOptions } from "./client.ts";
 import { findPostmaster, treePathsOf } from "./process/postmaster.ts";
 import { findTree, killOrphans, killTree } from "./process/process-tree.ts";
 import { RecoveryStuck, type StartMode, startUntilReady } from "./process/starting.ts";
-import { shutDownData } from "./process/stopping.ts";
+import { shutDownServer } from "./process/stopping.ts";
 import { type Prepared, Session } from "./session.ts";
 import { startsWithRaisedSettings } from "./settings/configuration.ts";
 import { terminateUntrusted } from "./settings/member-tls.ts";
@@ -158,8 +158,8 @@ export class Server {
   }
 
   /** Describes the configured settings that the server runs without; empty if there are none. */
-  get refused(): string {
-    return [this.context.refused, this.#logProblem].filter(Boolean).join("; ");
+  get rejectedSettings(): string {
+    return [this.context.rejectedSettings, this.#logProblem].filter(Boolean).join("; ");
   }
 
   log(text: string): void {
@@ -167,8 +167,8 @@ export class Server {
   }
 
   /** Applies the current settings and certificates to a running server. */
-  async renewSettings(): Promise<void> {
-    await this.files.renew();
+  async reloadSettings(): Promise<void> {
+    await this.files.reloadSettings();
     this.#terminatingUntrusted = this.#terminatingUntrusted
       .then(() => this.#terminateUntrusted())
       .catch(() => undefined);
@@ -191,7 +191,7 @@ export class Server {
   }
 
   /** Starts the server after its files were prepared; resolves when it accepts connections. */
-  async start(signal: AbortSignal, mode: StartMode = "following"): Promise<void> {
+  async start(signal: AbortSignal, mode: StartMode = "normal"): Promise<void> {
     const { context } = this;
     const { member, store, overrides } = context.conf;
     await requireTablespaceData(this.dataDir, member.name);
@@ -205,8 +205,11 @@ export class Server {
       // PostgreSQL does not start with a line that it cannot read.
       if (isStartFailure && /pg_hba\.conf/.test(error.message) && store.hba?.length) {
         const { hba: _hba, ...withoutHba } = store;
-        const refused = `${member.name} did not start with the rules of DataStore/${store.name} spec.hba, and runs without them: ${error.message}`;
-        await this.files.fallBack({ conf: { ...context.conf, store: withoutHba }, refused }, refused);
+        const rejectedSettings = `${member.name} did not start with the rules of DataStore/${store.name} spec.hba, and runs without them: ${error.message}`;
+        await this.files.fallBack(
+          { conf: { ...context.conf, store: withoutHba }, rejectedSettings },
+          rejectedSettings,
+        );
         return this.start(signal, mode);
       }
       if (!isStartFailure || this.hasProcesses()) throw error;
@@ -214,24 +217,24 @@ export class Server {
       // primary must not exceed them (COUPLED-2).
       if (this.files.roleOnDisk() === "standby" && startsWithRaisedSettings(context)) {
         const text = `${member.name} cannot start with the limits that other members require, and starts with lower ones: ${error.message}`;
-        await this.files.fallBack({ atLeast: undefined }, text);
+        await this.files.fallBack({ minimumLimits: undefined }, text);
         return this.start(signal, mode);
       }
       // The host has the memory, but does not give it to one process.
-      if (context.conf.sized && /shared memory/.test(error.message)) {
-        const { sized: _sized, ...conf } = context.conf;
+      if (context.conf.hostDefaults && /shared memory/.test(error.message)) {
+        const { hostDefaults: _hostDefaults, ...conf } = context.conf;
         const text = `${member.name} starts with reduced memory settings, because this host cannot provide more: ${error.message}`;
         await this.files.fallBack({ conf }, text);
         return this.start(signal, mode);
       }
       if (lastGood === current) throw error;
       // Some faults, such as too little memory or a missing file, only show at a start, and must not keep the member down.
-      const refused = `${member.name} did not start with its new settings, and runs with its previous ones: ${error.message}`;
+      const rejectedSettings = `${member.name} did not start with its new settings, and runs with its previous ones: ${error.message}`;
       const conf = { ...context.conf, overrides: JSON.parse(lastGood) as Settings };
-      await this.files.fallBack({ conf, refused }, refused);
+      await this.files.fallBack({ conf, rejectedSettings }, rejectedSettings);
       return this.#start(signal, mode).catch(() => {
         // The settings were not the reason.
-        this.files.undo(context);
+        this.files.undoFallback(context);
         throw error;
       });
     }
@@ -313,7 +316,7 @@ export class Server {
   async shutDown(signal: AbortSignal): Promise<void> {
     this.#isStopping = true;
     try {
-      await shutDownData(this.dataDir, signal);
+      await shutDownServer(this.dataDir, signal);
     } catch (error) {
       this.#isStopping = false;
       throw error;
@@ -329,12 +332,12 @@ export class Server {
   }
 
   async kill(signal: AbortSignal): Promise<number> {
-    const { ended } = await killTree(treePathsOf(this.dataDir), signal);
+    const { killed } = await killTree(treePathsOf(this.dataDir), signal);
     this.#isStopping = false;
     this.#session.drop();
     this.#inspectionSession.drop();
     this.#child = null;
-    return ended;
+    return killed;
   }
 
   /** Closes the session for operations, which may not be needed for a while. */

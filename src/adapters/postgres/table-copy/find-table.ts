@@ -1,6 +1,6 @@
 /** Which table of a restored server a person means: `orders`, `billing.orders` or `shop.billing.orders`, in any of its databases. */
 import { HoldfastError } from "../../../core/model/error-code.ts";
-import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import { openRestored, type RestoredServer } from "./sessions.ts";
 
 export interface FoundTable {
@@ -69,7 +69,7 @@ export async function findTable(
 const refusal = (because: string) => new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
 
 export async function databasesOf(server: RestoredServer, signal: AbortSignal): Promise<readonly string[]> {
-  using client = await openRestored(server, adoptedDatabase, signal);
+  using client = await openRestored(server, maintenanceDatabase, signal);
   const { rows } = await client.query<{ name: string }>(
     // -2: its removal was interrupted.
     "select datname as name from pg_database where datallowconn and not datistemplate and datconnlimit <> -2 order by 1",

@@ -5,7 +5,7 @@ import { describeNetworkError } from "../../../host/network/failure.ts";
 import { createReader, loginTo, readerRole } from "../backup/reader.ts";
 import { type PrivilegedConfig, privilegedClient } from "../server/client.ts";
 import { destroy } from "../server/session.ts";
-import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 
 export interface RestoredServer {
   /** Folder of its socket. */
@@ -60,7 +60,7 @@ export async function openRestored(
   signal: AbortSignal,
 ): Promise<OwnClient> {
   try {
-    using superuser = await open(loginTo(server, adoptedDatabase, "holdfast"), signal);
+    using superuser = await open(loginTo(server, maintenanceDatabase, "holdfast"), signal);
     await superuser.query(createReader);
     return await open(loginTo(server, database, readerRole), signal);
   } catch (error) {

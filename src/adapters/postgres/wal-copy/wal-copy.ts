@@ -133,7 +133,7 @@ class WalCopyDatabase implements Database {
       position: this.#folder.end,
       ...(this.#isUp ? { sealedBasis, sealedPosition } : { sealedBasis: 0, sealedPosition: 0 }),
       ...{ inserted: 0, frozen: false, replicas: [], waitsFor: null },
-      ...this.#space.found,
+      ...this.#space.latest,
       problem: streaming ? "" : this.#problem,
     });
   }
@@ -144,7 +144,7 @@ class WalCopyDatabase implements Database {
     this.#tidiedAt = performance.now();
     this.#space.refresh();
     if (this.#receiver === null) return;
-    const isLow = (this.#space.found.freePercent ?? 100) < lowFreePercent;
+    const isLow = (this.#space.latest.freePercent ?? 100) < lowFreePercent;
     const position = isLow ? this.#folder.end : this.#request.neededFrom();
     if (position !== null)
       void this.#folder.removeBefore(position).catch((error: Error) => this.#request.note(error.message));

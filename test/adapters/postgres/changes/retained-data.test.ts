@@ -41,7 +41,7 @@ test("after a restore is undone, the diagnostic warns that a second undo brings 
     mkdirSync(join(root, name));
     writeFileSync(join(root, name, beforeRestoreMarker), JSON.stringify(mark));
     await tails.scan();
-    return tails.beforeRestore?.text.replaceAll(`${root}/`, "") ?? "";
+    return tails.restoreDiagnostic?.text.replaceAll(`${root}/`, "") ?? "";
   };
   assert.match(
     await remarkAfter("1", { epoch: 2 }),

@@ -4,19 +4,22 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { decideOrder, removeOrders } from "../../../../src/adapters/postgres/server/storage/handover.ts";
+import {
+  decideHandoverRequest,
+  removeRequestFiles,
+} from "../../../../src/adapters/postgres/server/storage/handover.ts";
 
 test("concurrent decisions on a handover order agree on the first one (HANDOVER-3)", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-order-"));
   try {
     for (let order = 0; order < 50; order++) {
       const both = (["carried out", "taken back"] as const).map((decision) =>
-        decideOrder(folder, { order: `order-${order}` }, decision),
+        decideHandoverRequest(folder, { order: `order-${order}` }, decision),
       );
       const [agent, person] = await Promise.all(order % 2 === 0 ? both : both.toReversed());
       assert.equal(agent, person);
     }
-    await removeOrders(folder);
+    await removeRequestFiles(folder);
     assert.deepEqual(readdirSync(folder), []);
   } finally {
     rmSync(folder, { recursive: true });

@@ -29,9 +29,9 @@ const member: Member = {
 const upstream = { member: "pg-west", address, epoch: 3 };
 const tls = (isRequired: boolean): MemberTls => ({
   leafFile: "/data/o'brien.holdfast/tls.pem",
-  authoritiesFile: "/data/authorities.pem",
-  revokedFile: "/data/revoked.pem",
-  retiredFile: "/data/retired.pem",
+  caFile: "/data/authorities.pem",
+  crlFile: "/data/revoked.pem",
+  retiredCaFile: "/data/retired.pem",
   ...{ isAnyRevoked: false, hasReplicatorCn: true },
   isRequired,
 });

@@ -50,7 +50,7 @@ void test("postgres in the data directory is killed, but not another server or a
     findTree(one).map((each) => [each.pid, each.isPostmaster]),
     [[mine.pid, true]],
   );
-  assert.deepEqual(await killTree(one, AbortSignal.timeout(2000)), { ended: 1 });
+  assert.deepEqual(await killTree(one, AbortSignal.timeout(2000)), { killed: 1 });
   assert.equal(findTree(one).length, 0);
   assert.equal(findTree(two)[0]?.pid, other.pid);
   assert.equal(person.exitCode, null);
@@ -63,16 +63,16 @@ void test("a suspended process without a pid file is killed too, and a second ca
   process.kill(child.pid as number, "SIGSTOP");
   const found = findTree(one);
   assert.equal(found.length, 1);
-  assert.deepEqual(await killTree(one, AbortSignal.timeout(2000)), { ended: 1 });
+  assert.deepEqual(await killTree(one, AbortSignal.timeout(2000)), { killed: 1 });
   assert.equal(isAlive(found[0] as (typeof found)[0]), false);
-  assert.deepEqual(await killTree(one, AbortSignal.timeout(2000)), { ended: 0 });
+  assert.deepEqual(await killTree(one, AbortSignal.timeout(2000)), { killed: 0 });
 });
 
 void test("an unrelated process that the pid file names is not killed", async () => {
   const one = place();
   const stranger = await begin("/bin/sleep", ["60"], one.base);
   writeFileSync(one.pidFile, `${stranger.pid}\n`);
-  assert.deepEqual(await killTree(one, AbortSignal.timeout(2000)), { ended: 0 });
+  assert.deepEqual(await killTree(one, AbortSignal.timeout(2000)), { killed: 0 });
   assert.equal(stranger.signalCode, null);
 });
 

@@ -4,8 +4,8 @@ import test from "node:test";
 import {
   conninfo,
   hbaConf,
+  postgresqlConf,
   type ServerConfig,
-  staticConf,
 } from "../../../../src/adapters/postgres/server/settings/settings.ts";
 import { mergeUserSettings } from "../../../../src/adapters/postgres/server/settings/user-settings.ts";
 
@@ -61,14 +61,14 @@ test("resolved addresses precede host names in pg_hba.conf, and are used in list
   assert.ok(0 < lineOf("10.1.0.7/32") && lineOf("10.1.0.7/32") < lineOf("west.test"));
   assert.ok(0 < lineOf("fd00::7/128") && lineOf("fd00::7/128") < lineOf("west.test"));
   assert.ok(0 < lineOf("10.3.0.7/32"), "an address of the topology is one");
-  assert.match(staticConf(place, found), /^listen_addresses = '10\.1\.0\.7,fd00::7'$/m);
-  assert.match(staticConf(place), /^listen_addresses = 'west\.test'$/m);
+  assert.match(postgresqlConf(place, found), /^listen_addresses = '10\.1\.0\.7,fd00::7'$/m);
+  assert.match(postgresqlConf(place), /^listen_addresses = 'west\.test'$/m);
 });
 
 test("libraries that a user preloads are loaded beside our own", () => {
   const overrides = { shared_preload_libraries: "auto_explain, pg_stat_statements" };
   const line = /^shared_preload_libraries = 'libpqwalreceiver, plpgsql, auto_explain, pg_stat_statements'$/m;
-  assert.match(staticConf({ ...place, overrides }), line);
+  assert.match(postgresqlConf({ ...place, overrides }), line);
 });
 
 test("a topology's hba rules follow Holdfast's, and admit no client as an agent or a member", () => {

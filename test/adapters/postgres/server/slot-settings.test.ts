@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  frozenNames,
-  quorumNames,
+  blockAllCommitsNames,
   type RoleSettings,
   roleConf,
+  syncStandbyNamesFor,
 } from "../../../../src/adapters/postgres/server/settings/settings.ts";
 import {
   parseRoleFile,
@@ -27,16 +27,19 @@ test("each member has a distinct slot name that PostgreSQL accepts", () => {
 });
 
 test("SLOT-2: consumers wait for synchronous standbys, for all while frozen, and never for one without a slot", () => {
-  const counted = quorumNames({ epoch: 7, acknowledgements: 1, standbys: ["pg-c"] });
+  const counted = syncStandbyNamesFor({ epoch: 7, acknowledgements: 1, standbys: ["pg-c"] });
   const primary = (syncNames: string): RoleSettings => ({ conninfo: "", syncNames });
   assert.equal(slotSettings(primary(counted), known, 17), `synchronized_standby_slots = '${c}'\n`);
-  assert.equal(slotSettings(primary(frozenNames), known, 17), `synchronized_standby_slots = '${b}, ${c}'\n`);
+  assert.equal(
+    slotSettings(primary(blockAllCommitsNames), known, 17),
+    `synchronized_standby_slots = '${b}, ${c}'\n`,
+  );
   assert.equal(slotSettings(primary(counted), new Set([b]), 17), "synchronized_standby_slots = ''\n");
   assert.equal(slotSettings(primary(counted), new Set(), 17), "");
 });
 
 test("role settings survive a round trip, and adding or removing a slot changes nothing else", () => {
-  const role = { conninfo: "host='a''b' passfile='/x \\\\ y'", syncNames: frozenNames };
+  const role = { conninfo: "host='a''b' passfile='/x \\\\ y'", syncNames: blockAllCommitsNames };
   const written = (one: RoleSettings) => roleConf(one) + slotSettings(one, known, 17);
   assert.deepEqual(parseRoleFile(written(role)), { ...role, slot: "" });
   const using = withSlot(role, b, "my shop");

@@ -58,7 +58,7 @@ const rules: Readonly<Record<string, Rule>> = {
     examples: ['search_path: "public"', "set search_path = pg_catalog, public", "-c search_path=public"],
   },
   "the table holdfast.epoch is used only after its schema's owner was checked": {
-    pattern: /^(?![\s\S]*requireOwnSchema)[\s\S]*\b(from|into|update) holdfast\.epoch/,
+    pattern: /^(?![\s\S]*requireHoldfastSchema)[\s\S]*\b(from|into|update) holdfast\.epoch/,
     folder: postgres,
     except: [],
     examples: ["delete from holdfast.epoch"],

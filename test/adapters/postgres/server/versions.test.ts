@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import {
-  configuredSettings,
-  readRequiredSettings,
-} from "../../../../src/adapters/postgres/server/coupled-settings.ts";
+  limitsFromSettings,
+  readPrimaryLimits,
+} from "../../../../src/adapters/postgres/server/hot-standby-limits.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../src/adapters/postgres/server/process/binaries.ts";
 
@@ -26,11 +26,11 @@ for (const [major, first] of [
     control.writeDoubleLE(1_234_567, first + 28);
     mkdirSync(join(root, "global"), { recursive: true });
     writeFileSync(join(root, "global", "pg_control"), control);
-    assert.deepEqual(Object.values(readRequiredSettings(root) ?? {}), [100, 8, 16, 5, 128]);
+    assert.deepEqual(Object.values(readPrimaryLimits(root) ?? {}), [100, 8, 16, 5, 128]);
   });
 
 test("PostgreSQL 19 has twice the default for max_locks_per_transaction", () => {
-  const defaults = [18, 19].map((major) => configuredSettings({}, major).max_locks_per_transaction);
+  const defaults = [18, 19].map((major) => limitsFromSettings({}, major).max_locks_per_transaction);
   assert.deepEqual(defaults, [64, 128]);
 });
 

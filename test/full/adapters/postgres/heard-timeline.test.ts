@@ -6,8 +6,8 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { unwrittenHistories } from "../../../../src/adapters/postgres/replication/local-timeline.ts";
-import { readControlFile } from "../../../../src/adapters/postgres/server/coupled-settings.ts";
+import { historyFilesWithoutWal } from "../../../../src/adapters/postgres/replication/local-timeline.ts";
+import { readControlFile } from "../../../../src/adapters/postgres/server/hot-standby-limits.ts";
 import { until } from "../../../../src/adapters/postgres/until.ts";
 import { formatLsn } from "../../../../src/core/model/database/lsn.ts";
 import { installations, Lab } from "../../../adapters/postgres/lab.ts";
@@ -165,6 +165,6 @@ void test(
       if (file.endsWith(".partial")) renameSync(join(wal, file), join(wal, file.replace(".partial", "")));
     }
     writeFileSync(join(wal, "00000003.history"), `2\t${formatLsn(fork.at)}\tno recovery target specified\n`);
-    assert.deepEqual(unwrittenHistories(dataDir, fork.at), [join(wal, "00000003.history")]);
+    assert.deepEqual(historyFilesWithoutWal(dataDir, fork.at), [join(wal, "00000003.history")]);
   },
 );

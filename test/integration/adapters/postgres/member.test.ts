@@ -13,7 +13,7 @@ import { discover, findBinaries } from "../../../../src/adapters/postgres/server
 import { findTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { Session } from "../../../../src/adapters/postgres/server/session.ts";
 import {
-  frozenNames,
+  blockAllCommitsNames,
   roleFile,
   standbyName,
 } from "../../../../src/adapters/postgres/server/settings/settings.ts";
@@ -35,7 +35,7 @@ void test("a replica's name is its own in each epoch, whatever PostgreSQL forget
   assert.equal(new Set(all.map((name) => name.toLowerCase().slice(0, 63))).size, all.length);
   for (const name of all) assert.match(name, /^[a-z0-9_-]{1,63}$/);
   assert.equal(
-    all.some((name) => frozenNames.includes(name)),
+    all.some((name) => blockAllCommitsNames.includes(name)),
     false,
   );
 });

@@ -4,10 +4,10 @@ import {
   hotStandbySettingNames,
   type PendingSetting,
 } from "../../../../core/model/database/postgres.ts";
-import { readRequiredSettings } from "../coupled-settings.ts";
+import { readPrimaryLimits } from "../hot-standby-limits.ts";
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
-import { coupledSettingsOf } from "../settings/settings.ts";
+import { configuredLimitsOf } from "../settings/settings.ts";
 
 interface Row extends PendingSetting {
   readonly pending: boolean;
@@ -31,7 +31,7 @@ const pendingQuery: Prepared = {
 export interface EffectiveSettings {
   /** Settings that wait for a restart. */
   readonly pending: readonly PendingSetting[];
-  readonly coupled: HotStandbySettings;
+  readonly hotStandbyLimits: HotStandbySettings;
 }
 
 export async function readEffectiveSettings(
@@ -43,7 +43,7 @@ export async function readEffectiveSettings(
   const pending = rows.filter((row) => row.pending).map(({ name, is, will }) => ({ name, is, will }));
   return {
     pending: [...pending, ...loweredByRestart(server, role, rows)],
-    coupled: coupledReportOf(server, rows),
+    hotStandbyLimits: limitsReportOf(server, rows),
   };
 }
 
@@ -51,17 +51,17 @@ export async function readEffectiveSettings(
  * Coupled settings must be at least as high on a standby as on its primary. `has` holds their current values, and `wants` the
  * configured values that differ.
  */
-function coupledReportOf(server: Server, rows: readonly Row[]): HotStandbySettings {
-  const configured = coupledSettingsOf(server.context);
+function limitsReportOf(server: Server, rows: readonly Row[]): HotStandbySettings {
+  const configured = configuredLimitsOf(server.context);
   const values = hotStandbySettingNames.map((name) => {
-    const has = Number(rows.find((row) => row.name === name)?.is ?? configured[name]);
-    return { name, has, wants: configured[name] };
+    const current = Number(rows.find((row) => row.name === name)?.is ?? configured[name]);
+    return { name, current };
   });
-  const differing = values.filter(({ has, wants }) => has !== wants);
+  const differing = values.filter(({ name, current }) => current !== configured[name]);
   return {
-    has: Object.fromEntries(values.map(({ name, has }) => [name, has])),
+    has: Object.fromEntries(values.map(({ name, current }) => [name, current])),
     ...(0 < differing.length && {
-      wants: Object.fromEntries(differing.map(({ name, wants }) => [name, wants])),
+      wants: Object.fromEntries(differing.map(({ name }) => [name, configured[name]])),
     }),
   };
 }
@@ -75,8 +75,8 @@ function loweredByRestart(
   role: "standby" | "primary",
   rows: readonly Row[],
 ): readonly PendingSetting[] {
-  const configured = coupledSettingsOf(server.context);
-  const needed = role === "primary" ? configured : readRequiredSettings(server.dataDir);
+  const configured = configuredLimitsOf(server.context);
+  const needed = role === "primary" ? configured : readPrimaryLimits(server.dataDir);
   return hotStandbySettingNames.flatMap((name) => {
     const row = rows.find((setting) => setting.name === name && !setting.pending);
     const afterRestart = Math.max(configured[name], needed?.[name] ?? Number.POSITIVE_INFINITY);

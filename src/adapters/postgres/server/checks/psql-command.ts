@@ -4,12 +4,12 @@ import type { Server } from "../server.ts";
 
 export function psqlInstruction(server: Server, statement: string, database?: string | null): string {
   const { account, conf } = server.context;
-  const words = [
+  const commandParts = [
     `${runAsPrefix(account)} psql -h ${conf.socketDir} -p ${conf.member.address.port} -U holdfast`,
     shellQuote(database ?? conf.database),
     `-c ${shellQuote(statement)}`,
   ];
-  return `on the host of ${conf.member.region} run: ${words.join(" ")}`;
+  return `on the host of ${conf.member.region} run: ${commandParts.join(" ")}`;
 }
 
 /** Quotes a word for the shell, because database names may contain any character. */

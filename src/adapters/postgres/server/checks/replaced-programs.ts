@@ -13,7 +13,7 @@ import { missingLibraries } from "../settings/user-settings.ts";
 
 const checkEveryMs: SpanMs = 5000;
 /** An update counts as complete after this long without a change, because packages are replaced one at a time. */
-const settledAfterMs: SpanMs = 60_000;
+const updateCompleteAfterMs: SpanMs = 60_000;
 
 export class ReplacedPrograms {
   readonly #server: Server;
@@ -45,7 +45,10 @@ export class ReplacedPrograms {
     const isChanged = files !== this.#lastChange.files;
     if (isChanged) this.#lastChange = { files, at: now };
     if (isChanged || this.#installationCheck.dueAt <= now)
-      this.#installationCheck = { problem: await this.#installationProblem(), dueAt: now + settledAfterMs };
+      this.#installationCheck = {
+        problem: await this.#installationProblem(),
+        dueAt: now + updateCompleteAfterMs,
+      };
     const names = [...replaced.keys()].map((path) => basename(path));
     const listed = names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
     const diagnostic = (code: UpdateState, advice: string): MemberDiagnostic => ({
@@ -57,7 +60,7 @@ export class ReplacedPrograms {
     if (this.#installationCheck.problem !== "")
       return diagnostic("unusable", `it would not start again: ${this.#installationCheck.problem}`);
     const advice = `"holdfast restart ${this.#server.context.conf.store.name}" activates the update`;
-    return diagnostic(now < this.#lastChange.at + settledAfterMs ? "installing" : "installed", advice);
+    return diagnostic(now < this.#lastChange.at + updateCompleteAfterMs ? "installing" : "installed", advice);
   }
 
   /**

@@ -24,7 +24,7 @@ import { wraparoundWarning } from "./wraparound.ts";
 
 const everyMs: SpanMs = 6000;
 /** After this time, each server process has reloaded its configuration files. */
-const settledAfterMs: SpanMs = 300;
+const reloadedAfterMs: SpanMs = 300;
 
 export class SettingsWatch {
   readonly #server: Server;
@@ -38,7 +38,7 @@ export class SettingsWatch {
   /** Settings that wait for a restart. */
   pending: readonly PendingSetting[] = [];
   /** Settings that must be at least as high on a standby as on its primary, such as `max_connections`. */
-  coupled: HotStandbySettings | undefined;
+  hotStandbyLimits: HotStandbySettings | undefined;
   asyncCommits: readonly AsyncCommits[] = [];
   readonly #asyncCommitWatch: AsyncCommitWatch;
   /** The warnings of the last check, joined by semicolons; empty if there are none. */
@@ -63,9 +63,9 @@ export class SettingsWatch {
     }
     if (performance.now() < this.#nextAt) return;
     this.#nextAt = performance.now() + everyMs;
-    const { pending, coupled } = await readEffectiveSettings(this.#server, role, timeoutMs);
+    const { pending, hotStandbyLimits } = await readEffectiveSettings(this.#server, role, timeoutMs);
     this.pending = pending;
-    this.coupled = coupled;
+    this.hotStandbyLimits = hotStandbyLimits;
     this.asyncCommits = role === "primary" ? await this.#asyncCommitWatch.check(timeoutMs) : [];
     const warnings = [
       this.#alterSystemWarning(),
@@ -99,7 +99,7 @@ export class SettingsWatch {
 
   /** Called after a change of the server's files, or after its start. */
   refreshSoon(): void {
-    this.#nextAt = performance.now() + settledAfterMs;
+    this.#nextAt = performance.now() + reloadedAfterMs;
   }
 }
 

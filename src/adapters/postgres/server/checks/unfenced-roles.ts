@@ -9,7 +9,7 @@ import type { Server } from "../server.ts";
 /** A search connects to each database. With many databases it runs less often. */
 const everyMs = 60_000;
 const firstAfterMs = 5000;
-const pausePerSearchTime = 200;
+const pauseToSearchRatio = 200;
 const queryTimeoutMs = 2000;
 const namesMax = 10;
 
@@ -60,7 +60,7 @@ export class UnfencedRoles {
       const startedAt = performance.now();
       this.diagnostics = await findUnfencedRoles(this.#server);
       this.#searchedVersion = version;
-      this.#task.scheduleIn(Math.max(everyMs, pausePerSearchTime * (performance.now() - startedAt)));
+      this.#task.scheduleIn(Math.max(everyMs, pauseToSearchRatio * (performance.now() - startedAt)));
     });
   }
 }

@@ -14,9 +14,9 @@ import type { Server } from "../server.ts";
 
 /** A directory with many files takes longer to read. Then it is read less often. */
 const everyMs = 1000;
-const pausePerScanTime = 20;
+const pauseToScanRatio = 20;
 /** A second change within one tick of the filesystem's clock leaves a directory's mtime unchanged. */
-const settledAfterMs = 100;
+const mtimeResolutionMs = 100;
 /** The query is repeated because a table's files exist before its creation commits, when other sessions cannot see its name yet. */
 const queryEveryMs = 5000;
 const namesMax = 10;
@@ -48,7 +48,7 @@ export class UnloggedTables {
     if (position === this.#emptyScanPosition) return;
     const startedAt = performance.now();
     const pause = () =>
-      this.#task.scheduleIn(Math.max(everyMs, pausePerScanTime * (performance.now() - startedAt)));
+      this.#task.scheduleIn(Math.max(everyMs, pauseToScanRatio * (performance.now() - startedAt)));
     this.#task.run(0, () => this.#scan(position).finally(pause));
   }
 
@@ -79,8 +79,8 @@ export class UnloggedTables {
     // Read in batches: 100,000 names at once block the agent for 0.1 s, and each table has several files.
     for await (const { name } of await opendir(path, { bufferSize: 1000 }))
       if (name.endsWith("_init")) files.push(name);
-    const isSettled = mtimeMs + settledAfterMs < Date.now();
-    return { changedAt: isSettled ? mtimeMs : Number.NaN, files: files.sort().join(" ") };
+    const isMtimeReliable = mtimeMs + mtimeResolutionMs < Date.now();
+    return { changedAt: isMtimeReliable ? mtimeMs : Number.NaN, files: files.sort().join(" ") };
   }
 
   async #queryTableNames(databaseOids: readonly string[]): Promise<readonly string[]> {

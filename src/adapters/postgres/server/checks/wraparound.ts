@@ -25,7 +25,9 @@ export async function wraparoundWarning(server: Server, timeoutMs: number): Prom
     xidAgeQuery,
     timeoutMs,
   );
-  if (oldest === undefined || oldest.taken < warnAt) return "";
-  const fix = oldest.open ? `; then ${psqlInstruction(server, "vacuum (freeze)", oldest.name)}` : "";
-  return `database ${oldest.name} has used ${(oldest.taken / 1e9).toFixed(1)} of 2.1 billion transaction IDs, and at the limit PostgreSQL refuses writes: something keeps VACUUM from freeing them, so look for old entries in pg_stat_activity, pg_prepared_xacts and pg_replication_slots, and remove those that are not needed${fix}`;
+  if (oldest === undefined) return "";
+  const { taken: xidAge, open: allowsConnections } = oldest;
+  if (xidAge < warnAt) return "";
+  const fix = allowsConnections ? `; then ${psqlInstruction(server, "vacuum (freeze)", oldest.name)}` : "";
+  return `database ${oldest.name} has used ${(xidAge / 1e9).toFixed(1)} of 2.1 billion transaction IDs, and at the limit PostgreSQL refuses writes: something keeps VACUUM from freeing them, so look for old entries in pg_stat_activity, pg_prepared_xacts and pg_replication_slots, and remove those that are not needed${fix}`;
 }

@@ -65,7 +65,7 @@ function commandFor(program: string, args: readonly string[], request: Confineme
   };
 }
 
-export interface Launch extends Confinement {
+export interface LaunchOptions extends Confinement {
   readonly dataDir: string;
   readonly logFile: string;
   /** A private directory for the socket on `port`. */
@@ -106,7 +106,7 @@ export interface Launched {
  * Starts the server in its own process session, so that it survives the agent and the agent's terminal. No process of the
  * data directory may be running.
  */
-export function launch(request: Launch): Launched {
+export function launch(request: LaunchOptions): Launched {
   const { account, dataDir } = request;
   // The caller has checked that no process of the data directory runs. A pid in these files therefore belongs to an unrelated
   // process, for example after a power failure, and PostgreSQL would refuse to start while that process exists.

@@ -36,15 +36,15 @@ export interface TreeProcess {
  * Sends SIGKILL to all processes of the data directory. Resolves when none is left (TREE-2, TREE-3); rejects if the signal aborts
  * first.
  */
-export async function killTree(paths: TreePaths, signal: AbortSignal): Promise<{ readonly ended: number }> {
-  const ended = new Set<string>();
+export async function killTree(paths: TreePaths, signal: AbortSignal): Promise<{ readonly killed: number }> {
+  const killed = new Set<string>();
   for (;;) {
     const isSuspended = await suspendPostmaster(paths);
     const found = findTree(paths);
     for (const each of found) if (each.isPostmaster) send("SIGSTOP", each.pid, paths);
     for (const each of found.toReversed()) {
       send("SIGKILL", each.pid, paths);
-      ended.add(`${each.pid}@${each.startedAt}`);
+      killed.add(`${each.pid}@${each.startedAt}`);
     }
     while (found.some(isAlive)) {
       if (signal.aborted) {
@@ -56,7 +56,7 @@ export async function killTree(paths: TreePaths, signal: AbortSignal): Promise<{
       }
       await new Promise((wake) => setTimeout(wake, 1));
     }
-    if (isSuspended || found.length === 0) return { ended: ended.size };
+    if (isSuspended || found.length === 0) return { killed: killed.size };
   }
 }
 

@@ -7,14 +7,14 @@ import type { SpanMs } from "../../../../core/model/time.ts";
 import { textIn } from "../../../../host/files/best-effort.ts";
 import { DatabaseError } from "../../database-error.ts";
 import { until } from "../../until.ts";
-import { type Launch, launch, readLogTail, treePathsOf } from "./postmaster.ts";
+import { type LaunchOptions, launch, readLogTail, treePathsOf } from "./postmaster.ts";
 import { findTree, titleOf } from "./process-tree.ts";
 
 /**
  * How long a start may make no progress in recovery. Then it lacks WAL that will not arrive. A standby without an upstream gets
  * less time.
  */
-const stallTimeoutMs = { following: 60_000, alone: 10_000 } as const;
+const stallTimeoutMs = { normal: 60_000, withoutUpstream: 10_000 } as const;
 /**
  * A standby has its data but accepts no connections. Either a transaction with more than 64 savepoints was open at the end of its
  * WAL, and only later WAL could show how it ended (procarray.c). Or the standby was rewound, and its upstream is gone.
@@ -29,10 +29,9 @@ export class RecoveryStuck extends DatabaseError {
   }
 }
 
-/** `alone` means that the standby has no upstream. */
 export type StartMode = keyof typeof stallTimeoutMs;
 
-export interface StartOptions extends Launch {
+export interface StartOptions extends LaunchOptions {
   readonly member: MemberName;
   readonly mode: StartMode;
   /** Called once the postmaster is spawned. */

@@ -3,7 +3,7 @@
 import type { SpanMs } from "../../../../core/model/time.ts";
 import { signalTo } from "../../../../host/signal.ts";
 import { until } from "../../until.ts";
-import { readControlFile } from "../coupled-settings.ts";
+import { readControlFile } from "../hot-standby-limits.ts";
 import { findPostmaster, treePathsOf } from "./postmaster.ts";
 import { findTree, isAlive, titleOf } from "./process-tree.ts";
 
@@ -21,7 +21,7 @@ const consumersTimeoutMs: SpanMs = 2000;
 const standbysTimeoutMs: SpanMs = 3000;
 
 /** Fast shutdown; resolves when the data directory is cleanly shut down. The caller must kill the remaining processes. */
-export async function shutDownData(dataDir: string, signal: AbortSignal): Promise<void> {
+export async function shutDownServer(dataDir: string, signal: AbortSignal): Promise<void> {
   const postmaster = findPostmaster(dataDir);
   if (postmaster === null) return;
   process.kill(postmaster.pid, "SIGINT");

@@ -8,18 +8,18 @@ import { join } from "node:path";
 import { managedSettingReason } from "../../../../core/model/database/postgres.ts";
 import { jsonIfAny } from "../../../../host/files/json.ts";
 import { textNoFollow } from "../../../../host/files/no-follow.ts";
-import { findLowSettings, maxSettings, readRequiredSettings } from "../coupled-settings.ts";
+import { findLowSettings, maxLimits, readPrimaryLimits } from "../hot-standby-limits.ts";
 import type { OsUser } from "../os-user.ts";
 import { writeDurable } from "../storage/durable-file.ts";
 import {
-  coupledSettingsOf,
+  configuredLimitsOf,
   defaultsFile,
   hbaConf,
   hostsOfMembers,
   identConf,
+  postgresqlConf,
   type ServerConfig,
   type Settings,
-  staticConf,
 } from "./settings.ts";
 import { measureWal, withWalBudget } from "./wal-budget.ts";
 
@@ -27,17 +27,17 @@ interface ConfigurationContext {
   readonly conf: ServerConfig;
   readonly account: OsUser;
   /** Logs a line for operators. */
-  readonly note?: ((text: string) => void) | undefined;
+  readonly log?: ((text: string) => void) | undefined;
   readonly binaries: { readonly major: number };
   /** Minimum coupled settings for a standby, before its own WAL requires them (COUPLED-1). If omitted, there is no extra minimum. */
-  readonly atLeast?: Readonly<Record<string, number>> | undefined;
+  readonly minimumLimits?: Readonly<Record<string, number>> | undefined;
 }
 
 /** Whether a standby starts with higher coupled settings than its configuration and its data require (COUPLED-1). */
 export function startsWithRaisedSettings(context: ConfigurationContext): boolean {
-  const { conf, atLeast } = context;
-  const required = maxSettings(readRequiredSettings(conf.member.dataDir), coupledSettingsOf(context));
-  return 0 < findLowSettings(required, maxSettings(null, atLeast)).length;
+  const { conf, minimumLimits } = context;
+  const required = maxLimits(readPrimaryLimits(conf.member.dataDir), configuredLimitsOf(context));
+  return 0 < findLowSettings(required, maxLimits(null, minimumLimits)).length;
 }
 
 /** Name in the data directory -> text. */
@@ -47,29 +47,29 @@ export async function configurationFor(
   context: ConfigurationContext,
   role: "standby" | "primary",
 ): Promise<Files> {
-  const { conf, note } = context;
+  const { conf, log } = context;
   const needed =
-    role === "standby" ? maxSettings(readRequiredSettings(conf.member.dataDir), context.atLeast) : null;
-  const low = findLowSettings(coupledSettingsOf(context), needed);
+    role === "standby" ? maxLimits(readPrimaryLimits(conf.member.dataDir), context.minimumLimits) : null;
+  const low = findLowSettings(configuredLimitsOf(context), needed);
   for (const { name, current, needed: value } of low)
-    note?.(
+    log?.(
       `${conf.member.name} starts with ${name} = ${value}, to match its primary, instead of ${current}: a lower value would stop WAL replay`,
     );
   const resolved = await resolveHosts(hostsOfMembers(conf.store));
-  const sized = await defaultsFor(conf);
+  const hostDefaults = await defaultsFor(conf);
   return {
-    "postgresql.conf": staticConf({ ...conf, sized }, resolved, low),
+    "postgresql.conf": postgresqlConf({ ...conf, hostDefaults }, resolved, low),
     ...accessFiles(context, resolved),
   };
 }
 
 /** The defaults of this cluster, and those that fit this host's memory and disk. */
-async function defaultsFor({ member: { dataDir }, sized }: ServerConfig): Promise<Settings> {
+async function defaultsFor({ member: { dataDir }, hostDefaults }: ServerConfig): Promise<Settings> {
   const stored = await readFile(join(dataDir, defaultsFile), "utf8").catch(() => "{}");
   const space = await measureWal(dataDir).catch(() => null);
   return {
     ...(jsonIfAny(stored) as Settings | null),
-    ...(space ? withWalBudget(sized, space.budgetMb) : sized),
+    ...(space ? withWalBudget(hostDefaults, space.budgetMb) : hostDefaults),
   };
 }
 

@@ -21,11 +21,11 @@ export interface MemberTls {
   /** Key and certificate in one file. */
   readonly leafFile: string;
   /** The trusted CA certificates. */
-  readonly authoritiesFile: string;
+  readonly caFile: string;
   /** Certificate revocation lists (CRLs). */
-  readonly revokedFile: string;
+  readonly crlFile: string;
   /** Retired CAs, kept while connections that they authenticated may still be open. The file is usually absent. */
-  readonly retiredFile: string;
+  readonly retiredCaFile: string;
   readonly isAnyRevoked: boolean;
   /** Whether the certificate's CN is the replication role. Holdfast's CA issues such certificates only to members. */
   readonly hasReplicatorCn: boolean;
@@ -51,21 +51,19 @@ export async function writeMemberTls(
   const { stateDir, account } = options;
   const files = {
     leafFile: join(stateDir, "tls.pem"),
-    authoritiesFile: join(stateDir, "authorities.pem"),
-    revokedFile: join(stateDir, "revoked.pem"),
-    retiredFile: join(stateDir, "retired.pem"),
+    caFile: join(stateDir, "authorities.pem"),
+    crlFile: join(stateDir, "revoked.pem"),
+    retiredCaFile: join(stateDir, "retired.pem"),
   };
   const { authorities, leaf, revoked } = credentials.texts;
   const read = (file: string) => readFile(file, "utf8").catch(() => "");
   const trusted = certificatesIn(authorities);
-  const retired = certificatesIn(await read(files.authoritiesFile)).filter(
-    (entry) => !trusted.includes(entry),
-  );
+  const retired = certificatesIn(await read(files.caFile)).filter((entry) => !trusted.includes(entry));
   if (retired.length > 0)
-    await writeDurable(files.retiredFile, (await read(files.retiredFile)) + retired.join(""), account);
+    await writeDurable(files.retiredCaFile, (await read(files.retiredCaFile)) + retired.join(""), account);
   await writeDurable(files.leafFile, leaf, account);
-  await writeDurable(files.authoritiesFile, authorities, account);
-  await writeDurable(files.revokedFile, revoked, account);
+  await writeDurable(files.caFile, authorities, account);
+  await writeDurable(files.crlFile, revoked, account);
   return {
     ...files,
     isAnyRevoked: listsIn(revoked).length > 0,
@@ -75,14 +73,14 @@ export async function writeMemberTls(
 }
 
 export function serverTls(tls: MemberTls): Readonly<Record<string, string>> {
-  const { leafFile, authoritiesFile, revokedFile, isAnyRevoked } = tls;
+  const { leafFile, caFile, crlFile, isAnyRevoked } = tls;
   return {
     ssl: "on",
     ssl_cert_file: leafFile,
     ssl_key_file: leafFile,
-    ssl_ca_file: authoritiesFile,
+    ssl_ca_file: caFile,
     // PostgreSQL does not start with an empty CRL file. The CRLs of an adopted cluster do not cover Holdfast's CA.
-    ssl_crl_file: isAnyRevoked ? revokedFile : "",
+    ssl_crl_file: isAnyRevoked ? crlFile : "",
     ssl_crl_dir: "",
   };
 }
@@ -105,17 +103,17 @@ export function replicatorAccess(
 /** The libpq TLS parameters. */
 export function clientTls({
   leafFile,
-  authoritiesFile,
-  revokedFile,
+  caFile,
+  crlFile,
   isRequired,
 }: MemberTls): Readonly<Record<string, string>> {
   return {
     sslmode: isRequired ? "verify-ca" : "prefer",
     sslcert: leafFile,
     sslkey: leafFile,
-    sslrootcert: authoritiesFile,
+    sslrootcert: caFile,
     // libpq ignores an empty CRL file.
-    sslcrl: revokedFile,
+    sslcrl: crlFile,
   };
 }
 
@@ -137,19 +135,19 @@ const statementTimeoutMs: SpanMs = 2000;
  */
 export async function terminateUntrusted(
   session: Session,
-  { retiredFile }: MemberTls,
+  { retiredCaFile }: MemberTls,
   { authorities, leaf, revoked }: TrustTexts,
 ): Promise<void> {
-  const lists = readLists(revoked).filter(({ serials }) => serials.size > 0);
-  const retired = namesIn(await readFile(retiredFile, "utf8").catch(() => ""));
-  if (lists.length === 0 && retired.length === 0) return;
+  const crls = readLists(revoked).filter(({ serials }) => serials.size > 0);
+  const retired = namesIn(await readFile(retiredCaFile, "utf8").catch(() => ""));
+  if (crls.length === 0 && retired.length === 0) return;
   const query = <R extends object>(text: string, values: readonly unknown[] = []) =>
     session.query<R & Record<string, unknown>>(text, values, statementTimeoutMs);
   // A process that connects again must find the new files in force.
   await sleep(reloadedAfterMs);
-  if (lists.length > 0)
+  if (crls.length > 0)
     await query(
-      `select pg_terminate_backend(pid) from pg_stat_ssl where ${lists.map(revokedCondition).join(" or ")}`,
+      `select pg_terminate_backend(pid) from pg_stat_ssl where ${crls.map(revokedCondition).join(" or ")}`,
     );
   if (retired.length === 0) return;
   // The leaf certificate is followed by its intermediate CAs. Successive CAs may have the same name.
@@ -174,7 +172,7 @@ export async function terminateUntrusted(
       (await query(streamingQuery, [standby, pid, "streaming"])).length > 0 || undefined;
     await until(hasReconnected, 50, AbortSignal.timeout(reconnectTimeoutMs)).catch(() => undefined);
   }
-  await rm(retiredFile, { force: true });
+  await rm(retiredCaFile, { force: true });
 }
 
 /** CA names as PostgreSQL shows them: on one line, truncated to 63 bytes. */

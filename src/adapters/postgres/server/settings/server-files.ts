@@ -62,11 +62,11 @@ export interface ServerContext {
   /** The member's certificate, if it has one. */
   readonly trust?: LiveTrust | undefined;
   /** Receives a log line for each action on the server that may interest an operator. */
-  readonly note?: ((text: string) => void) | undefined;
+  readonly log?: ((text: string) => void) | undefined;
   /** Minimums for the settings that a standby needs at least as high as its primary (`configurationFor`). */
-  atLeast?: Readonly<Record<string, number>> | undefined;
+  minimumLimits?: Readonly<Record<string, number>> | undefined;
   /** Settings that were given but left out, each with the reason. The string is empty if no setting was left out. */
-  readonly refused?: string;
+  readonly rejectedSettings?: string;
 }
 
 export class ServerFiles {
@@ -102,7 +102,7 @@ export class ServerFiles {
   }
 
   log(text: string): void {
-    this.#context.note?.(text);
+    this.#context.log?.(text);
   }
 
   /** Loads the names and settings that are stored with adopted data. They may change when the member is reseeded. */
@@ -184,7 +184,7 @@ export class ServerFiles {
    * Prepares the restart of a primary while it still runs, so that writing the files delays nothing. Nothing is synced, since
    * every other start writes all files again. The role file with the quorum stays as it is.
    */
-  async prepareInPlace(): Promise<void> {
+  async preparePrimaryRestart(): Promise<void> {
     await this.resolveBinaries();
     const changed = await changedFiles(this.#context, await configurationFor(this.#context, "primary"));
     for (const [name, text] of Object.entries({ ...changed, [autoConfFile]: "" }))
@@ -195,7 +195,7 @@ export class ServerFiles {
    * Updates the settings of a server that kept running while its agent was restarted with another topology. Settings that need
    * no restart take effect now. Changes by ALTER SYSTEM stay until the next start.
    */
-  async renew(): Promise<void> {
+  async reloadSettings(): Promise<void> {
     await this.#validateAdopted();
     await this.writeTlsFiles();
     const files = await configurationFor(this.#context, this.roleOnDisk());
@@ -219,7 +219,7 @@ export class ServerFiles {
   }
 
   /** Reverts external changes to Holdfast-managed settings. Changes to other settings are kept. */
-  async restore(isInPostgresqlConf = false): Promise<void> {
+  async revertManagedSettings(isInPostgresqlConf = false): Promise<void> {
     const { account } = this.#context;
     const altered = await autoConfWithoutManaged(this.dataDir);
     if (altered !== null) await writeDurable(join(this.dataDir, autoConfFile), altered, account);
@@ -292,7 +292,7 @@ export class ServerFiles {
     const keepSizeMb = role.conninfo === "" ? this.walKeepSizeMb : 0;
     const keepSizeLine = keepSizeMb === 0 ? "" : `wal_keep_size = ${keepSizeMb}MB\n`;
     // Recycling would overwrite segments that still await archiving (LEFTWAL-3).
-    const recycleLine = hasWalIn(unarchivedIn(this.#context.stateDir)) ? "wal_recycle = off\n" : "";
+    const recycleLine = hasWalIn(unarchivedWalDirectory(this.#context.stateDir)) ? "wal_recycle = off\n" : "";
     return (
       roleConf(role) +
       keepSizeLine +
@@ -315,7 +315,7 @@ export class ServerFiles {
   }
 
   /** Reverts a `fallBack` that did not help. */
-  undo(context: ServerContext): void {
+  undoFallback(context: ServerContext): void {
     this.#context = context;
   }
 }
@@ -324,7 +324,7 @@ export class ServerFiles {
  * The directory of WAL that awaits the user's archive (`unarchived-wal.ts`). It has the layout of pg_wal, because some archive
  * tools look there for other ready files.
  */
-export const unarchivedIn = (stateDir: string) => join(stateDir, "unarchived", "pg_wal");
+export const unarchivedWalDirectory = (stateDir: string) => join(stateDir, "unarchived", "pg_wal");
 
 function hasWalIn(directory: string): boolean {
   return existsSync(directory) && readdirSync(directory).some((name) => name !== "archive_status");

@@ -13,7 +13,7 @@ import { secondLoginOf } from "../../../../core/model/secrets.ts";
 import type { Address, DataStore, Member } from "../../../../core/model/topology.ts";
 import { localHost } from "../../../../host/network/nat.ts";
 import type { Upstream } from "../../../../ports/database.ts";
-import { type CoupledSettings, configuredSettings, type LowSetting } from "../coupled-settings.ts";
+import { type HotStandbyLimits, type LowSetting, limitsFromSettings } from "../hot-standby-limits.ts";
 import type { AdoptedSettings } from "../storage/adopted-settings.ts";
 import { clientTls, type MemberTls, replicatorAccess, serverTls } from "./member-tls.ts";
 import { toSafeSettings } from "./safe-settings.ts";
@@ -101,7 +101,7 @@ export interface ServerConfig {
   readonly replicationFrom: readonly string[];
   readonly overrides: Settings;
   /** Defaults that fit this host. */
-  readonly sized?: Settings;
+  readonly hostDefaults?: Settings;
   /** The field is absent or null if Holdfast created the data with the default database and role. */
   readonly adopted?: AdoptedSettings | null;
   /** Whether the adopted cluster used TLS, even if this host cannot enable it. */
@@ -120,7 +120,7 @@ export const roleFile = "holdfast.role.conf";
 export const defaultsFile = "holdfast.defaults.json";
 
 /** `low`: the coupled settings that a standby has to raise. */
-export function staticConf(
+export function postgresqlConf(
   config: ServerConfig,
   resolved: ResolvedAddresses = new Map(),
   low: readonly LowSetting[] = [],
@@ -131,7 +131,7 @@ export function staticConf(
   const raised: Settings = Object.fromEntries(low.map((each) => [each.name, String(each.needed)]));
   const all = {
     ...defaults,
-    ...config.sized,
+    ...config.hostDefaults,
     ...userSettings,
     ...raised,
     ...(config.tls && serverTls(config.tls)),
@@ -143,11 +143,11 @@ export function staticConf(
 }
 
 /** The configured values of settings that a standby needs at least as high as its primary has them. */
-export function coupledSettingsOf(context: {
+export function configuredLimitsOf(context: {
   readonly conf: ServerConfig;
   readonly binaries: { readonly major: number };
-}): CoupledSettings {
-  return configuredSettings({ ...defaults, ...userSettingsOf(context.conf) }, context.binaries.major);
+}): HotStandbyLimits {
+  return limitsFromSettings({ ...defaults, ...userSettingsOf(context.conf) }, context.binaries.major);
 }
 
 /**
@@ -169,14 +169,14 @@ export interface RoleSettings {
   /** The standbys that commits wait for. */
   readonly syncNames: string;
   /** Whether the standby is switching to a new upstream. */
-  readonly attaches?: boolean;
+  readonly isChangingUpstream?: boolean;
   /**
    * The standby's physical slot on its upstream (`slot-settings.ts`). The field is empty or absent if the standby has no
    * slot.
    */
   readonly slot?: string;
   /** The standby's slot on a primary that Holdfast does not manage. It only retains WAL. */
-  readonly outsideSlot?: string;
+  readonly externalPrimarySlot?: string;
 }
 
 const immediateReplaySettings = [
@@ -188,23 +188,30 @@ const immediateReplaySettings = [
 ];
 
 /** The content of the role file. */
-export function roleConf({ conninfo, syncNames, attaches = false, outsideSlot }: RoleSettings): string {
+export function roleConf({
+  conninfo,
+  syncNames,
+  isChangingUpstream = false,
+  externalPrimarySlot,
+}: RoleSettings): string {
   // A standby sleeps this long once or twice on its way to a new primary. It followed after 98 ms with 20 ms, and after 117 ms
   // with 50 ms; with the default of 5 s, some promotions took 5.1 s. While its primary is gone and it is not yet detached from
   // it (sealed), each failed attempt starts a process that takes 15 ms of a core, just when CPU is scarce. The first attempt
   // comes at once in any case.
-  const retry = attaches ? "5ms" : "300ms";
+  const retry = isChangingUpstream ? "5ms" : "300ms";
   return [
     `primary_conninfo = ${quoteSetting(conninfo)}`,
     `synchronous_standby_names = ${quoteSetting(syncNames)}`,
-    ...(outsideSlot === undefined ? [] : [`primary_slot_name = ${quoteSetting(outsideSlot)}`]),
+    ...(externalPrimarySlot === undefined
+      ? []
+      : [`primary_slot_name = ${quoteSetting(externalPrimarySlot)}`]),
     `wal_retrieve_retry_interval = ${quoteSetting(retry)}`,
     // The first segment of a new timeline is created while every commit waits. Filling it with zeros takes 20 to 180 ms on a
     // busy disk.
-    `wal_init_zero = ${attaches ? "off" : "on"}`,
+    `wal_init_zero = ${isChangingUpstream ? "off" : "on"}`,
     // A standby that is sealed, promoted or on its way to another primary replays without delay (`replay.ts`). A configured
     // delay applies again once it streams.
-    ...(conninfo === "" || attaches ? immediateReplaySettings : []),
+    ...(conninfo === "" || isChangingUpstream ? immediateReplaySettings : []),
     "",
   ].join("\n");
 }
@@ -318,9 +325,9 @@ export function standbyName(member: MemberName, epoch: Epoch): string {
 }
 
 /** A `synchronous_standby_names` that blocks all commits. No standby has this name: standbyName always ends in an epoch of digits. */
-export const frozenNames = `ANY 1 ("holdfast_frozen_by_agent")`;
+export const blockAllCommitsNames = `ANY 1 ("holdfast_frozen_by_agent")`;
 
-export function quorumNames(quorum: {
+export function syncStandbyNamesFor(quorum: {
   readonly epoch: Epoch;
   readonly acknowledgements: number;
   readonly standbys: readonly MemberName[];

@@ -1,6 +1,6 @@
 /** Renders the settings in `holdfast.role.conf` that synchronize logical replication slots to standbys. */
 import type { MemberName } from "../../../../core/model/id.ts";
-import { conninfoText, frozenNames, type RoleSettings, standbyName } from "./settings.ts";
+import { blockAllCommitsNames, conninfoText, type RoleSettings, standbyName } from "./settings.ts";
 
 /** Name of the physical slot of a standby. PostgreSQL allows lowercase letters, digits and underscores. */
 export function slotOf(member: MemberName): string {
@@ -8,7 +8,7 @@ export function slotOf(member: MemberName): string {
 }
 
 /** Whether a slot belongs to Holdfast. Temporary slots have other names. */
-export const isOurSlot = (name: string): boolean => name.startsWith("holdfast_");
+export const isHoldfastSlot = (name: string): boolean => name.startsWith("holdfast_");
 
 /**
  * Keeps WAL for archives on every member (`archive/slot.ts`). No standby and no consumer uses it: a member named `archive` has the slot
@@ -40,7 +40,9 @@ export function slotSettings(
     slotOfStandbyName(name as string),
   );
   const awaited =
-    syncNames === frozenNames ? [...standbySlots] : syncSlots.filter((name) => standbySlots.has(name));
+    syncNames === blockAllCommitsNames
+      ? [...standbySlots]
+      : syncSlots.filter((name) => standbySlots.has(name));
   return `synchronized_standby_slots = '${awaited.sort().join(", ")}'\n`;
 }
 

@@ -29,11 +29,13 @@ export async function measureWal(dataDir: string): Promise<WalSpace> {
 export const slotLimitMb = (budgetMb: number) => Math.max(budgetMb, 1024);
 
 /** Adds the slot limit to the defaults that fit the host's memory. A `max_wal_size` above 4 GB must fit the disk too. */
-export function withWalBudget(sized: Settings | undefined, budgetMb: number): Settings {
+export function withWalBudget(hostDefaults: Settings | undefined, budgetMb: number): Settings {
   const maxWalMb = Math.max(Math.floor(budgetMb / 2), 4096);
   return {
-    ...sized,
-    ...(maxWalMb < Number.parseInt(sized?.max_wal_size ?? "", 10) && { max_wal_size: `${maxWalMb}MB` }),
+    ...hostDefaults,
+    ...(maxWalMb < Number.parseInt(hostDefaults?.max_wal_size ?? "", 10) && {
+      max_wal_size: `${maxWalMb}MB`,
+    }),
     max_slot_wal_keep_size: `${slotLimitMb(budgetMb)}MB`,
   };
 }

@@ -65,12 +65,12 @@ export function isWrongDatabase(error: unknown): boolean {
 }
 
 /** The database that holds Holdfast's tables in an adopted cluster, and in one without the default database. */
-export const adoptedDatabase = "postgres";
+export const maintenanceDatabase = "postgres";
 
 /**
  * The databases that agents try to log in to, in order (CANARY-1). `database` is the application's. `template1` always
  * exists, but comes last because sessions in it block `create database`.
  */
 export function loginDatabases(database: string): readonly string[] {
-  return [...new Set([adoptedDatabase, database, "template1"])];
+  return [...new Set([maintenanceDatabase, database, "template1"])];
 }

@@ -22,7 +22,7 @@ export class CorruptionWatch {
   }
 
   /** The known corruption of the current incarnation. */
-  get known(): Damage | undefined {
+  get current(): Damage | undefined {
     if (this.#record === null || this.#record.incarnation !== this.#file.state.incarnation) return undefined;
     const { failures, since } = this.#record;
     return { failures, since };
@@ -30,7 +30,7 @@ export class CorruptionWatch {
 
   /** `failures` is PostgreSQL's count of checksum failures since its last crash. */
   update(incarnation: Incarnation | null, failures: number): void {
-    const before = this.known;
+    const before = this.current;
     if (incarnation !== null && (before?.failures ?? 0) < failures)
       this.#record = { incarnation, failures, since: before?.since ?? this.#wall() };
     this.#write();

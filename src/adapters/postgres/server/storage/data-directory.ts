@@ -9,14 +9,14 @@
 import { chmod, chown, readdir, readFile, rm, rmdir, stat, symlink } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { DatabaseError } from "../../database-error.ts";
-import { readControlFile } from "../coupled-settings.ts";
+import { readControlFile } from "../hot-standby-limits.ts";
 import type { OsUser } from "../os-user.ts";
 import {
   findLinkedWal,
   requireNoForeignFiles,
   requireNoLinks,
-  retainedName,
-  stagingName,
+  retainedDirectoryName,
+  stagingDirectoryName,
 } from "./directory-checks.ts";
 import { makePrivateDirectory, syncDirectory, syncTree } from "./durable-file.ts";
 import {
@@ -44,15 +44,15 @@ export interface Staging extends StagingPaths {
 
 async function stagingIn(dataDir: string): Promise<Staging> {
   const pathsIn = (directory: string): StagingPaths => ({
-    staged: join(directory, stagingName, "new"),
-    replaced: join(directory, stagingName, "old"),
+    staged: join(directory, stagingDirectoryName, "new"),
+    replaced: join(directory, stagingDirectoryName, "old"),
   });
   const wal = await findLinkedWal(dataDir);
   return { ...pathsIn(dataDir), wal: wal === null ? null : { ...pathsIn(wal), directory: wal } };
 }
 
 /** Prepares the data directory for new data, and removes what an earlier attempt has left. */
-export async function openStaging(file: MemberFile, dataDir: string, account: OsUser): Promise<Staging> {
+export async function prepareStaging(file: MemberFile, dataDir: string, account: OsUser): Promise<Staging> {
   const { member, unfinished } = file.state;
   if (unfinished === "" && !(await file.hasData())) await requireNoForeignFiles(dataDir, member);
   await requireNoLinks(dataDir, member);
@@ -62,10 +62,10 @@ export async function openStaging(file: MemberFile, dataDir: string, account: Os
       `no disk is mounted at ${dataDir}, but there was one when the data of ${member} was created: mount it, or remove "isMounted" from ${join(file.stateDir, "member.json")} to clone the primary without it`,
       { retryable: true },
     );
-  await makeUsable(dataDir, member, account);
+  await ensureOwnerAndMode(dataDir, member, account);
   const staging = await stagingIn(dataDir);
-  if (staging.wal) await makeUsable(staging.wal.directory, member, account);
-  await closeStaging(dataDir);
+  if (staging.wal) await ensureOwnerAndMode(staging.wal.directory, member, account);
+  await removeStaging(dataDir);
   await clearLegacyStaging(file, dataDir);
   await createReplacedDirectory(staging, account);
   return staging;
@@ -87,23 +87,23 @@ export async function createStagedDirectory({ staged, wal }: Staging, account: O
 }
 
 /** Data directory -> the removal in progress there. */
-const closing = new Map<string, Promise<void>>();
+const removals = new Map<string, Promise<void>>();
 
 /** Removes replaced data, and moves users' files from it back to the data directory. Calls for one directory run sequentially. */
-export function closeStaging(dataDir: string): Promise<void> {
-  const previous = closing.get(dataDir) ?? Promise.resolve();
+export function removeStaging(dataDir: string): Promise<void> {
+  const previous = removals.get(dataDir) ?? Promise.resolve();
   const done = previous.catch(() => undefined).then(() => clearStaging(dataDir));
-  closing.set(dataDir, done);
+  removals.set(dataDir, done);
   return done;
 }
 
 async function clearStaging(dataDir: string): Promise<void> {
   const { replaced, wal } = await stagingIn(dataDir);
   await discard(replaced, dataDir);
-  await rm(join(dataDir, stagingName), { recursive: true, force: true });
+  await rm(join(dataDir, stagingDirectoryName), { recursive: true, force: true });
   if (wal === null) return;
   await discard(wal.replaced, wal.directory, false);
-  await rm(join(wal.directory, stagingName), { recursive: true, force: true });
+  await rm(join(wal.directory, stagingDirectoryName), { recursive: true, force: true });
 }
 
 /** Moves the current data to the directory for new data, except for files that users have added. */
@@ -150,7 +150,7 @@ export async function dropUnfinished(
       `the data directory ${dataDir} of ${file.state.member} contains the data of another PostgreSQL (system ${systemIdOnDisk}), which stays unchanged: move it away`,
     );
   await moveAside(dataDir, staging);
-  await closeStaging(dataDir);
+  await removeStaging(dataDir);
   await createReplacedDirectory(staging, file.account);
 }
 
@@ -160,7 +160,9 @@ export async function dropUnfinished(
 export async function setAside(dataDir: string, directory: string, account: OsUser): Promise<string> {
   await makePrivateDirectory(directory, account);
   const isSameDevice = (await stat(dataDir)).dev === (await stat(directory)).dev;
-  const target = isSameDevice ? directory : join(dataDir, retainedName, `pgsql_tmp.${basename(directory)}`);
+  const target = isSameDevice
+    ? directory
+    : join(dataDir, retainedDirectoryName, `pgsql_tmp.${basename(directory)}`);
   if (!isSameDevice) {
     await makePrivateDirectory(dirname(target), account);
     await makePrivateDirectory(target, account);
@@ -168,7 +170,7 @@ export async function setAside(dataDir: string, directory: string, account: OsUs
   }
   const wal = await findLinkedWal(dataDir);
   if (wal !== null) {
-    const walTarget = join(wal, retainedName, `pgsql_tmp.${basename(directory)}`);
+    const walTarget = join(wal, retainedDirectoryName, `pgsql_tmp.${basename(directory)}`);
     await makePrivateDirectory(dirname(walTarget), account);
     await makePrivateDirectory(walTarget, account);
     await moveWal(wal, walTarget);
@@ -187,7 +189,7 @@ export async function isMountPoint(dataDir: string): Promise<boolean> {
 }
 
 /** PostgreSQL requires a private directory, and each base backup reads everything in it. */
-async function makeUsable(dataDir: string, member: string, account: OsUser): Promise<void> {
+async function ensureOwnerAndMode(dataDir: string, member: string, account: OsUser): Promise<void> {
   await makePrivateDirectory(dataDir, account);
   const { uid } = await stat(dataDir);
   if (uid !== account.uid)

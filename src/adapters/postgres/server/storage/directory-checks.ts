@@ -6,7 +6,7 @@ import { DatabaseError } from "../../database-error.ts";
 import { isManagedDirectory, listDirectory } from "./managed-files.ts";
 
 /** The subdirectory in which new data is staged. Base backups leave out files whose names begin with `pgsql_tmp`. */
-export const stagingName = "pgsql_tmp.holdfast";
+export const stagingDirectoryName = "pgsql_tmp.holdfast";
 
 /** Entries that file systems, file managers and storage systems create in any directory. */
 const systemEntries =
@@ -16,9 +16,9 @@ const systemEntries =
  * The directory for diverged data if the data has a disk of its own. The data lies one level deeper, so that neither backups nor
  * rewinds copy it.
  */
-export const retainedName = "holdfast-diverged";
+export const retainedDirectoryName = "holdfast-diverged";
 
-/** The name prefix, inside `retainedName`, of data that a major upgrade or its rollback has replaced. */
+/** The name prefix, inside `retainedDirectoryName`, of data that a major upgrade or its rollback has replaced. */
 export const retainedVersionPrefix = "pgsql_tmp.kept-";
 
 /** The directory for diverged or unreadable data, with one subdirectory per occurrence. */
@@ -47,7 +47,9 @@ export async function requireNoForeignFiles(dataDir: string, member: string): Pr
 function rejectForeignEntries(entries: readonly Dirent[], where: string, advice: string): void {
   const foreign = entries
     .map(({ name }) => name)
-    .filter((name) => ![stagingName, retainedName].includes(name) && !systemEntries.test(name));
+    .filter(
+      (name) => ![stagingDirectoryName, retainedDirectoryName].includes(name) && !systemEntries.test(name),
+    );
   if (foreign.length === 0) return;
   const shown = foreign.toSorted().slice(0, 5).join(", ");
   const more = foreign.length > 5 ? ` and ${foreign.length - 5} more` : "";

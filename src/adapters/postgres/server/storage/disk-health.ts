@@ -113,7 +113,7 @@ export class DiskSpace {
   readonly #directory: string;
   readonly #task = new BackgroundTask();
   /** The latest measurement. */
-  found: Space = { full: false, freePercent: null };
+  latest: Space = { full: false, freePercent: null };
 
   constructor(directory: string) {
     this.#directory = directory;
@@ -122,7 +122,7 @@ export class DiskSpace {
   /** Measures in the background, so that a hung disk does not block the caller. */
   refresh(): void {
     this.#task.run(0, async () => {
-      this.found = await this.#check();
+      this.latest = await this.#check();
     });
   }
 

@@ -79,14 +79,14 @@ export function isHandoverPending(handover: Handover | null): handover is Handov
 }
 
 /** Whether an order was executed or withdrawn. These values are stored on disk. */
-export type OrderDecision = "carried out" | "taken back";
+export type HandoverDecision = "carried out" | "taken back";
 
 /** HANDOVER-3. Resolves with the decision that stands: this one, or an earlier one. */
-export async function decideOrder(
+export async function decideHandoverRequest(
   stateDir: string,
   { order }: Pick<Handover, "order">,
-  decision: OrderDecision,
-): Promise<OrderDecision> {
+  decision: HandoverDecision,
+): Promise<HandoverDecision> {
   const path = join(stateDir, `handover.${order ?? "order"}`);
   try {
     // A symlink is created atomically with its content. Its target is the decision, not a file.
@@ -115,7 +115,7 @@ export async function readStopFailure(stateDir: string): Promise<string> {
 }
 
 /** Removes the decision and failure files of earlier orders. */
-export async function removeOrders(stateDir: string): Promise<void> {
+export async function removeRequestFiles(stateDir: string): Promise<void> {
   for (const name of await readdir(stateDir))
     if (/^handover\.(failure|order.*)$/.test(name)) await rm(join(stateDir, name), { force: true });
 }

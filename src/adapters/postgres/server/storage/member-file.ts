@@ -185,9 +185,9 @@ export class MemberFile {
   }
 
   /** Records a seal of WAL that ends at `end`. The sealed position is capped at the end of the member's own WAL (TAKEWAL-2). */
-  seal(basis: number, end: Lsn): Promise<void> {
+  seal(storeRevision: number, end: Lsn): Promise<void> {
     const sealedPosition = Math.min(end, this.#state.ownEnd || end);
-    return this.update({ epoch: 0, sealedBasis: basis, sealedPosition });
+    return this.update({ epoch: 0, sealedBasis: storeRevision, sealedPosition });
   }
 
   /** Whether the data directory holds data that a server could start with. */

@@ -10,7 +10,7 @@ import { promisify } from "node:util";
 import type { Incarnation } from "../../../../core/model/id.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
-import { retainedDirectoryIn, retainedName } from "./directory-checks.ts";
+import { retainedDirectoryIn, retainedDirectoryName } from "./directory-checks.ts";
 import { makePrivateDirectory, syncTree } from "./durable-file.ts";
 import { listDirectory } from "./managed-files.ts";
 
@@ -30,7 +30,7 @@ export async function clearTablespaces(
 ): Promise<void> {
   const used = [tablespacesOf(stateDir, incarnation)];
   // Restored data that waits to be used lies one level deeper.
-  for (const parent of [retainedDirectoryIn(stateDir), join(dataDir, retainedName)])
+  for (const parent of [retainedDirectoryIn(stateDir), join(dataDir, retainedDirectoryName)])
     for (const { name } of await listDirectory(parent))
       for (const data of [join(parent, name), join(parent, name, "data")])
         used.push(...(await tablespaceTargets(data)));

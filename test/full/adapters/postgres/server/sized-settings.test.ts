@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import {
+  postgresqlConf,
   type ServerConfig,
-  staticConf,
 } from "../../../../../src/adapters/postgres/server/settings/settings.ts";
 import {
   defaultsForMemory,
@@ -52,10 +52,10 @@ test("user and adopted settings override the defaults sized for the host", () =>
     store: { members: [] },
     socketDir: "/run",
     overrides: {},
-    sized: defaultsForMemory(8 * gibibyte),
+    hostDefaults: defaultsForMemory(8 * gibibyte),
   };
   const buffersOf = (more: object) =>
-    /^shared_buffers = '(.*)'$/m.exec(staticConf({ ...place, ...more } as unknown as ServerConfig))?.[1];
+    /^shared_buffers = '(.*)'$/m.exec(postgresqlConf({ ...place, ...more } as unknown as ServerConfig))?.[1];
   assert.equal(buffersOf({}), "2048MB");
   assert.equal(buffersOf({ adopted: { settings: { shared_buffers: "3GB" } } }), "3GB");
   assert.equal(buffersOf({ overrides: { shared_buffers: "4GB" } }), "4GB");

@@ -6,8 +6,8 @@ import { after, before, test } from "node:test";
 import type { Client } from "pg";
 import { captureSetupSql } from "../../../../../src/adapters/postgres/active-active/capture.ts";
 import { saveLostRows } from "../../../../../src/adapters/postgres/changes/lost-rows.ts";
-import { writeCanary } from "../../../../../src/adapters/postgres/server/canary.ts";
 import { agentOptions, privilegedClient } from "../../../../../src/adapters/postgres/server/client.ts";
+import { writeEpochRow } from "../../../../../src/adapters/postgres/server/epoch-row.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { mirrorRoleSql } from "../../../../../src/adapters/postgres/server/passwords.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../../../../../src/adapters/postgres/server/quote.ts";
@@ -179,7 +179,7 @@ test("a schema named holdfast that a user created is neither written nor granted
     create table holdfast.epoch (singleton boolean primary key default true, epoch bigint, member text, at timestamptz,
       planted text default public.trap())`);
   const server = { context: { conf: { appRole: "app" } }, query: ask } as unknown as Server;
-  await assert.rejects(writeCanary(server, 2, "pg-a", null), { code: "3F000" });
+  await assert.rejects(writeEpochRow(server, 2, "pg-a", null), { code: "3F000" });
   await assertNoEscalation();
   assert.deepEqual((await app.query("table holdfast.epoch")).rows, []);
 });

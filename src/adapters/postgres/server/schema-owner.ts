@@ -20,5 +20,5 @@ export const requireOwnedBySuperuser = (schema: string) =>
   end if;
 end`)};`;
 
-export const hasOwnSchema = isOwnedBySuperuser("holdfast");
-export const requireOwnSchema = requireOwnedBySuperuser("holdfast");
+export const hasHoldfastSchema = isOwnedBySuperuser("holdfast");
+export const requireHoldfastSchema = requireOwnedBySuperuser("holdfast");

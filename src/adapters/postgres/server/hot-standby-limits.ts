@@ -4,10 +4,10 @@ import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { hotStandbySettingNames } from "../../../core/model/database/postgres.ts";
 
-export type CoupledSettings = Readonly<Record<(typeof hotStandbySettingNames)[number], number>>;
+export type HotStandbyLimits = Readonly<Record<(typeof hotStandbySettingNames)[number], number>>;
 
 /** PostgreSQL's defaults. */
-const defaultsOf = (major: number): CoupledSettings => ({
+const defaultsOf = (major: number): HotStandbyLimits => ({
   max_connections: 100,
   max_worker_processes: 8,
   max_wal_senders: 10,
@@ -20,7 +20,7 @@ const defaultsOf = (major: number): CoupledSettings => ({
  * In `pg_control` of PostgreSQL 13 to 19 the five values stand in this order, before the constant that identifies the
  * floating-point format. Version 19 has moved them all by 8 bytes.
  */
-export function readRequiredSettings(dataDir: string): CoupledSettings | null {
+export function readPrimaryLimits(dataDir: string): HotStandbyLimits | null {
   let bytes: Buffer;
   try {
     bytes = readFileSync(join(dataDir, "global", "pg_control"));
@@ -40,15 +40,15 @@ export function readRequiredSettings(dataDir: string): CoupledSettings | null {
 }
 
 /** The higher of both, for each setting. `minimums` may lack some. */
-export function maxSettings(
-  base: CoupledSettings | null,
+export function maxLimits(
+  base: HotStandbyLimits | null,
   minimums: Readonly<Record<string, number>> = {},
-): CoupledSettings {
+): HotStandbyLimits {
   const values = hotStandbySettingNames.map((name) => [
     name,
     Math.max(base?.[name] ?? 0, minimums[name] ?? 0),
   ]);
-  return Object.fromEntries(values) as CoupledSettings;
+  return Object.fromEntries(values) as HotStandbyLimits;
 }
 
 export interface LowSetting {
@@ -58,8 +58,8 @@ export interface LowSetting {
 }
 
 export function findLowSettings(
-  current: CoupledSettings,
-  needed: CoupledSettings | null,
+  current: HotStandbyLimits,
+  needed: HotStandbyLimits | null,
 ): readonly LowSetting[] {
   if (needed === null) return [];
   return hotStandbySettingNames
@@ -68,10 +68,10 @@ export function findLowSettings(
 }
 
 /** The values that a server would start with: those of its configuration, or the defaults. */
-export function configuredSettings(
+export function limitsFromSettings(
   settings: Readonly<Record<string, string>>,
   major: number,
-): CoupledSettings {
+): HotStandbyLimits {
   const defaults = defaultsOf(major);
   const values = hotStandbySettingNames.map((name) => {
     const configured = Number(settings[name] ?? "");
@@ -80,7 +80,7 @@ export function configuredSettings(
       settings[name] === undefined || !Number.isInteger(configured) ? defaults[name] : configured,
     ];
   });
-  return Object.fromEntries(values) as CoupledSettings;
+  return Object.fromEntries(values) as HotStandbyLimits;
 }
 
 /** The few fields of global/pg_control that have the same offset in PostgreSQL 11 to 19. */

@@ -8,28 +8,28 @@
  */
 import type { QueryResultRow } from "pg";
 import type { Epoch, MemberName } from "../../../core/model/id.ts";
-import { hasOwnSchema, requireOwnSchema } from "./own-schema.ts";
 import { quoteBody, quoteText } from "./quote.ts";
+import { hasHoldfastSchema, requireHoldfastSchema } from "./schema-owner.ts";
 import type { Server } from "./server.ts";
 import type { Session } from "./session.ts";
-import { adoptedDatabase } from "./storage/adopted-settings.ts";
+import { maintenanceDatabase } from "./storage/adopted-settings.ts";
 
 /**
  * Overrides libraries that users preload for all roles. The list cannot be empty, because pg_dumpall writes an empty list as invalid SQL, so
  * it names a library that every server has. Each connection clears `local_preload_libraries` itself.
  */
-const withoutPreloads = `
+const overridePreloadsSql = `
   alter role replicator set session_preload_libraries = plpgsql;
   alter role replicator reset local_preload_libraries;`;
 
 /** On a primary: replaces the empty lists that earlier releases stored. */
-export async function repairReplicator(server: Server): Promise<void> {
+export async function repairReplicatorPreloads(server: Server): Promise<void> {
   const session = server.openSession("holdfast-repair");
   const emptyListsQuery = `select from pg_roles
     where rolname = 'replicator' and rolconfig && '{session_preload_libraries=,local_preload_libraries=}'`;
   try {
     if ((await session.query(emptyListsQuery, [], 5000)).length > 0)
-      await session.query(withoutPreloads, [], 5000);
+      await session.query(overridePreloadsSql, [], 5000);
   } finally {
     session.close();
   }
@@ -38,7 +38,7 @@ export async function repairReplicator(server: Server): Promise<void> {
 /** What pg_rewind needs on its source: functions in the database that it connects to, and a login without the settings of all roles. */
 const rewindGrants = `
   alter role replicator set role from current;
-  ${withoutPreloads}
+  ${overridePreloadsSql}
   grant execute on function pg_ls_dir(text, boolean, boolean) to replicator;
   grant execute on function pg_stat_file(text, boolean) to replicator;
   grant execute on function pg_read_binary_file(text) to replicator;
@@ -48,10 +48,10 @@ const rewindGrants = `
  * SQL that creates the objects that members need in a database, if missing. The table has one row, whose epoch only
  * increases. `session_replication_role = replica` disables event triggers, which could reject all DDL.
  */
-export function canarySchema(appRole: string | null): string {
+export function epochSchemaSql(appRole: string | null): string {
   return `set session_replication_role = replica;
     create schema if not exists holdfast;
-    ${requireOwnSchema}
+    ${requireHoldfastSchema}
     create table if not exists holdfast.epoch (
       singleton boolean primary key default true check (singleton),
       epoch bigint not null,
@@ -80,7 +80,7 @@ export type RunQuery = <R extends QueryResultRow>(
 /** Opens a session in the application database, for the canary's copy; null if agents already use that database (CANARY-2). */
 export function openAppSession(server: Server): Session | null {
   const { database } = server.context.conf;
-  return database === adoptedDatabase ? null : server.openSession("holdfast-canary", database);
+  return database === maintenanceDatabase ? null : server.openSession("holdfast-canary", database);
 }
 
 /** Short, because a promotion waits for this query and must not stall on an unhealthy application database. */
@@ -103,7 +103,7 @@ export async function tryInAppDatabase<T>(
 }
 
 /** Commits the row locally, without waiting for a standby. The caller may open `appSession` in advance. */
-export async function writeCanary(
+export async function writeEpochRow(
   server: Server,
   epoch: Epoch,
   member: MemberName,
@@ -112,7 +112,7 @@ export async function writeCanary(
   const { appRole } = server.context.conf;
   const write = (query: RunQuery) =>
     query(
-      `${requireOwnSchema}
+      `${requireHoldfastSchema}
        insert into holdfast.epoch (epoch, member) values (${epoch}, ${quoteText(member)})
        on conflict (singleton) do update set epoch = excluded.epoch, member = excluded.member, at = clock_timestamp()
        where holdfast.epoch.epoch < excluded.epoch or holdfast.epoch.member = excluded.member`,
@@ -120,7 +120,7 @@ export async function writeCanary(
   const writeOrCreate = (query: RunQuery) =>
     write(query).catch(async (error: unknown) => {
       if (!isMissing(error)) throw error;
-      await query(canarySchema(appRole));
+      await query(epochSchemaSql(appRole));
       await write(query);
     });
   await Promise.all([
@@ -129,27 +129,27 @@ export async function writeCanary(
   ]);
 }
 
-interface Canary {
+interface EpochRow {
   readonly epoch: Epoch;
   readonly member: MemberName;
 }
 
 /** Writes the row on a running primary if it is missing, because an earlier Holdfast version promoted the member (CANARY-2). */
-export async function ensureCanary(server: Server, epoch: Epoch, member: MemberName): Promise<void> {
+export async function ensureEpochRow(server: Server, epoch: Epoch, member: MemberName): Promise<void> {
   const [row] = await server.query(
-    `select where to_regclass('holdfast.epoch') is null or not ${hasOwnSchema}`,
+    `select where to_regclass('holdfast.epoch') is null or not ${hasHoldfastSchema}`,
   );
-  if (row !== undefined) await writeCanary(server, epoch, member);
+  if (row !== undefined) await writeEpochRow(server, epoch, member);
 }
 
 /**
  * Reads the row as far as the member has replayed; null if there is none yet. If its epoch is below `minEpoch`, also reads the
  * copy, which is the only row that earlier Holdfast versions update.
  */
-export async function readCanary(server: Server, minEpoch: Epoch = 0): Promise<Canary | null> {
-  const read = async (query: RunQuery): Promise<Canary | null> => {
+export async function readEpochRow(server: Server, minEpoch: Epoch = 0): Promise<EpochRow | null> {
+  const read = async (query: RunQuery): Promise<EpochRow | null> => {
     const [row] = await query<{ epoch: string; member: string }>(
-      `${requireOwnSchema} select epoch, member from holdfast.epoch`,
+      `${requireHoldfastSchema} select epoch, member from holdfast.epoch`,
     );
     return row === undefined ? null : { epoch: Number(row.epoch), member: row.member };
   };
