@@ -25,7 +25,7 @@ export interface LostWrites {
   readonly tables: readonly string[];
   /** Paths of SQL files that reinsert the lost rows. */
   readonly rows: readonly string[];
-  /** Whether any role or database was configured to commit without waiting for a standby. The name is stored in `transactions.json`. */
+  /** Whether any role or database was configured to commit without waiting for a standby. */
   readonly hasAsyncCommits: boolean;
 }
 

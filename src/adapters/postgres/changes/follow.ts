@@ -1,4 +1,4 @@
-/** Attaches a standby to an upstream, and confirms that it streams. */
+/** Points a standby at an upstream, and confirms that it streams. */
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -36,7 +36,7 @@ import { confirmPause } from "./sealed.ts";
 
 /**
  * The upstream's position when it was queried. A WAL receiver streams each older timeline first. A standby that is sealed or
- * promoted before it reaches this goal would lack WAL that other members have.
+ * promoted before it reaches this target would lack WAL that other members have.
  */
 export interface CatchUpTarget {
   /** The timeline to follow, or null to accept any timeline that the upstream is on. */
@@ -149,8 +149,8 @@ async function attach(
   knownStatus: StandbyRow | null = null,
 ): Promise<RoleSettings> {
   const row = await requireStandbyStatus(server, "attach", knownStatus);
-  // Both writes run in parallel. If an old seal survives on disk, it has no effect, because its basis is not that of the new
-  // primary.
+  // Both writes run in parallel. If an old seal survives on disk, it has no effect, because it refers to an earlier revision of the
+  // control store.
   const { account, conf } = server.context;
   const [preferred = null, resolved] = await Promise.all([
     warmConnection?.listenForReceiver(conf.socketDir, account),
@@ -236,7 +236,7 @@ async function awaitStreaming(
         target.position <= position;
       const isStreaming = hasExpectedName && row.receiver_status === "streaming";
       if (isStreaming && hasCaughtUp) return true;
-      // A standby switches to its upstream, or to a new timeline there, only between two records that it replays. A reader that
+      // A standby switches to its upstream, or to a new timeline there, only between two records that it replays. A query that
       // conflicts with the replay would delay that.
       polls += 1;
       if (!isStreaming && polls % pollsPerBlockerCheck === 0) await unblockReplay(server, signal);

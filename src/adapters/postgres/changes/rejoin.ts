@@ -196,7 +196,7 @@ async function startForInspection(
     return { kind: "started", end: await startSealedStandby(server, file, 0, signal) };
   } catch (error) {
     signal.throwIfAborted();
-    // After an I/O error the data may still be intact, and a new copy on the same disk would be no safer.
+    // After an I/O error the data may still be intact, and a new base backup on the same disk would be no safer.
     if (!(error instanceof DatabaseError) || error.code !== "HOLDFAST_PG_START" || isIoError(error))
       throw error;
     if (error instanceof RecoveryStuck || indicatesCorruption(error.message))

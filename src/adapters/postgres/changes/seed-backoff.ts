@@ -8,7 +8,7 @@ import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
 
 /**
- * Pause after the first failure, doubled with each further one. A pause is at least as long as the failed copy took, so disks and links
+ * Pause after the first failure, doubled with each further one. A pause is at least as long as the failed attempt took, so disks and links
  * are idle half of the time.
  */
 const pauseFirstMs: SpanMs = 5000;

@@ -59,7 +59,7 @@ export async function seedMember(
   const { conf, account } = server.context;
   const { dataDir } = server;
   const staging = await prepareStaging(file, dataDir, account);
-  // An incomplete copy is removed first, to free space for the new one.
+  // An incomplete base backup is removed first, to free space for the new one.
   if (file.state.unfinished !== "") {
     await server.kill(signal);
     await dropSharedMemory(dataDir);

@@ -1,4 +1,4 @@
-/** Controls what a primary's commits wait for: nothing, a quorum of standbys, or, while frozen, a name that no standby has. */
+/** Controls what a primary's commits wait for: nothing, a quorum of standbys, or a name that no standby has, which freezes writes. */
 
 import { isAsleep } from "../server/process/process-tree.ts";
 import type { Server } from "../server/server.ts";
@@ -50,7 +50,7 @@ const clientActivityQuery: Prepared = {
  *   awake, because a release makes it runnable before the sender continues. So the freeze waits until each backend was seen
  *   asleep in the SyncRep wait, or waiting for its client's next message with nothing left to send. A backend that was seen
  *   in neither state in time is terminated, because a running statement looks like a running commit.
- * COMMIT-5. After a thaw, the next reply of a standby releases the waiting commits. Writing a little WAL causes that reply at
+ * COMMIT-5. After `unfreeze`, the next reply of a standby releases the waiting commits. Writing a little WAL causes that reply at
  *   once.
  */
 export class Commits {
@@ -87,7 +87,7 @@ export class Commits {
     this.#probeOpenTimer = setTimeout(() => void this.openProbeSession(), openProbeAfterMs).unref();
   }
 
-  /** Resolves when a new primary applies the `quorum` that its settings already contain. No standby has attached to it yet. */
+  /** Resolves when a new primary applies the `quorum` that its settings already contain. No standby has connected to it yet. */
   async confirmAfterPromotion(quorum: Quorum, signal: AbortSignal): Promise<void> {
     if (quorum.acknowledgements !== 0) await this.#confirmSyncRepDefined(signal);
   }
@@ -174,7 +174,7 @@ export class Commits {
 
   /**
    * Resolves when a restarted primary applies the `quorum` that its settings already contain, and as many standbys as commits
-   * wait for have all its data. A standby that attaches at once may release the probe before it is seen to wait. Then commits
+   * wait for have all its data. A standby that connects at once may release the probe before it is seen to wait. Then commits
    * are frozen first, so that the probe has to wait.
    */
   async confirmAfterRestart(quorum: Quorum, signal: AbortSignal): Promise<void> {

@@ -192,7 +192,7 @@ export function truncateHistory(history: readonly TimelineRange[], end: Lsn): re
 export interface HistoryComparison {
   /** The last timeline that both histories share, or null if they share none. */
   readonly common: TimelineRange | null;
-  /** Where the histories diverge, or null if `current` is part of `upstream`'s. */
+  /** Where the histories diverge, or null if the local history is part of `upstream`'s. */
   readonly forkedAt: Lsn | null;
 }
 

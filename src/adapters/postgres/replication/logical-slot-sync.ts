@@ -2,12 +2,12 @@
  * Synchronizes the primary's logical replication slots to a standby on PostgreSQL 15 and 16. Later versions do this
  * themselves.
  *
- * - SLOTCOPY-1. A slot copy is created from the state file of the primary's slot. PostgreSQL reads such files only at
+ * - SLOTCOPY-1. A local slot is created from the state file of the primary's slot. PostgreSQL reads such files only at
  *   startup, so the standby restarts once for a new slot.
- * - SLOTCOPY-2. The position of a copy is never ahead of what the consumer has confirmed to the primary.
- * - SLOTCOPY-3. A copy is complete only if the primary has retained all catalog rows that it needs: the copy has reached the
+ * - SLOTCOPY-2. The position of a local slot is never ahead of what the consumer has confirmed to the primary.
+ * - SLOTCOPY-3. A local slot is complete only if the primary has retained all catalog rows that it needs: it has reached the
  *   `catalog_xmin` that the primary's slot had when the standby's physical slot began to protect those rows. A gap in
- *   streaming resets this. Incomplete copies are dropped at promotion, because they would miss changes.
+ *   streaming resets this. Incomplete slots are dropped at promotion, because they would miss changes.
  * - SLOTCOPY-4. After a failover, the new primary skips a range of WAL positions before its first write. A consumer may have
  *   confirmed positions that only the lost primary had, and PostgreSQL skips every transaction that commits before them.
  */
@@ -45,7 +45,7 @@ const advanceWithinMs = 60_000;
 
 export class LogicalSlotSync {
   readonly #server: Server;
-  /** Slot -> its `catalog_xmin` on the primary when the catalog rows for the copy were first protected (SLOTCOPY-3). */
+  /** Slot -> its `catalog_xmin` on the primary when the catalog rows for the local slot were first protected (SLOTCOPY-3). */
   readonly #safeCatalogXmins = new Map<string, number>();
   /** Slots that the standby lacks and can copy by a restart. */
   missing: readonly string[] = [];
@@ -54,14 +54,14 @@ export class LogicalSlotSync {
     this.#server = server;
   }
 
-  /** Marks all copies incomplete, because the primary may have removed catalog rows that they need. */
+  /** Marks all local slots incomplete, because the primary may have removed catalog rows that they need. */
   reset(): void {
     this.#safeCatalogXmins.clear();
     this.missing = [];
     this.#server.slotCopies = new Set();
   }
 
-  /** Advances each copy towards the primary's slot. Resolves with the names of the complete copies. */
+  /** Advances each local slot towards the primary's. Resolves with the names of the complete ones. */
   async sync(upstream: Upstream, names: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
     const primarySlots = await queryPrimarySlots(this.#server, upstream, signal);
     const localSlots = await this.#server.query<LogicalSlot>(
@@ -122,7 +122,7 @@ export class LogicalSlotSync {
       const values = [name, formatLsn(targetLsn)];
       await session.query("select pg_replication_slot_advance($1, $2)", values, advanceWithinMs);
     } catch (error) {
-      // 58P01: its WAL is gone. 55000: the slot is no longer valid. A new copy replaces it.
+      // 58P01: its WAL is gone. 55000: the slot is no longer valid. The slot is copied from the primary again.
       if (!["58P01", "55000"].includes(String((error as { code?: unknown }).code))) throw error;
       await this.#server.query("select pg_drop_replication_slot($1)", [name]);
     } finally {
@@ -130,7 +130,7 @@ export class LogicalSlotSync {
     }
   }
 
-  /** A copy needs the WAL from its slot's position on. A new standby has it once the consumer has read further. */
+  /** A local slot needs the WAL from its `restart_lsn` on. A new standby has it once the consumer has read further. */
   #hasWal(from: Lsn): boolean {
     const directory = join(this.#server.dataDir, "pg_wal");
     const segment = segmentName(0, from, segmentSize(directory)).slice(8);

@@ -44,9 +44,9 @@ export async function openUpstream(
   throw failure;
 }
 
-/** Whether to try the next database. `cause` is the server's error, or undefined if the canary row has another epoch. */
+/** Whether to try the next database. `cause` is the server's error, or undefined if `holdfast.epoch` has another epoch. */
 function shouldTryNextDatabase(database: string, cause: unknown): boolean {
-  // Only later Holdfast versions update the canary in the first database.
+  // Only later Holdfast versions update that table in the first database.
   if (cause === undefined) return database === maintenanceDatabase;
   return /^\d\w{4}$/.test(String((cause as { code?: unknown }).code));
 }
@@ -82,7 +82,7 @@ async function openDatabase(
   }
 }
 
-/** Requires the epoch's row in `holdfast.epoch` (the canary row), which a primary writes before standbys may follow it. */
+/** Requires the epoch's row in `holdfast.epoch`, which a primary writes before standbys may follow it. */
 async function requirePrimary(connection: ReplicationConnection, upstream: Upstream): Promise<void> {
   let missing: unknown;
   const epochRow = await connection

@@ -59,7 +59,7 @@ export async function publishSlots(server: Server, slots: Omit<PublishedSlots, "
   await Promise.all([server.query(text), tryInAppDatabase(server, (query) => query(text))]);
 }
 
-/** The primary of `epoch` according to the local row of `holdfast.epoch` (the canary); null if the row has another epoch. */
+/** The primary of `epoch` according to the local row of `holdfast.epoch`; null if the row has another epoch. */
 export async function primaryOfEpoch(server: Server, epoch: Epoch): Promise<MemberName | null> {
   const epochRow = await readEpochRow(server, epoch);
   return epochRow?.epoch === epoch ? epochRow.member : null;

@@ -136,7 +136,7 @@ export class ReplicationConnection {
 
   /**
    * Makes the member keep all WAL from now on, until this connection closes or `max_slot_wal_keep_size` is reached. A standby
-   * that starts from a new copy needs the WAL that was written during the copy.
+   * that starts from a base backup needs the WAL that was written during that backup.
    */
   async reserveWal(): Promise<void> {
     const slot = `holdfast_seed_${randomBytes(6).toString("hex")}`;

@@ -78,7 +78,7 @@ const fastPollForMs = 30_000;
 const useSlotAfterMs = 2000;
 /** How long the agent speeds up synchronization after a slot is created or a standby is promoted. */
 const snapshotsForMs = 120_000;
-/** A standby that did not stream for this long may lack rows that its copies need. Its slot keeps them for longer. */
+/** A standby that did not stream for this long may lack rows that its synchronized slots need. Its physical slot keeps them longer. */
 const interruptedAfterMs = 20_000;
 /** A new primary has published its slot names within this time. */
 const publishedWithinMs = 5000;
@@ -128,13 +128,13 @@ export class Slots {
   #lastError: string | undefined;
   /** The names of the local logical slots at the last poll. */
   #localNames: readonly string[] = [];
-  /** On a standby: the slot names that the primary last published. A local slot with such a name is a copy. */
+  /** On a standby: the slot names that the primary last published. A local slot with such a name is synchronized from it. */
   #publishedNames: readonly string[] = [];
   /** Names of slots that were dropped here because a failover had made them useless. */
   droppedAfterFailover: readonly string[] = [];
   /** On a primary: a diagnostic about an inactive slot that retains much WAL. */
   inactiveSlotDiagnostic: MemberDiagnostic | null = null;
-  /** The primary's slots that have a complete copy on this standby, or null if this member keeps no slot copies. */
+  /** The primary's slots that are fully synchronized to this standby, or null if this member synchronizes none. */
   syncedSlots: readonly string[] | null = null;
   /** The slot to write to the role file, and the database through which a standby synchronizes slots; null if no change is needed. */
   pendingSlotSettings: { readonly epoch: Epoch; readonly slot: string; readonly database: string } | null =
@@ -151,7 +151,7 @@ export class Slots {
     this.#now = now;
   }
 
-  /** The member's own logical slots, excluding copies. */
+  /** The member's logical slots, except those that it synchronizes from the primary. */
   get localLogicalSlots(): readonly string[] {
     return this.#localNames.filter((name) => !this.#publishedNames.includes(name));
   }
@@ -170,7 +170,7 @@ export class Slots {
       this.#state = initialState(epoch, now);
       this.pendingSlotSettings = this.pendingSlotCopy = null;
       this.#userSlots.reset();
-      // A sealed standby may be the next primary, and one that is being promoted has not finalized its slot copies yet.
+      // A sealed standby may be the next primary, and one that is being promoted has not finalized its synchronized slots yet.
       if (epoch !== 0 && role !== "primary") this.#logicalSync.reset();
     }
     const state = this.#state;
@@ -197,7 +197,7 @@ export class Slots {
     const [row] = await this.#server.monitoringQuery<SlotsRow>(slotsQuery, timeoutMs);
     if (row === undefined) return;
     const slots = (row.slots ?? []).filter(({ name }) => name !== archiveSlot && !isTableSyncSlot(name));
-    // On a primary `synced` only says that the slot was a copy before its promotion.
+    // On a primary `synced` only says that the slot was synchronized before the promotion.
     const localSlots = slots.filter(
       ({ isLogical, synced }) => isLogical && (!row.standby || synced !== true),
     );
@@ -231,7 +231,7 @@ export class Slots {
     state.idle = idle;
     await changeSlots(this.#server, changes);
     if (nativeSyncVersion <= version) this.#setSynchronizedStandbySlots(state, awaited);
-    // A copy is complete when its slot has passed a running-transactions record, which PostgreSQL writes every 15 s, and not while it
+    // A slot is synchronized once it has passed a running-transactions record, which PostgreSQL writes every 15 s, and not while it
     // is idle.
     if (now - primarySlots.since < snapshotsForMs && standbyDecodingVersion <= version)
       await this.#server.query("select pg_log_standby_snapshot()");
@@ -259,7 +259,7 @@ export class Slots {
     const published = await readPublishedInAgentDatabase(this.#server);
     if (published?.epoch === state.epoch) await this.#userSlots.sync(published.physical, slots);
     this.syncedSlots = isLogical ? await this.#syncLogicalSlots(state, slots, version) : null;
-    // Drop the copies of slots that a user has dropped on the primary.
+    // Drop the synchronized slots that a user has dropped on the primary.
     await this.#dropLocal((name) => state.seenOnPrimary.has(name));
     if (standbyDecodingVersion <= version || this.#now() - state.since < publishedWithinMs) return;
     const lost = await this.#dropLocal(() => true);
@@ -273,7 +273,7 @@ export class Slots {
     return dropped;
   }
 
-  /** Resolves with the names of the complete copies, or null if the primary has no logical slots. */
+  /** Resolves with the names of the fully synchronized slots, or null if the primary has no logical slots. */
   async #syncLogicalSlots(
     state: EpochState,
     slots: readonly Slot[],

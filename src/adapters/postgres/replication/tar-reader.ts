@@ -1,4 +1,4 @@
-/** Reads a tar stream in pieces (POSIX ustar, as PostgreSQL's BASE_BACKUP writes it). */
+/** Reads a tar stream in chunks (POSIX ustar, as PostgreSQL's BASE_BACKUP writes it). */
 
 export interface TarEntry {
   readonly name: string;

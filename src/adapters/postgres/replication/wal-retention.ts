@@ -3,7 +3,7 @@
  * that budget, so that the standby needs no new clone.
  *
  * A physical slot for each standby would keep it too. But a standby whose slot is missing on a new primary does not connect, and a
- * primary with slots needs a full shutdown at each planned change (`stop.ts`).
+ * primary with slots needs a full shutdown at each switchover (`stop.ts`).
  */
 
 import type { Lsn } from "../../../core/model/database/lsn.ts";

@@ -311,7 +311,7 @@ export class WarmReplication {
   }
 
   /**
-   * A standby that lacks the end of its current timeline requests that first. The held WAL contains those bytes, because the
+   * A standby that lacks the end of its current timeline requests that first. The buffered WAL contains those bytes, because the
    * WAL of a new timeline before the fork is that of the old one.
    */
   async #endOldTimeline(receiver: Socket, session: WalReceiverSession, from: Lsn, end: Lsn): Promise<void> {

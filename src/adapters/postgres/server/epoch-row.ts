@@ -1,5 +1,5 @@
 /**
- * Writes and reads the canary row, which records the epoch and primary that a database's writes belong to.
+ * Writes and reads the row of `holdfast.epoch`, which records the epoch and primary that a database's writes belong to.
  *
  * - CANARY-1. Agents depend on nothing that belongs to users. They log in to the first database in `loginDatabases` that accepts the
  *   connection, and members of other regions search for the row in the same order.
@@ -77,7 +77,7 @@ export type RunQuery = <R extends QueryResultRow>(
   values?: readonly unknown[],
 ) => Promise<readonly R[]>;
 
-/** Opens a session in the application database, for the canary's copy; null if agents already use that database (CANARY-2). */
+/** Opens a session in the application database, for its epoch row; null if agents already use that database (CANARY-2). */
 export function openAppSession(server: Server): Session | null {
   const { database } = server.context.conf;
   return database === maintenanceDatabase ? null : server.openSession("holdfast-canary", database);

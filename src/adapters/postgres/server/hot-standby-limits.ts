@@ -1,4 +1,4 @@
-/** Compares the "coupled" settings, which must be at least as high on a hot standby as on its primary, and reads pg_control. */
+/** Compares limits such as `max_connections`, which must be at least as high on a hot standby as on its primary, and reads pg_control. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";

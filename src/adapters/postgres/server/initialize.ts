@@ -1,4 +1,4 @@
-/** Creates the first primary of an empty data store: initdb, start, roles, database and the canary row (`epoch-row.ts`). */
+/** Creates the first primary of an empty data store: initdb, start, roles, database and the epoch row (`epoch-row.ts`). */
 
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";

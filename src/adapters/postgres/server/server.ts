@@ -54,7 +54,7 @@ export class Server {
   #logProblem = "";
   /** Settled when all processes of the last server are gone. Operations on the member wait for it. */
   cleanup: Promise<unknown> = Promise.resolve();
-  /** Before PostgreSQL 17, on a standby: the copies of logical slots that are complete (`logical-slot-sync.ts`). */
+  /** Before PostgreSQL 17, on a standby: the logical slots that are fully synchronized (`logical-slot-sync.ts`). */
   slotCopies: ReadonlySet<string> = new Set();
   /** Called when the server has died, or has closed the connection of `inspect`. */
   onLost: () => void = () => undefined;
@@ -213,7 +213,7 @@ export class Server {
         return this.start(signal, mode);
       }
       if (!isStartFailure || this.hasProcesses()) throw error;
-      // A host that is too small for the settings that other members want still runs its standby, with lower values. The
+      // A host that is too small for the settings that other members require still runs its standby, with lower values. The
       // primary must not exceed them (COUPLED-2).
       if (this.files.roleOnDisk() === "standby" && startsWithRaisedSettings(context)) {
         const text = `${member.name} cannot start with the limits that other members require, and starts with lower ones: ${error.message}`;

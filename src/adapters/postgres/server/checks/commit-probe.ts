@@ -1,5 +1,5 @@
 /**
- * Tests with a real commit whether a primary can still flush its WAL. It commits only on suspicion, so a healthy idle primary writes no WAL
+ * Tests with a real commit whether a primary can still flush its WAL. It commits only if flushing seems stalled, so a healthy idle primary writes no WAL
  * and its archive gets nothing. The commit touches no table and waits for no standby, so neither a lock nor replication delays it.
  */
 import type { Lsn } from "../../../../core/model/database/lsn.ts";

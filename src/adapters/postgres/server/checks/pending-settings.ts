@@ -48,7 +48,7 @@ export async function readEffectiveSettings(
 }
 
 /**
- * Coupled settings must be at least as high on a standby as on its primary. `has` holds their current values, and `wants` the
+ * Reports the limits that must be at least as high on a hot standby as on its primary: their current values, and the
  * configured values that differ.
  */
 function limitsReportOf(server: Server, rows: readonly Row[]): HotStandbySettings {
@@ -67,7 +67,7 @@ function limitsReportOf(server: Server, rows: readonly Row[]): HotStandbySetting
 }
 
 /**
- * Coupled settings that a restart would lower. This server has raised them only for its primary, and its file keeps the raised
+ * Hot standby limits that a restart would lower. This server has raised them only for its primary, and its file keeps the raised
  * number until the next start.
  */
 function loweredByRestart(

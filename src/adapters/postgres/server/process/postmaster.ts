@@ -81,7 +81,7 @@ export function treePathsOf(dataDir: string): TreePaths {
   return { dataDir, pidFile: join(dataDir, "postmaster.pid") };
 }
 
-/** The environment of PostgreSQL's programs. The agent's own may contain secrets, and PG* variables that mislead them. */
+/** The environment of PostgreSQL's programs. The agent's environment may contain secrets, and PG* variables that mislead them. */
 export function cleanEnvironment(binaries: Binaries): NodeJS.ProcessEnv {
   return {
     PATH: `${binaries.binDir}:/usr/bin:/bin`,

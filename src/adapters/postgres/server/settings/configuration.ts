@@ -29,11 +29,11 @@ interface ConfigurationContext {
   /** Logs a line for operators. */
   readonly log?: ((text: string) => void) | undefined;
   readonly binaries: { readonly major: number };
-  /** Minimum coupled settings for a standby, before its own WAL requires them (COUPLED-1). If omitted, there is no extra minimum. */
+  /** Minimums for a standby's limits, such as `max_connections`, that its WAL does not require yet (COUPLED-1). */
   readonly minimumLimits?: Readonly<Record<string, number>> | undefined;
 }
 
-/** Whether a standby starts with higher coupled settings than its configuration and its data require (COUPLED-1). */
+/** Whether a standby starts with higher limits than its configuration and its data require (COUPLED-1). */
 export function startsWithRaisedSettings(context: ConfigurationContext): boolean {
   const { conf, minimumLimits } = context;
   const required = maxLimits(readPrimaryLimits(conf.member.dataDir), configuredLimitsOf(context));

@@ -239,7 +239,7 @@ export class ServerFiles {
   /** Credentials for the agent's own connections to other members; undefined if they are unencrypted. */
   get replicationTls(): Credentials | undefined {
     const { conf, trust } = this.#context;
-    // Use the live trust state, because a member without data has no server whose settings would be renewed.
+    // Use the live trust state, because a member without data has no server whose settings would be reloaded.
     return (trust?.isRequired && !isTlsUserManaged(conf) && !conf.hadTls && trust.credentials) || undefined;
   }
 

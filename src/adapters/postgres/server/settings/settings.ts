@@ -73,7 +73,7 @@ const defaults: Settings = {
   // Cancels a statement whose client is gone, and releases its locks, instead of letting it run for hours. A commit that
   // waits for its standbys continues.
   ...(process.platform === "linux" ? { client_connection_check_interval: "1s" } : {}),
-  // The longest that a reader on a standby may delay replay, and with it a promotion.
+  // The longest that a query on a standby may delay replay, and with it a promotion.
   max_standby_streaming_delay: "1s",
   max_standby_archive_delay: "1s",
   checkpoint_timeout: "5min",
@@ -119,7 +119,7 @@ export const roleFile = "holdfast.role.conf";
 /** Defaults that were chosen when the cluster was created. Clones and backups carry the file along; clusters from before 0.5 have none. */
 export const defaultsFile = "holdfast.defaults.json";
 
-/** `low`: the coupled settings that a standby has to raise. */
+/** `low`: the limits that a standby has to raise to match its primary. */
 export function postgresqlConf(
   config: ServerConfig,
   resolved: ResolvedAddresses = new Map(),
@@ -315,7 +315,7 @@ function hbaAddress(host: string): string {
 
 /**
  * A replica's application_name. It is unique per member and epoch, because a second replica with the same name would silently
- * count towards the quorum. PostgreSQL ignores case and cuts names at 63 bytes, so a digest keeps such names apart.
+ * count towards the quorum. PostgreSQL ignores case and truncates names at 63 bytes, so a digest keeps such names apart.
  */
 export function standbyName(member: MemberName, epoch: Epoch): string {
   const sanitized = member.toLowerCase().replace(/[^a-z0-9_-]/g, "_");

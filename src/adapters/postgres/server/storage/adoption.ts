@@ -7,7 +7,7 @@
  * 1. writes a marker with the phase `ready` (`writeAdoption`). The member's agent then reports it to the other agents
  * (ADOPT-1), and leaves the directory and its processes alone (ADOPT-2);
  * 2. is called by the member's `initialize` once its agent holds the lease (`adopt/take-over.ts`). It leaves a frozen server
- * that Holdfast manages, with roles and canary;
+ * that Holdfast manages, with its roles and the table `holdfast.epoch`;
  * 3. adds a kind to `FormerCluster` for the data that the takeover and its rollback need.
  *
  * Each phase is on disk before its first step:

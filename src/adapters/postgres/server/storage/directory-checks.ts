@@ -75,7 +75,7 @@ export async function findLinkedWal(dataDir: string): Promise<string | null> {
   }
 }
 
-/** Refuses links inside the data directory before anything is copied, because a new copy would replace them with directories. */
+/** Refuses links inside the data directory before anything is copied, because a base backup would replace them with directories. */
 export async function requireNoLinks(dataDir: string, member: string): Promise<void> {
   const links = (await listDirectory(dataDir)).filter((entry) => entry.isSymbolicLink());
   const found = links.find(({ name }) => name !== "pg_wal" && isManagedDirectory(name));

@@ -3,11 +3,11 @@
  * host. It records how to reach that primary, and the phase of the handover.
  *
  * HANDOVER-1. Each phase is on disk before its first step. `following`: the old primary accepts writes, and the member
- *   replicates from it. `ready`: an operator has ordered the handover. `taken`: the old primary may refuse writes after its
+ *   replicates from it. `ready`: an operator has requested the handover. `taken`: the old primary may refuse writes after its
  *   next start. `fenced`: it certainly will, and it may be stopped. `adopted`: the data belongs to this member. `cancelled`:
  *   the member no longer replicates.
  * HANDOVER-2. Until `adopted`, neither the lease nor the fencer applies to the member (ADOPT-2).
- * HANDOVER-3. Whether an order is executed or withdrawn is decided once, by the process that first creates the decision file:
+ * HANDOVER-3. Whether a request is executed or withdrawn is decided once, by the process that first creates the decision file:
  *   the agent or the operator's command.
  */
 import { readdir, readFile, readlink, rm, symlink } from "node:fs/promises";
@@ -46,8 +46,8 @@ export interface Handover {
   /** What stops the old primary: the agent, an operator's command, or nothing, because it is permanently gone. */
   readonly stop: "agent" | "person" | "gone";
   /**
-   * Names the last order to hand over (HANDOVER-3). The field is absent if an older version wrote the file, or there was
-   * no order.
+   * Identifies the last handover request (HANDOVER-3). The field is absent if an older version wrote the file, or there was
+   * no request.
    */
   readonly order?: string | undefined;
   /** The password of the role that monitors the old primary after the handover; absent if it is not monitored. */
@@ -78,10 +78,10 @@ export function isHandoverPending(handover: Handover | null): handover is Handov
   return handover !== null && handover.phase !== "adopted";
 }
 
-/** Whether an order was executed or withdrawn. These values are stored on disk. */
+/** Whether a request was executed or withdrawn. These values are stored on disk. */
 export type HandoverDecision = "carried out" | "taken back";
 
-/** HANDOVER-3. Resolves with the decision that stands: this one, or an earlier one. */
+/** HANDOVER-3. Resolves with the decision that applies: this one, or an earlier one. */
 export async function decideHandoverRequest(
   stateDir: string,
   { order }: Pick<Handover, "order">,
@@ -114,7 +114,7 @@ export async function readStopFailure(stateDir: string): Promise<string> {
   return readFile(join(stateDir, failureFile), "utf8").catch(() => "");
 }
 
-/** Removes the decision and failure files of earlier orders. */
+/** Removes the decision and failure files of earlier requests. */
 export async function removeRequestFiles(stateDir: string): Promise<void> {
   for (const name of await readdir(stateDir))
     if (/^handover\.(failure|order.*)$/.test(name)) await rm(join(stateDir, name), { force: true });

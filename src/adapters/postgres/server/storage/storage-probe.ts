@@ -1,5 +1,5 @@
 /**
- * Measures the storage of a running member: syncs one block a second on the volume of its WAL, and on that of its data if that is another.
+ * Measures the storage of a running member: syncs one block a second on the volume of its WAL, and on that of its data if that is a different volume.
  * It writes no WAL, and works on standbys too, so that members can be compared.
  *
  * Only one call is in progress at a time, so that a hung volume blocks only one thread of the agent.
