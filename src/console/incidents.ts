@@ -5,7 +5,7 @@ import type { ReviewView } from "../core/model/review/review.ts";
 import type { RunView } from "../core/model/run.ts";
 import type { StatusView } from "../core/model/status.ts";
 import type { Degradation } from "../core/model/traffic/degradation.ts";
-import { type Chronicle, type IncidentRecord, statusText, titleOf } from "../core/review/incident.ts";
+import { type IncidentRecord, type IncidentTimeline, statusText, titleOf } from "../core/review/incident.ts";
 import { Ago, Card, Command, StatusIcon, timeOf } from "./components.ts";
 import { Losses } from "./data.ts";
 import { html } from "./html.ts";
@@ -75,7 +75,7 @@ function Order({ order }: { readonly order: Degradation }): VNode {
   <//>`;
 }
 
-const marks: readonly (readonly [keyof Chronicle, string])[] = [
+const marks: readonly (readonly [keyof IncidentTimeline, string])[] = [
   ["t0Impact", "impact began"],
   ["t1Detected", "detected"],
   ["t3Decided", "decided"],

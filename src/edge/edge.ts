@@ -112,7 +112,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     if (tables.table) applyTableToGate(gate, tables.table);
     if (dataStore !== null)
       gate.onLogin = (epoch) => {
-        const at = gate.listensAt;
+        const at = gate.boundAddress;
         frontend.expectPrimary(dataStore, epoch !== null && at !== null ? { member, epoch, gate: at } : null);
       };
     return gate;

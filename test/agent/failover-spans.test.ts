@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createFailoverSpans } from "../../src/agent/telemetry/failover-spans.ts";
 import { type AgentState, type DataStoreState, initialState } from "../../src/core/machine/state.ts";
-import { emptyChronicle, type IncidentRecord } from "../../src/core/review/incident.ts";
+import { emptyTimeline, type IncidentRecord } from "../../src/core/review/incident.ts";
 import type { Span } from "../../src/host/telemetry/span-exporter.ts";
 import { plainShape, storeName, topologyOf } from "../../src/sim/shapes.ts";
 import { committedLease } from "../core/parts/lease.ts";
@@ -21,7 +21,7 @@ const incident: IncidentRecord = {
   to: "pg-central",
   writtenBy: "central",
   impactAt: 5000,
-  chronicle: { ...emptyChronicle, t8Mitigated: 1900 },
+  chronicle: { ...emptyTimeline, t8Mitigated: 1900 },
   because: "2 of 3 regions saw the lease expire",
   steps: [
     { at: 1500, name: "claim", outcome: "succeeded", because: "" },

@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createScheduledDrills } from "../../src/agent/scheduled-drills.ts";
 import type { Topology } from "../../src/core/model/topology.ts";
-import { emptyChronicle, type IncidentRecord } from "../../src/core/review/incident.ts";
+import { emptyTimeline, type IncidentRecord } from "../../src/core/review/incident.ts";
 import { storeName } from "../../src/sim/shapes.ts";
 import { openSharedStore } from "../features/auth/region.ts";
 import { type Seen, seen, topology } from "../features/plans/decisions/seen.ts";
@@ -30,7 +30,7 @@ test("a rehearsal begins once all was well for a minute, and never where the top
       to: "pg-west",
       writtenBy: "west",
       impactAt: start - 40 * day,
-      chronicle: emptyChronicle,
+      chronicle: emptyTimeline,
     },
     ...{ because: "", steps: [], status: "declared", redundancy: 1 },
   };

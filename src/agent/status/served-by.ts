@@ -6,7 +6,11 @@ import type { Timing } from "../../core/machine/timing.ts";
 import { writersOf } from "../../core/model/database/active-active.ts";
 import { hostOf, hostOfMember } from "../../core/model/hosts.ts";
 import type { HostName, MemberName } from "../../core/model/id.ts";
-import { lacksGate, lacksGateText, unloggedKey } from "../../core/model/member-diagnostic.ts";
+import {
+  hasUnresponsiveGate,
+  unloggedKey,
+  unresponsiveGateText,
+} from "../../core/model/member-diagnostic.ts";
 import { describeNames, describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import {
   compareCandidates,
@@ -173,7 +177,9 @@ function standbyTakeoverOf(
   const tended = streaming.filter((one) => isHeard(hostOf(one)));
   const needed = isAsynchronous ? 1 : sealsNeeded(store.durable);
   const isFull = ({ name }: MemberView) => reportOf(state, dataStore, name)?.full === true;
-  const whole = [...tended, ...following].filter((one) => !one.damaged && !isFull(one) && !lacksGate(one));
+  const whole = [...tended, ...following].filter(
+    (one) => !one.damaged && !isFull(one) && !hasUnresponsiveGate(one),
+  );
   // No person can order a failover for which votes are missing, nor one to the copy of the WAL.
   const isAlone =
     walCopy !== undefined &&
@@ -209,8 +215,8 @@ function standbyTakeoverOf(
   const [heir] = whole
     .filter((_, at) => refused[at] === "")
     .toSorted((a, b) => compareCandidates(candidate(a), candidate(b)));
-  const shutOff = tended.find(lacksGate);
-  if (!heir && shutOff) return none(`no member can serve clients: ${lacksGateText(shutOff.name)}`);
+  const shutOff = tended.find(hasUnresponsiveGate);
+  if (!heir && shutOff) return none(`no member can serve clients: ${unresponsiveGateText(shutOff.name)}`);
   const away = store.members.filter(({ name }) => isLeft(name) && !standbys.includes(name));
   if (!heir && away.length > 0 && whole.some(({ name }) => name === walCopy?.name)) {
     const returns = away.map((one) =>

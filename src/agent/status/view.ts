@@ -9,9 +9,9 @@ import { hostLocationOf, hostOf, hostOfMember, regionOfHost } from "../../core/m
 import type { HostName, MemberName } from "../../core/model/id.ts";
 import {
   fieldsOf,
-  lacksGate,
-  lacksGateText,
+  hasUnresponsiveGate,
   type MemberDiagnostic,
+  unresponsiveGateText,
 } from "../../core/model/member-diagnostic.ts";
 import { shutdownBlockers } from "../../core/model/needed.ts";
 import type { LeaseRecord, MemberReport } from "../../core/model/record.ts";
@@ -311,7 +311,8 @@ function stalledText(
   const { replication, members } = dataStore;
   const leader = members.find(({ name }) => name === holder);
   if (reportOf(state, dataStore, holder)?.full) return { stalled: diskFullText(holder) };
-  if (lacksGate(reportOf(state, dataStore, holder))) return { stalled: lacksGateText(holder) };
+  if (hasUnresponsiveGate(reportOf(state, dataStore, holder)))
+    return { stalled: unresponsiveGateText(holder) };
   const seen = state.agents[leader ? hostOf(leader) : state.self];
   if (seen && seen.record.region !== state.self && !isKnownAlive(seen))
     return { stalled: `the agent of ${state.self} has just started, and has not heard from ${holder} yet` };

@@ -7,7 +7,7 @@ import { scopeViews } from "../../core/model/scope.ts";
 import type { RegionView, StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import { describeRevocationList, revocationListAdvice } from "../../core/review/conditions/access.ts";
-import { adviceOnSilent, describeAwaited } from "../../core/review/conditions/regions.ts";
+import { adviceOnSilent, describePendingRestart } from "../../core/review/conditions/regions.ts";
 import { lateMs } from "../../host/trust/credentials.ts";
 import { describeDrain } from "../drains.ts";
 import type { Paint } from "../output/paint.ts";
@@ -36,7 +36,7 @@ export function regionLines(view: StatusView, paint: Paint): readonly string[] {
       .filter((region) => livenessOf(region) === "silent" && !isInMaintenance(region))
       .map(({ name, agent }) => `${name}: ${adviceOnSilent(agent)}`),
     ...hostViews(view).flatMap(({ name, awaits = {} }) =>
-      Object.entries(awaits).map(([process, fields]) => describeAwaited(name, process, fields)),
+      Object.entries(awaits).map(([process, fields]) => describePendingRestart(name, process, fields)),
     ),
     ...(view.links ?? [])
       .filter(({ isBad }) => isBad)

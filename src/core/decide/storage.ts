@@ -10,7 +10,7 @@ import type { Lsn } from "../model/database/lsn.ts";
 import type { StoragePolicy, StorageReport } from "../model/database/storage.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { MemberName, RegionName } from "../model/id.ts";
-import { lacksGate } from "../model/member-diagnostic.ts";
+import { hasUnresponsiveGate } from "../model/member-diagnostic.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import { type LeaseRecord, type MemberReport, replayLeftMaxBytes } from "../model/record.ts";
 import { isInAnyScope } from "../model/scope.ts";
@@ -198,7 +198,9 @@ function targetsOf(facts: StorageFacts): readonly Target[] {
       // A stall that all regions share does not end everywhere at the same moment.
       if (report.storage.isRecovering) return [];
       const canServe =
-        !report.damaged && !lacksGate(report) && (report.replay?.behindBytes ?? 0) <= replayLeftMaxBytes;
+        !report.damaged &&
+        !hasUnresponsiveGate(report) &&
+        (report.replay?.behindBytes ?? 0) <= replayLeftMaxBytes;
       const isPermitted = whyNotPermitted(dataStore, regions, member.name) === "";
       return canServe && isPermitted ? [{ member, report, syncMs: report.storage.syncMs }] : [];
     });

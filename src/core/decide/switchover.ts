@@ -2,7 +2,7 @@
 
 import { hostOf } from "../model/hosts.ts";
 import type { HostName, MemberName, RegionName } from "../model/id.ts";
-import { lacksGate, lacksGateText } from "../model/member-diagnostic.ts";
+import { hasUnresponsiveGate, unresponsiveGateText } from "../model/member-diagnostic.ts";
 import { describeSize } from "../model/primitives/describe.ts";
 import {
   type LeaseRecord,
@@ -84,8 +84,8 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
       refusals.push(
         `the copy of ${member.name} is damaged; replace it first with "holdfast reseed ${dataStore.name} --region ${targetName(dataStore, member)}"`,
       );
-    else if (lacksGate(report))
-      refusals.push(`${lacksGateText(member.name)}; start the edge of its host first`);
+    else if (hasUnresponsiveGate(report))
+      refusals.push(`${unresponsiveGateText(member.name)}; start the edge of its host first`);
     else if (maintenanceScope !== undefined)
       refusals.push(
         `${maintenanceScope} is in maintenance; end that first with "holdfast maintenance ${maintenanceScope} --end"`,

@@ -8,7 +8,7 @@
 
 import { hostOfMember } from "../model/hosts.ts";
 import type { MemberInspection } from "../model/inspection.ts";
-import { lacksGate } from "../model/member-diagnostic.ts";
+import { hasUnresponsiveGate } from "../model/member-diagnostic.ts";
 import { type LeaseRecord, lowFreePercent } from "../model/record.ts";
 import { holderStateOf, inspectionOf, patchHolderState } from "./accessors.ts";
 import {
@@ -57,7 +57,7 @@ export function watchDiskAndGate(
   const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   if (!holderState) return;
-  const isUnreachable = lacksGate(inspection) && context.state.topology.mode === "auto";
+  const isUnreachable = hasUnresponsiveGate(inspection) && context.state.topology.mode === "auto";
   if (!inspection?.full && !isUnreachable) {
     if (holderState.fullSince !== null) patchHolderState(draft, { fullSince: null });
     return;
@@ -71,7 +71,7 @@ export function watchDiskAndGate(
     const host = hostOfMember(draft.dataStore, standby.member);
     const report = reports.get(standby.member);
     const isStreaming = report?.incarnation === standby.incarnation && report.streaming;
-    const isHealthy = isStreaming && !report.full && !report.damaged && !lacksGate(report);
+    const isHealthy = isStreaming && !report.full && !report.damaged && !hasUnresponsiveGate(report);
     return host !== undefined && isAlive(context, host) && isHealthy;
   });
   // A WAL copy cannot be promoted.

@@ -12,7 +12,7 @@
 
 import { everyAgentReads } from "../model/formats.ts";
 import { hostOf } from "../model/hosts.ts";
-import { lacksGate, lacksGateText } from "../model/member-diagnostic.ts";
+import { hasUnresponsiveGate, unresponsiveGateText } from "../model/member-diagnostic.ts";
 import { isChosenByOperator, type LeaseRecord, type RequestRecord } from "../model/record.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import { failbackWaitText } from "../model/status.ts";
@@ -119,7 +119,7 @@ function whyDegraded(
     if (report.damaged || report.full) return `the disk of ${name} is ${report.full ? "full" : "damaged"}`;
     if (report.storage && report.storage.condition !== "ok")
       return `the storage of ${name} is ${report.storage.condition}`;
-    if (lacksGate(report)) return lacksGateText(name);
+    if (hasUnresponsiveGate(report)) return unresponsiveGateText(name);
     if (!standbysAndFollowers(record.durable).some(({ member }) => member === name))
       return `${name} is not published`;
   }

@@ -4,7 +4,7 @@ import { hostOfMember } from "../model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { type Chronicle, emptyChronicle, type IncidentRecord, withStep } from "../review/incident.ts";
+import { emptyTimeline, type IncidentRecord, type IncidentTimeline, withStep } from "../review/incident.ts";
 import { giveUpReasonOf, holderStateOf, inspectionOf, leaseEndedAt } from "./accessors.ts";
 import { type DataStoreDraft, nextId, note, type TransitionContext, wakeBy } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
@@ -52,7 +52,7 @@ export function openIncident(
     writtenBy: context.state.self,
     impactAt: context.wall - (context.at - startedAt),
     chronicle: {
-      ...emptyChronicle,
+      ...emptyTimeline,
       // A hung primary's agent detected the problem when it began.
       t1Detected: missedDetection ? null : since(detectedAt),
       t2Acknowledged: decided,
@@ -284,7 +284,7 @@ function isRouted(context: TransitionContext, draft: DataStoreDraft): boolean {
 function mark(
   context: TransitionContext,
   draft: DataStoreDraft,
-  marks: Partial<Chronicle>,
+  marks: Partial<IncidentTimeline>,
   step: string,
 ): void {
   const incident = draft.incident;

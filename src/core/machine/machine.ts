@@ -28,6 +28,7 @@ import {
   setHeartbeat,
   setHolderState,
 } from "./accessors.ts";
+import { adaptTiming, measureLateness } from "./adaptive-timing.ts";
 import type { Command } from "./command.ts";
 import {
   type DataStoreDraft,
@@ -37,7 +38,6 @@ import {
   type TransitionContext,
 } from "./context.ts";
 import type { AgentEvent, WriteOutcome } from "./event.ts";
-import { adaptTiming, measureLateness } from "./fitting.ts";
 import { advanceFollower } from "./follower.ts";
 import { extendFencingDeadlines } from "./guards.ts";
 import { advanceHeartbeat, handleHeartbeatOutcome } from "./heartbeat.ts";

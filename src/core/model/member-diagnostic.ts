@@ -48,13 +48,13 @@ export const unfencedRolesKey = "unfenced-roles";
 /** The key of the diagnostic about an unresponsive gate, which cuts its member off from clients. */
 export const gateKey = "gate";
 
-export function lacksGate(
+export function hasUnresponsiveGate(
   member: { readonly remarks?: readonly MemberDiagnostic[] | undefined } | null | undefined,
 ): boolean {
   return member?.remarks?.some(({ key }) => key === gateKey) ?? false;
 }
 
-export function lacksGateText(member: string): string {
+export function unresponsiveGateText(member: string): string {
   return `the gate of ${member} does not answer`;
 }
 

@@ -20,7 +20,7 @@ export interface IncidentRecord {
   readonly to: MemberName;
   readonly writtenBy: RegionName;
   readonly impactAt: WallMs;
-  readonly chronicle: Chronicle;
+  readonly chronicle: IncidentTimeline;
   /** Why it was decided, after a failure also how the last lease ended: evidence for P8. */
   readonly because: string;
   readonly steps: readonly IncidentStep[];
@@ -38,7 +38,7 @@ export interface IncidentRecord {
 }
 
 /** Null: has not happened (yet). */
-export interface Chronicle {
+export interface IncidentTimeline {
   readonly t0Impact: SpanMs;
   readonly t1Detected: SpanMs | null;
   readonly t2Acknowledged: SpanMs | null;
@@ -57,7 +57,7 @@ export interface IncidentStep {
   readonly because: string;
 }
 
-export const emptyChronicle: Chronicle = {
+export const emptyTimeline: IncidentTimeline = {
   t0Impact: 0,
   t1Detected: null,
   t2Acknowledged: null,
@@ -70,7 +70,7 @@ export const emptyChronicle: Chronicle = {
 };
 
 /** TTD, TTA, the recovery time achieved: spans between marks; null where a mark is missing. */
-export function measured(chronicle: Chronicle): {
+export function measured(chronicle: IncidentTimeline): {
   readonly ttdMs: SpanMs | null;
   readonly ttaMs: SpanMs | null;
   readonly writableMs: SpanMs | null;

@@ -11,7 +11,7 @@ import { alertJson } from "../model/diagnostic-json.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { Epoch, RegionName } from "../model/id.ts";
 import { livenessOf, liveRegions, reportingRegions } from "../model/liveness.ts";
-import { hasError, lacksGateText } from "../model/member-diagnostic.ts";
+import { hasError, unresponsiveGateText } from "../model/member-diagnostic.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import type { OutlookView, RegionOutlook } from "../model/review/recent.ts";
 import type { SituationView, Todo } from "../model/situation.ts";
@@ -124,7 +124,7 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
 function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
   return dataStores.filter(
     ({ primary, takeover, durable, members, stalled }) =>
-      [diskFullText, lacksGateText].some((text) => stalled === text(primary?.member ?? "")) &&
+      [diskFullText, unresponsiveGateText].some((text) => stalled === text(primary?.member ?? "")) &&
       takeover?.needs === "nothing" &&
       durable.acknowledgements > 0 &&
       members

@@ -38,7 +38,7 @@ export class DnsServer {
   readonly #metrics: Metrics;
   #worker: Worker | null = null;
   #listening: Deferred<Address | null> = deferred();
-  #listensAt: Address | null = null;
+  #boundAddress: Address | null = null;
   #hasListened = false;
   #table: RoutingTable | null = null;
   #restart: NodeJS.Timeout | null = null;
@@ -92,7 +92,7 @@ export class DnsServer {
   }
 
   #start(): void {
-    const listen = this.#listensAt ?? this.#options.listen;
+    const listen = this.#boundAddress ?? this.#options.listen;
     const worker = new Worker(programFile("src/edge/dns/dns-thread.ts"), {
       workerData: { ...this.#options, listen } satisfies DnsThreadOptions,
     });
@@ -114,7 +114,7 @@ export class DnsServer {
   #onMessage(message: FromDnsThread): void {
     switch (message.kind) {
       case "listening":
-        this.#listensAt = message.at;
+        this.#boundAddress = message.at;
         this.#hasListened = true;
         this.#listening.resolve(message.at);
         return;

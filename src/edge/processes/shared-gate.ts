@@ -39,7 +39,7 @@ const prepareTimeoutMs: SpanMs = 8000;
 
 export class SharedGate implements GateControl {
   readonly config: GateConfig;
-  listensAt: Address | null = null;
+  boundAddress: Address | null = null;
   onLogin: GateControl["onLogin"] = null;
   /** A gate without a listener or sessions. It gets the same orders as the workers' gates, and so mirrors their state. */
   readonly #mirror: MemberGate;
@@ -66,7 +66,7 @@ export class SharedGate implements GateControl {
     const testServer = createServer((client) => client.destroy());
     const address = await listen(testServer, this.config.listen, `the gate of ${this.config.member}`);
     await new Promise((resolve) => testServer.close(resolve));
-    this.listensAt = address;
+    this.boundAddress = address;
     this.#hasPort.resolve();
     await Promise.all(this.#workers().map((worker) => this.openIn(worker)));
     return address;
@@ -74,8 +74,8 @@ export class SharedGate implements GateControl {
 
   /** Opens the gate in a worker, with the current orders (SHAREDGATE-2). */
   async openIn(worker: WorkerProcess): Promise<void> {
-    if (this.listensAt === null) return;
-    const config = { ...this.config, listen: this.listensAt };
+    if (this.boundAddress === null) return;
+    const config = { ...this.config, listen: this.boundAddress };
     worker.send({ kind: "gate-add", config, orders: this.#mirror.orders });
     await worker.callGate({ member: config.member, method: "listen", args: [] }, prepareTimeoutMs);
   }
@@ -135,8 +135,8 @@ export class SharedGate implements GateControl {
   }
 
   async close(): Promise<void> {
-    const wasOpen = this.listensAt !== null;
-    this.listensAt = null;
+    const wasOpen = this.boundAddress !== null;
+    this.boundAddress = null;
     await this.#mirror.close();
     if (wasOpen) await this.#callAndConfirm("close", []);
   }

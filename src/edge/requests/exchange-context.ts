@@ -56,7 +56,7 @@ export interface ExchangeScope {
 
 /** Whether the request may be served from the cache or hedged: it is safe, and neither a WebSocket upgrade nor a gRPC call. */
 export function isPlainRead({ safe, upstream }: ExchangeRequest): boolean {
-  return safe && !upstream.webSocketKey && !upstream.isCall;
+  return safe && !upstream.webSocketKey && !upstream.isGrpc;
 }
 
 /** Whether the body is a stream, which can be read, and so sent, only once. */

@@ -108,7 +108,7 @@ export class HttpProxy implements RequestHandler {
     const idempotent = kind !== "write" || isIdempotent(method, head.hasIdempotencyKey);
     const bodyLength = head.contentLength;
     const httpRequest = { method, path, headers, body, bodyLength, isAtMostOnce: !idempotent, webSocketKey };
-    const upstream = call === null ? httpRequest : { ...httpRequest, isCall: true, call: call.body };
+    const upstream = call === null ? httpRequest : { ...httpRequest, isGrpc: true, call: call.body };
     const client = this.listener.networks.clientOf(responder.peer, head.forwardedFor);
     const request = { upstream, host: head.host, requestId, safe, idempotent, client, call, record, span };
     new Exchange(this.#context, backend, request, responder).proceed();

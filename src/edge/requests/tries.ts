@@ -194,7 +194,7 @@ export class Tries {
       return hasTimedOut ? attempt.timeoutOutcome : Math.min(tryTimeoutMs - current.elapsedMs, leftMs);
     if (current.isWrite && !hasTimedOut) context.primaries.suspect(dataStores);
     // A gRPC stream may wait for its first message without any limit.
-    if (current.request.isCall) current.watchLiveness(() => livenessTimeoutMs(this.#scope));
+    if (current.request.isGrpc) current.watchLiveness(() => livenessTimeoutMs(this.#scope));
     const decision = current.checkProgress({
       mayRetry: this.#mayRetry,
       failover: this.#failoverOf(current),

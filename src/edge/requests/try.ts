@@ -175,7 +175,7 @@ export class Try extends Attempt {
     const { target, isWaitingForClient } = this;
     // A server stream may begin at any time, so only the deadline of a call limits it, unless the service sets a limit.
     const serviceRules = this.#backend.rulesSince(this.since);
-    const rules = this.request.isCall
+    const rules = this.request.isGrpc
       ? { answerTimeoutMs: Number.POSITIVE_INFINITY, ...serviceRules }
       : serviceRules;
     const now = monotonicNow();

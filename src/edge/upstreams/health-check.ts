@@ -55,7 +55,7 @@ export class HealthCheck {
     const target = { region: this.#region, pool: this.#pool };
     const request = healthRequestOf(this.#address, path);
     return new Promise((resolve) => {
-      const listener = request.isCall
+      const listener = request.isGrpc
         ? grpcListenerOf(this.#address.healthService ?? "", timeoutMs, resolve)
         : listenerOf(resolve);
       new Attempt(target, request, timeoutMs, listener).start();

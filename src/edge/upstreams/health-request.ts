@@ -9,5 +9,5 @@ export function healthRequestOf(address: UpstreamAddress, path: string): Upstrea
   if (address.protocol !== "grpc") return { method: "GET", path, headers, body: null, bodyLength: null };
   headers.push("content-type", "application/grpc");
   const body = healthRequest(address.healthService ?? "");
-  return { method: "POST", path: healthMethod, headers, body, bodyLength: null, isCall: true };
+  return { method: "POST", path: healthMethod, headers, body, bodyLength: null, isGrpc: true };
 }

@@ -111,13 +111,13 @@ export class Http2Request implements UpstreamChannel {
   #open(): ClientHttp2Stream | null {
     const { method, path, headers, body, bodyLength, call } = this.#request;
     const isBodyPending = call ? call.completeAt === null : body !== null && !Buffer.isBuffer(body);
-    const length = Buffer.isBuffer(body) && !this.#request.isCall ? body.length : bodyLength;
+    const length = Buffer.isBuffer(body) && !this.#request.isGrpc ? body.length : bodyLength;
     if (isBodyPending) this.#reset = new AbortController();
     const fields = {
       ":method": method,
       ":path": path,
       ":authority": valuesOf(headers, "host")[0],
-      ...fieldsOf(without(headers, "host"), this.#request.isCall),
+      ...fieldsOf(without(headers, "host"), this.#request.isGrpc),
       ...(length !== null && { "content-length": length }),
       // Some gRPC servers refuse calls without it.
       te: "trailers",
@@ -152,7 +152,7 @@ export class Http2Request implements UpstreamChannel {
       return;
     }
     this.#connection.onResponse(true);
-    this.#head = this.#request.isCall ? callHeadOf(parsed, isLast) : parsed;
+    this.#head = this.#request.isGrpc ? callHeadOf(parsed, isLast) : parsed;
     this.#receiver?.head(this.#head);
     if (isLast) this.#finish();
   }
@@ -162,7 +162,7 @@ export class Http2Request implements UpstreamChannel {
     if (this.#head === null) return false;
     if (this.#trailers !== undefined) return true;
     // HTTP2-5
-    if (rstCode || (this.#request.isCall && this.#head.status === 200)) return false;
+    if (rstCode || (this.#request.isGrpc && this.#head.status === 200)) return false;
     return (this.#head.contentLength ?? 0) <= this.#receivedBytes || this.#request.method === "HEAD";
   }
 

@@ -46,7 +46,7 @@ export interface UpstreamRequest {
   /** The `Sec-WebSocket-Key` of an upgrade request, which `headers` contain too. */
   readonly webSocketKey?: string | null;
   /** Whether the request is a gRPC call. */
-  readonly isCall?: boolean;
+  readonly isGrpc?: boolean;
   /** The messages of a client's gRPC call; `body` is null then. */
   readonly call?: CallBody;
 }

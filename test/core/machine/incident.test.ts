@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { advanceIncident, openIncident } from "../../../src/core/machine/incident.ts";
-import { emptyChronicle } from "../../../src/core/review/incident.ts";
+import { emptyTimeline } from "../../../src/core/review/incident.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 
 /** West is primary until 10 s, and claims again at 23 s. Its agent started at `startedAt`. */
@@ -34,7 +34,7 @@ function detectedBy(startedAt: number) {
 
 test("a new primary does not count as writable while its only standby has confirmed no position", () => {
   const writableWith = (more: object) => {
-    const record = { epoch: 2, status: "running", chronicle: emptyChronicle, steps: [] };
+    const record = { epoch: 2, status: "running", chronicle: emptyTimeline, steps: [] };
     const draft = {
       incident: { record, pending: null, startedAt: 0 },
       tenure: { epoch: 2, configured: { acknowledgements: 1, standbys: [{ member: "pg-east" }] } },

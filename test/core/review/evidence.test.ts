@@ -5,13 +5,13 @@ import type { AuditEntry } from "../../../src/core/model/access/audit.ts";
 import type { ReviewRecord } from "../../../src/core/model/review/review.ts";
 import { articles } from "../../../src/core/review/articles.ts";
 import { evidenceIn, evidenceOf, keepsEvidence } from "../../../src/core/review/evidence.ts";
-import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
+import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/incident.ts";
 
 const march = Date.parse("2026-03-10T09:00:00Z");
 const incident = (kind: IncidentRecord["kind"], epoch: number, impactAt: number): IncidentRecord => ({
   ...{ schema: 1, id: `orders-db-${epoch}`, kind, dataStore: "orders-db", epochBefore: epoch - 1, epoch },
   ...{ from: "pg-west", to: "pg-central", writtenBy: "central", impactAt, because: "the lease has expired" },
-  chronicle: { ...emptyChronicle, t1Detected: 900, t5Writable: 2300, t8Mitigated: 4000 },
+  chronicle: { ...emptyTimeline, t1Detected: 900, t5Writable: 2300, t8Mitigated: 4000 },
   ...{ steps: [{ at: 950, name: "claim", outcome: "succeeded", because: "" }], status: "declared" },
   redundancy: 1,
 });

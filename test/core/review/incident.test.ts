@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";
 import {
-  emptyChronicle,
+  emptyTimeline,
   type IncidentRecord,
   isSilence,
   measured,
@@ -12,13 +12,13 @@ import {
 } from "../../../src/core/review/incident.ts";
 
 test("a span between marks is null until both are reached", () => {
-  assert.deepEqual(measured(emptyChronicle), {
+  assert.deepEqual(measured(emptyTimeline), {
     ttdMs: null,
     ttaMs: null,
     writableMs: null,
     recoveryMs: null,
   });
-  assert.deepEqual(measured({ ...emptyChronicle, t0Impact: 0, t1Detected: 900 }), {
+  assert.deepEqual(measured({ ...emptyTimeline, t0Impact: 0, t1Detected: 900 }), {
     ttdMs: 900,
     ttaMs: null,
     writableMs: null,
@@ -28,7 +28,7 @@ test("a span between marks is null until both are reached", () => {
 
 test("recovery counts from the impact, not from its detection", () => {
   const chronicle = {
-    ...emptyChronicle,
+    ...emptyTimeline,
     t0Impact: 10,
     t1Detected: 900,
     t2Acknowledged: 950,
@@ -46,7 +46,7 @@ test("who leads again after everybody was down has not failed over", () => {
 });
 
 test("the loss of a region is told from a crash by the lease that had to end, however short a fitted one was", () => {
-  const after = (t1Detected: number) => ({ chronicle: { ...emptyChronicle, t1Detected } });
+  const after = (t1Detected: number) => ({ chronicle: { ...emptyTimeline, t1Detected } });
   const { balanced, fitted } = leaseProfiles;
   assert.deepEqual(
     [400, 1520, 5050].map((ms) => isSilence(after(ms), { profile: fitted })),
@@ -56,7 +56,7 @@ test("the loss of a region is told from a crash by the lease that had to end, ho
 });
 
 test("the time that a person took to approve is no part of how long a failover takes", () => {
-  const chronicle = { ...emptyChronicle, t1Detected: 5000, t2Acknowledged: 24_000, t5Writable: 24_500 };
+  const chronicle = { ...emptyTimeline, t1Detected: 5000, t2Acknowledged: 24_000, t5Writable: 24_500 };
   assert.equal(unaidedMs({ chronicle } as IncidentRecord), 24_500);
   assert.equal(unaidedMs({ chronicle, isApproved: true } as IncidentRecord), 5500);
 });

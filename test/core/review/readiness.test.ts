@@ -8,7 +8,7 @@ import type { DrillRecord } from "../../../src/core/model/review/drill.ts";
 import type { ReadinessView } from "../../../src/core/model/review/readiness.ts";
 import type { DataStoreView, MemberView, StatusView } from "../../../src/core/model/status.ts";
 import type { DemandRecord } from "../../../src/core/model/traffic/demand.ts";
-import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
+import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import { type ReadinessFacts, readinessOf } from "../../../src/core/review/readiness.ts";
 import { changesSince } from "../../../src/core/review/readiness-changes.ts";
 import { shapeWith } from "../../../src/sim/host-plans.ts";
@@ -51,7 +51,7 @@ function failover(daysAgo: number, detectedMs: number, writableMs: number): Inci
     ...{ schema: 1, id: `orders-${daysAgo}-${writableMs}`, kind: "failover", dataStore: storeName },
     ...{ epochBefore: 1, epoch: 2, from: "pg-west", to: "pg-central", writtenBy: "central" },
     impactAt: now - daysAgo * dayMs,
-    chronicle: { ...emptyChronicle, t1Detected: detectedMs, t5Writable: writableMs },
+    chronicle: { ...emptyTimeline, t1Detected: detectedMs, t5Writable: writableMs },
     ...{ because: "", steps: [], status: "declared", redundancy: 1 },
   };
 }

@@ -5,7 +5,7 @@ import type { AlertRecord } from "../../../src/core/model/notification.ts";
 import type { RequestRecord } from "../../../src/core/model/record.ts";
 import type { EvidenceRecord } from "../../../src/core/model/review/review.ts";
 import type { Run } from "../../../src/core/model/run.ts";
-import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
+import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import { changedReview, reviewMarkdown, reviewOf } from "../../../src/core/review/review.ts";
 
 const alarm: AlertRecord = {
@@ -75,7 +75,7 @@ test("a condition ends in the words that it began with", () => {
 
 test("an edge that followed later than the primary took writes is told, because its clients waited on", () => {
   const summaryWith = (t6Routed: number) => {
-    const chronicle = { ...emptyChronicle, t5Writable: 2000, t6Routed };
+    const chronicle = { ...emptyTimeline, t5Writable: 2000, t6Routed };
     const incident = { kind: "switchover", dataStore: "orders", impactAt: 9000, chronicle, steps: [] };
     return reviewOf({ ...facts, evidence: [], incidents: [incident as unknown as IncidentRecord] })?.summary;
   };
@@ -86,7 +86,7 @@ test("an edge that followed later than the primary took writes is told, because 
 test("a restore in place is told as one, with who ordered it before it began", () => {
   const restore: IncidentRecord = {
     ...{ schema: 1, id: "orders-2", kind: "switchover", dataStore: "orders", epochBefore: 1, epoch: 2 },
-    ...{ from: "pg-west", to: "pg-west", writtenBy: "west", impactAt: 9000, chronicle: emptyChronicle },
+    ...{ from: "pg-west", to: "pg-west", writtenBy: "west", impactAt: 9000, chronicle: emptyTimeline },
     ...{ because: "orders begins again with old data", steps: [], status: "declared", redundancy: 0 },
     ...{ request: "a", isRestore: true },
   };
@@ -115,7 +115,7 @@ test("a restore in place is told as one, with who ordered it before it began", (
 });
 
 test("a failover that waited for a person says for whom, and how long", () => {
-  const chronicle = { ...emptyChronicle, t1Detected: 900, t3Decided: 24_000, t5Writable: 24_700 };
+  const chronicle = { ...emptyTimeline, t1Detected: 900, t3Decided: 24_000, t5Writable: 24_700 };
   const failover: IncidentRecord = {
     ...{ schema: 1, id: "orders-2", kind: "failover", dataStore: "orders", epochBefore: 1, epoch: 2 },
     ...{
@@ -179,7 +179,7 @@ test("a plan that was carried out during it is in its story, also if it began be
   const failover: IncidentRecord = {
     ...{ schema: 1, id: "a", kind: "failover", dataStore: "orders", epochBefore: 1, epoch: 2, from: "pg-a" },
     ...{ to: "pg-b", writtenBy: "east", impactAt: 1000, because: "", status: "declared", redundancy: 1 },
-    ...{ chronicle: emptyChronicle, steps: [] },
+    ...{ chronicle: emptyTimeline, steps: [] },
   };
   const runs = [run, { ...run, by: "ben", now: "planned" as const }, { ...run, by: "eva", at: 3_600_000 }];
   const alone = reviewOf({ ...facts, evidence: [], id: "a", incidents: [failover], runs });
@@ -195,7 +195,7 @@ test("changes that repeat are counted, and steps that say nothing to a reader ar
   const restart = (id: string): IncidentRecord => ({
     ...{ schema: 1, id, kind: "failover", dataStore: "orders", epochBefore: 1, epoch: 2, from: "pg-a" },
     ...{ to: "pg-a", writtenBy: "east", impactAt: 9000, because: "", status: "declared", redundancy: 1 },
-    ...{ chronicle: { ...emptyChronicle, t5Writable: 700 }, steps: [step("promote"), step("set-quorum")] },
+    ...{ chronicle: { ...emptyTimeline, t5Writable: 700 }, steps: [step("promote"), step("set-quorum")] },
   });
   const review = reviewOf({ ...facts, evidence: [], id: "a", incidents: [restart("a"), restart("b")] });
   assert.deepEqual(review?.summary, [
@@ -215,7 +215,7 @@ test("test requests that fail again and again are one line", () => {
   const failover: IncidentRecord = {
     ...{ schema: 1, id: "a", kind: "failover", dataStore: "orders", epochBefore: 1, epoch: 2, from: "pg-a" },
     ...{ to: "pg-b", writtenBy: "east", impactAt: 9000, because: "", status: "declared", redundancy: 1 },
-    ...{ chronicle: emptyChronicle, steps: [step(1, "failed"), step(2, "failed"), step(3, "succeeded")] },
+    ...{ chronicle: emptyTimeline, steps: [step(1, "failed"), step(2, "failed"), step(3, "succeeded")] },
   };
   const review = reviewOf({ ...facts, evidence: [], id: "a", incidents: [failover] });
   assert.deepEqual(

@@ -6,7 +6,7 @@ import type { OutlookView } from "../../../src/core/model/review/recent.ts";
 import type { Run } from "../../../src/core/model/run.ts";
 import type { SituationView } from "../../../src/core/model/situation.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
-import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
+import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import {
   drillOfRun,
   isQuietHour,
@@ -107,7 +107,7 @@ test("each primary goes away and comes back to where it was, and the drill has t
     ended: { how: "done", at: now + 5000, because: "customers are served" },
   };
   const change = (impactAt: number, t5Writable: number) =>
-    ({ impactAt, chronicle: { ...emptyChronicle, t5Writable } }) as IncidentRecord;
+    ({ impactAt, chronicle: { ...emptyTimeline, t5Writable } }) as IncidentRecord;
   const incidents = [change(now + 100, 300), change(now + 2000, 450), change(now - 40 * day, 9000)];
   const drill = drillOfRun(run, incidents, { rtoMs: 5000, version: "0.3.0" });
   assert.deepEqual([drill.outcome, drill.recoveredMs, drill.failure], ["met", 450, "switchover"]);

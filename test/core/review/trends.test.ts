@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AlertRecord } from "../../../src/core/model/notification.ts";
 import type { DrillRecord } from "../../../src/core/model/review/drill.ts";
-import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
+import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import {
   changesDuring,
   describeBudget,
@@ -17,7 +17,7 @@ const monthOf = (at: number) => new Date(at).toISOString().slice(0, 7);
 const nothing: TrendFacts = { incidents: [], evidence: [], drills: [], availabilities: [], now, monthOf };
 
 function failover(impactAt: number, writableMs: number, kind: IncidentRecord["kind"] = "failover") {
-  const chronicle = { ...emptyChronicle, t1Detected: 900, t5Writable: writableMs };
+  const chronicle = { ...emptyTimeline, t1Detected: 900, t5Writable: writableMs };
   return { id: `orders-${impactAt}`, kind, impactAt, chronicle } as unknown as IncidentRecord;
 }
 

@@ -12,7 +12,7 @@ import type { RecentView } from "../../../src/core/model/review/recent.ts";
 import type { ReviewView } from "../../../src/core/model/review/review.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import type { RoutersView } from "../../../src/core/model/traffic/plane.ts";
-import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
+import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import { reviewMarkdown } from "../../../src/core/review/review.ts";
 import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
 import { told } from "../../console/told.ts";
@@ -152,7 +152,7 @@ const incident: IncidentRecord = {
     to: "pg-b",
     writtenBy: "west",
     impactAt: at,
-    chronicle: emptyChronicle,
+    chronicle: emptyTimeline,
     status: "declared",
     redundancy: 1,
   },

@@ -16,7 +16,7 @@ export interface PhysicalSlot {
   readonly isLogical: boolean;
   readonly isActive: boolean;
   /** The slot's `restart_lsn`; null if it retains no WAL. */
-  readonly keepsFrom: string | null;
+  readonly restartLsn: string | null;
 }
 
 export interface Slot extends PhysicalSlot {
@@ -109,8 +109,7 @@ export function planSlotCleanup(slots: readonly Slot[]): readonly SlotChange[] {
 const findPhysical = (slots: readonly Slot[], name: string): Slot | undefined =>
   slots.find((slot) => !slot.isLogical && slot.name === name);
 
-const retainsWalWhileInactive = ({ isActive, keepsFrom: restartLsn }: Slot): boolean =>
-  !isActive && restartLsn !== null;
+const retainsWalWhileInactive = ({ isActive, restartLsn }: Slot): boolean => !isActive && restartLsn !== null;
 
 export async function changeSlots(
   server: Pick<Server, "query">,

@@ -59,7 +59,7 @@ const slotsQuery: Prepared = {
     exists (select from pg_stat_wal_receiver where status = 'streaming') as follows,
     current_setting('wal_level') = 'logical' as "isLogical",
     (select json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical', 'isActive', active, 'pid', active_pid,
-        'keepsFrom', restart_lsn, 'status', wal_status, 'failover', to_jsonb(s) -> 'failover',
+        'restartLsn', restart_lsn, 'status', wal_status, 'failover', to_jsonb(s) -> 'failover',
         'synced', to_jsonb(s) -> 'synced') order by slot_name)
       from pg_replication_slots as s where not temporary) as slots`,
 };

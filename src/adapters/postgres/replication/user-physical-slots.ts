@@ -42,15 +42,15 @@ export class UserPhysicalSlots {
       if (slot === undefined) await this.#change("create", name);
       else if (
         !slot.isActive &&
-        slot.keepsFrom !== null &&
-        (await this.#predatesCurrentTimeline(slot.keepsFrom))
+        slot.restartLsn !== null &&
+        (await this.#predatesCurrentTimeline(slot.restartLsn))
       )
         await this.#change("recreate", name);
     }
     for (const name of this.#published) {
       if (published.includes(name)) continue;
       this.#published.delete(name);
-      if (physical.some((one) => one.name === name && !one.isActive && one.keepsFrom === null))
+      if (physical.some((one) => one.name === name && !one.isActive && one.restartLsn === null))
         await this.#change("drop", name);
     }
   }

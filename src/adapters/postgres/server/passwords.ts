@@ -161,7 +161,7 @@ const sessionsQuery: Prepared = {
   text: `select pg_is_in_recovery() as standby,
     (select json_object_agg(role, sessions) from
       (select usename as role, count(*) as sessions from pg_stat_activity where usename is not null group by 1) as each) as sessions,
-    (select json_agg(rolname) from pg_authid where rolcanlogin and rolpassword is not null) as able`,
+    (select json_agg(rolname) from pg_authid where rolcanlogin and rolpassword is not null) as "loginRoles"`,
 };
 
 /** Shows operators which login the services use, while they move services from one login to the other. */
@@ -176,12 +176,12 @@ export async function inspectLogins(
     standby: boolean;
     sessions: Readonly<Record<string, number>> | null;
     /** The roles that can log in with a password. */
-    able: readonly string[] | null;
+    loginRoles: readonly string[] | null;
   }>(sessionsQuery, timeoutMs);
   const isPrimary = row?.standby === false;
   const sessionsOf = (role: string) => row?.sessions?.[role] ?? 0;
   const declared = (conf.store.roles ?? []).flatMap(({ name }) => [name, secondLoginOf(name)]);
-  const withLogin = declared.filter((role) => row?.able?.includes(role));
+  const withLogin = declared.filter((role) => row?.loginRoles?.includes(role));
   const roles = { roleSessions: Object.fromEntries(withLogin.map((role) => [role, sessionsOf(role)])) };
   if (appRole === null) return { isPrimary, isInForce, sessions: null, ...roles };
   const sessions = { app: sessionsOf(appRole), app_b: sessionsOf(secondLogin(appRole)) };

@@ -5,7 +5,7 @@ import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { hostOf } from "../../model/hosts.ts";
 import type { RegionName } from "../../model/id.ts";
 import { livenessOf } from "../../model/liveness.ts";
-import { lacksGate } from "../../model/member-diagnostic.ts";
+import { hasUnresponsiveGate } from "../../model/member-diagnostic.ts";
 import { describeNames } from "../../model/primitives/describe.ts";
 import type { RegionView, StatusView } from "../../model/status.ts";
 import { hostViews } from "../../model/status.ts";
@@ -38,7 +38,7 @@ export function regionConditions(view: StatusView): readonly Diagnostic[] {
       ),
     ...hostViews(view).flatMap(({ name, awaits = {} }) =>
       Object.entries(awaits).map(([process, fields]) =>
-        diagnostic("awaits-restart", process, "notice", describeAwaited(name, process, fields)),
+        diagnostic("awaits-restart", process, "notice", describePendingRestart(name, process, fields)),
       ),
     ),
     ...hostViews(view).flatMap((host) => ofPlanes(host, view)),
@@ -74,7 +74,7 @@ export function regionConditions(view: StatusView): readonly Diagnostic[] {
 /** An edge with a gate is missed sooner, as a remark on its member. */
 function ofPlanes({ name: region, silentPlanes = [] }: RegionView, view: StatusView): readonly Diagnostic[] {
   const members = view.dataStores.flatMap((store) => store.members.filter((one) => hostOf(one) === region));
-  return (members.some(lacksGate) ? [] : silentPlanes).map((name) =>
+  return (members.some(hasUnresponsiveGate) ? [] : silentPlanes).map((name) =>
     diagnostic(
       "plane-silent",
       name,
@@ -107,7 +107,11 @@ export function adviceOnSilent(agent = ""): string {
   return `check that its host${host && `, ${host},`} runs and reaches the other regions; on that host, run: systemctl status holdfast-agent`;
 }
 
-export function describeAwaited(region: RegionName, process: string, fields: readonly string[]): string {
+export function describePendingRestart(
+  region: RegionName,
+  process: string,
+  fields: readonly string[],
+): string {
   return `${process} applies its changed ${fields.join(", ")} at a restart: on the host of ${region} run "systemctl restart holdfast-edge"`;
 }
 

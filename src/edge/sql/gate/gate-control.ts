@@ -40,7 +40,7 @@ export interface GateCounts {
 export interface GateControl {
   readonly config: GateConfig;
   /** The gate's listen address, or null while it is not listening. */
-  readonly listensAt: Address | null;
+  readonly boundAddress: Address | null;
   readonly state: GateState & { readonly verdict: GateVerdict };
   /** Called with the epoch in which clients may now log in, or with null when they no longer may. */
   onLogin: ((epoch: Epoch | null) => void) | null;

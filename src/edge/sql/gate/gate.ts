@@ -58,7 +58,7 @@ export class MemberGate implements GateControl {
   readonly #removeGauges: () => void;
   #reportTimer: NodeJS.Timeout | null = null;
   #loginEpoch: Epoch | null = null;
-  #listensAt: Address | null = null;
+  #boundAddress: Address | null = null;
   onLogin: ((epoch: Epoch | null) => void) | null = null;
 
   /**
@@ -140,12 +140,12 @@ export class MemberGate implements GateControl {
     this.#reportTimer = setInterval(() => {
       for (const group of [this.writers, this.#readers]) group.reportIdle(reportsAtOnceMax);
     }, reportEveryMs).unref();
-    this.#listensAt = await listen(this.#server, this.config.listen, `the gate of ${this.config.member}`);
-    return this.#listensAt;
+    this.#boundAddress = await listen(this.#server, this.config.listen, `the gate of ${this.config.member}`);
+    return this.#boundAddress;
   }
 
-  get listensAt(): Address | null {
-    return this.#listensAt;
+  get boundAddress(): Address | null {
+    return this.#boundAddress;
   }
 
   sessions(): readonly SessionInfo[] {
@@ -229,7 +229,7 @@ export class MemberGate implements GateControl {
   close(): Promise<void> {
     if (this.#reportTimer) clearInterval(this.#reportTimer);
     this.#removeGauges();
-    this.#listensAt = null;
+    this.#boundAddress = null;
     return new Promise((resolve) => {
       if (this.#server.listening) this.#server.close(() => resolve());
       else resolve();

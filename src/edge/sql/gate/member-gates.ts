@@ -14,7 +14,7 @@ export function localGateAt(
   { host, port }: Address,
 ): MemberGate | undefined {
   const gate = [...gates.values()].find(
-    ({ listensAt }) => listensAt?.port === port && listensAt.host === host,
+    ({ boundAddress }) => boundAddress?.port === port && boundAddress.host === host,
   );
   return gate instanceof MemberGate ? gate : undefined;
 }

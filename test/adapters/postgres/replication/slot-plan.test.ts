@@ -16,7 +16,7 @@ const slot = (name: string, more: Partial<Slot> = {}): Slot => ({
   isLogical: false,
   isActive: false,
   pid: null,
-  keepsFrom: "0/1",
+  restartLsn: "0/1",
   status: "reserved",
   failover: null,
   synced: null,
@@ -41,11 +41,11 @@ test("SLOT-1, SLOT-4: a primary creates slots for its standbys, and recreates th
   assert.deepEqual(at(21_000, slots, idle), { changes: [], awaited: [near], idle });
   assert.deepEqual(at(61_001, slots, idle).changes, [`recreate ${far}`]);
   assert.deepEqual(at(2000, [slot(near), slot(far, { status: "lost" })]).changes, [`recreate ${far}`]);
-  assert.deepEqual(at(90_000, [slot(near), slot(far, { keepsFrom: null })], idle).changes, []);
+  assert.deepEqual(at(90_000, [slot(near), slot(far, { restartLsn: null })], idle).changes, []);
 });
 
 test("a standby's physical slots retain no WAL, and are dropped when there is no logical slot", () => {
-  assert.deepEqual(planStandbySlots([slot(near), slot(far, { keepsFrom: null })], others), [
+  assert.deepEqual(planStandbySlots([slot(near), slot(far, { restartLsn: null })], others), [
     { kind: "recreate", name: near },
   ]);
   assert.deepEqual(planSlotCleanup([slot(near), slot(far, { isActive: true }), slot("barman")]), [

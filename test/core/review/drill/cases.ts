@@ -3,7 +3,7 @@ import type { DrainView, StatusView } from "../../../../src/core/model/status.ts
 import type { DataStore } from "../../../../src/core/model/topology.ts";
 import type { DrillRefusal } from "../../../../src/core/review/drill-admission.ts";
 import type { CourseFacts } from "../../../../src/core/review/drill-course.ts";
-import { emptyChronicle, type IncidentRecord } from "../../../../src/core/review/incident.ts";
+import { emptyTimeline, type IncidentRecord } from "../../../../src/core/review/incident.ts";
 import {
   crash,
   errors,
@@ -78,7 +78,7 @@ export const admissions: Readonly<
 const failover = (t5Writable: number): IncidentRecord => ({
   ...{ schema: 1, id: "i", kind: "failover", dataStore: store.name, epochBefore: 3, epoch: 4 },
   ...{ from: "pg-west", to: "pg-central", writtenBy: "central", impactAt: 2000, because: "", steps: [] },
-  ...{ chronicle: { ...emptyChronicle, t5Writable }, status: "declared", redundancy: 1 },
+  ...{ chronicle: { ...emptyTimeline, t5Writable }, status: "declared", redundancy: 1 },
 });
 const crashed = { order: { ...crash, injectedAt: 2000 }, view: withStore({ epoch: 4 }) };
 const failing = { order: { ...errors, injectedAt: 2000 }, isInjector: true };
