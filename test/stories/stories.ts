@@ -194,7 +194,7 @@ export const stories: readonly Story[] = [
       { untilS: 40 },
     ),
     says: [
-      /the copy of pg-central is damaged/,
+      /the data of pg-central is damaged/,
       /epoch 2 is committed: pg-east/,
       /pg-central becomes a standby of pg-east \(epoch 2\), with a new copy/,
     ],

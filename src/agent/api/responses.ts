@@ -62,7 +62,7 @@ export const levelOrder = z.looseObject({
   level: wholeNumber,
   by: text,
   why: text,
-  at: millis.describe("time of the order, as Unix time"),
+  at: millis.describe("time of the request, as Unix time in milliseconds"),
   forMs: millis.describe("duration of the order; 0: until the next order"),
   ended: z.looseObject({ at: millis, because: text }).nullable(),
 });
@@ -79,7 +79,7 @@ export const drainOrder = z.looseObject({
   percent: wholeNumber.describe("drained share of the region's requests; 0: not drained"),
   by: text,
   why: text,
-  at: millis.describe("time of the order, as Unix time"),
+  at: millis.describe("time of the request, as Unix time in milliseconds"),
   forMs: millis.describe("duration of the drain; 0: until it is cancelled"),
   version: text
     .optional()

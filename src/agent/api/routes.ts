@@ -139,8 +139,8 @@ export const routes = {
     answers: {
       200: "a LevelRecord: the order, and those before it",
       422: "no such service, no such level, or an invalid body",
-      503: "the order could not be saved to the control store",
-      504: "the control store has not confirmed the order",
+      503: "the request could not be saved to the control store",
+      504: "the control store has not confirmed the write",
     },
   },
   drain: {
@@ -155,8 +155,8 @@ export const routes = {
       200: "a DrainRecord: the order, and those before it",
       409: "refused: the other regions lack the capacity, or the region is in maintenance",
       422: "no such region or service, or an invalid body",
-      503: "the order could not be saved to the control store",
-      504: "the control store has not confirmed the order",
+      503: "the request could not be saved to the control store",
+      504: "the control store has not confirmed the write",
     },
   },
   ...alertRoutes,

@@ -55,7 +55,7 @@ const beacon = z.object({
   /** The last beacon of the receiver that the sender heard, and how long ago. */
   heard: z.record(z.string(), z.object({ number: z.number(), boot: z.string(), agoMs: z.number() })),
   hears: z.record(z.string(), z.object({ lostPercent: z.number(), roundTripMs: z.number().nullable() })),
-  /** The agent stops in order, such as for an upgrade. */
+  /** The agent stops cleanly, such as for an upgrade. */
   stops: z.boolean().optional(),
 });
 type Beacon = z.infer<typeof beacon>;

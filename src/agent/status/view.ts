@@ -59,7 +59,7 @@ export function shownStatus(
     goneMs < now - (state.agents[name]?.seenAt ?? now) &&
     goneMs < (silence?.(name) ?? Number.POSITIVE_INFINITY);
   const unheard = votersOf(state.topology).filter(isUnheard);
-  // An agent that stops in order may be back soon, so it wakes nobody yet. But no promise counts on it.
+  // An agent that stops cleanly may be back soon, so it wakes nobody yet. But no promise counts on it.
   const gone = unheard.filter((name) => typeof silence?.(name) === "number");
   const silentStoreMembers = store.silentMembers?.() ?? [];
   const view = viewStatus(state, now, unheard, silentStoreMembers, isSettled, gone);
@@ -87,7 +87,7 @@ function goneAfterMs({ timing: { beatMs } }: AgentState): SpanMs {
   return Math.max(2500, 2.5 * beatMs);
 }
 
-/** `gone`: hosts on which no takeover counts, although the lease still waits for them. `vanished`: those that did not stop in order. */
+/** `gone`: hosts on which no takeover counts, although the lease still waits for them. `vanished`: those that did not shut down cleanly. */
 export function viewStatus(
   state: AgentState,
   now: InstantMs,

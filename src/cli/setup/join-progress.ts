@@ -99,7 +99,7 @@ function reportJoined(view: View, down: readonly string[]): void {
     printStep(
       "next",
       livenessOf(host) === "new"
-        ? `${host.name} must join too: run the command that was printed for it there`
+        ? `${host.name} must join too: on that host, run the "holdfast join" command that was printed for it`
         : `${host.name} has joined, but its agent is down: start it`,
     );
   if (view.dataStores.every(({ primary }) => primary !== null)) process.stdout.write(`\n${view.servedBy}\n`);

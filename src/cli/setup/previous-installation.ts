@@ -28,7 +28,7 @@ export function previousInstallationProblem(
   hostName: string,
   member: LocalEtcdMember | null,
 ): string {
-  const back = `or put ${configDir} of that installation back`;
+  const back = `or restore that installation's ${configDir}`;
   // Its etcd would go on with records, and other members, that the new secrets do not fit.
   if (member !== null && existsSync(join(stateDir, "etcd", "member")))
     return `${stateDir} has the control store of an earlier installation: move the directory away, ${back}`;

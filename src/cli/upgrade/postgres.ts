@@ -88,13 +88,17 @@ async function run(connection: Connection, dataStore: string, options: Options):
   }
   if (!record)
     return reportError(`no upgrade of ${dataStore} is recorded: start with --to <major> --check`, exit.usage);
-  const again = `"holdfast upgrade postgres ${dataStore}" follows the run, and --cancel stops it`;
+  const again = `run "holdfast upgrade postgres ${dataStore}" to see its progress, or add --cancel to stop it`;
   process.once("SIGINT", () => {
-    reportError(`\nthe agents continue: ${again}`, exit.interrupted);
+    reportError(`\nthe agents continue the upgrade: ${again}`, exit.interrupted);
     process.exit();
   });
   const result = await follow(record, read, options.json ? process.stderr : process.stdout);
-  if (!result) return reportError(`no agent reports the run any more: ${again}`, exit.unknown);
+  if (!result)
+    return reportError(
+      `no agent reports on the upgrade any more, so its outcome is unknown: ${again}`,
+      exit.unknown,
+    );
   if (options.json) process.stdout.write(`${JSON.stringify(result, null, 2)}\n`);
   if (result.failure !== "" && action !== "cancel")
     reportError(resultText(result), blockersOf(result).length > 0 ? exit.refused : exit.failed);

@@ -331,7 +331,7 @@ function whyDamaged(facts: ClaimFacts, name: MemberName): string {
     !reports.get(member)?.damaged && canBePromoted(facts, member);
   const hasIntact = trustedMembers(lease, facts.sealRevision, reports).some(isIntact);
   if (facts.approval?.allowDataLoss === true && !hasIntact) return "";
-  return `the copy of ${name} is damaged, so an undamaged one must take over; if there is none, accept the loss of writes: holdfast failover ${facts.dataStore.name} --allow-data-loss`;
+  return `the data of ${name} is damaged, so an undamaged member must take over; if there is none, accept the loss of writes: holdfast failover ${facts.dataStore.name} --allow-data-loss`;
 }
 
 /**

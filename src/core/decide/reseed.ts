@@ -29,11 +29,11 @@ export function decideReseed({ request, lease, dataStore, reports }: ReseedFacts
   if (!member) return refuse(`${name} has no member in ${request.toRegion ?? "a region that is not named"}`);
   if (member.name === lease.holder)
     return refuse(
-      `${member.name} is the primary: first move the primary to an undamaged copy with "holdfast switchover ${name}"`,
+      `${member.name} is the primary: first move the primary to an undamaged member with "holdfast switchover ${name}"`,
     );
   const report = reports.get(member.name);
   // Only corrupt data is discarded, so a reseed never destroys the last intact member.
-  if (!report?.damaged) return refuse(`Holdfast knows of no damage to the copy of ${member.name}`);
+  if (!report?.damaged) return refuse(`Holdfast knows of no damage to the data of ${member.name}`);
   // A streaming standby has nothing that the primary lacks. Any diverged WAL was saved when it rejoined.
   if (!report.streaming || report.epoch !== lease.epoch)
     return {
@@ -42,14 +42,14 @@ export function decideReseed({ request, lease, dataStore, reports }: ReseedFacts
     };
   if (reports.get(lease.holder)?.damaged)
     return refuse(
-      `the copy of the primary, ${lease.holder}, is damaged as well: first move the primary to an undamaged copy; if there is none, restore a backup`,
+      `the data of the primary, ${lease.holder}, is damaged as well: first move the primary to an undamaged member; if there is none, restore a backup`,
     );
   const isPublished = lease.durable.standbys.some((standby) => standby.member === member.name);
   // PROOF-1: a published standby may be the only standby with some acknowledged writes.
   if (!isPublished || dataStore.replication === "asynchronous") return { kind: "reseed" };
   return dataStore.strict
     ? refuse(
-        `commits wait for ${member.name}, and ${name} is strict: try again once another undamaged copy streams`,
+        `commits wait for ${member.name}, and ${name} is strict: try again once another undamaged standby streams`,
       )
     : { kind: "wait", because: "" };
 }

@@ -82,7 +82,7 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
       );
     else if (report?.damaged)
       refusals.push(
-        `the copy of ${member.name} is damaged; replace it first with "holdfast reseed ${dataStore.name} --region ${targetName(dataStore, member)}"`,
+        `the data of ${member.name} is damaged; replace it first with "holdfast reseed ${dataStore.name} --region ${targetName(dataStore, member)}"`,
       );
     else if (hasUnresponsiveGate(report))
       refusals.push(`${unresponsiveGateText(member.name)}; start the edge of its host first`);

@@ -43,7 +43,7 @@ export function handleInspection(
       context,
       "alarm",
       draft.dataStore.name,
-      `the copy of ${draft.member} is damaged: pages failed their checksum`,
+      `the data of ${draft.member} is damaged: pages failed their checksum`,
     );
   const blockedBy = latest.replay?.heldBy ?? "";
   if (blockedBy !== "" && blockedBy !== previous?.replay?.heldBy)
@@ -272,7 +272,7 @@ function applyOperation(
           nextRenewAt: context.at,
         });
       }
-      return giveUpLease(draft, `${draft.member} did not stop in order: ${because}`);
+      return giveUpLease(draft, `${draft.member} did not shut down cleanly: ${because}`);
     default:
       return op satisfies never;
   }

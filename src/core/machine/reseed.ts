@@ -62,6 +62,7 @@ export function completeReseed(
 ): void {
   const request = context.state.requests[id];
   if (!request) return;
-  const detail = outcome.kind === "succeeded" ? `the copy of ${draft.member} was replaced` : outcome.because;
+  const detail =
+    outcome.kind === "succeeded" ? `${draft.member} was replaced with a new clone` : outcome.because;
   writeRequest(context, request.record, request.revision, outcome.kind, detail);
 }

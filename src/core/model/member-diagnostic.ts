@@ -12,7 +12,7 @@ export interface MemberDiagnostic {
   readonly urgency: Urgency | null;
   /** Includes the advice. */
   readonly text: string;
-  /** Set if a switchover would lose the diagnostic's subject. */
+  /** Set if the diagnostic is about something that a change of primary would lose, such as a replication slot. */
   readonly isLostByChange?: true | undefined;
 }
 

@@ -97,7 +97,7 @@ export class SharedGate implements GateControl {
     return refusal;
   }
 
-  /** A worker gets this before the table, so confirming the table confirms this too (WORKER-1). */
+  /** Applies a routing table's epoch. A worker gets it before the table, so confirming the table confirms both (WORKER-1). */
   follow(epoch: Epoch, isChanging: boolean): void {
     this.#broadcast("follow", [epoch, isChanging]);
     this.#mirror.follow(epoch, isChanging);

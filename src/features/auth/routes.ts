@@ -189,8 +189,8 @@ export const authRoutes = {
       200: "done",
       409: "no such account or token, or an agent of a version that has no user accounts",
       422: "the body is not a valid change",
-      503: "the acknowledgement could not be saved to the control store",
-      504: "the control store has not confirmed the order",
+      503: "the change could not be saved to the control store",
+      504: "the control store has not confirmed the write",
     },
   },
   provider: {

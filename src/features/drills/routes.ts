@@ -44,7 +44,7 @@ export const faultResponse = z.looseObject({
   forMs: z.number(),
   by: z.string(),
   why: z.string(),
-  at: z.number().describe("time of the order, as Unix time"),
+  at: z.number().describe("time of the request, as Unix time in milliseconds"),
   injectedAt: z.number().nullable(),
   ended: z.looseObject({ at: z.number(), because: z.string() }).nullable(),
   result: z
@@ -78,8 +78,8 @@ export const faultRoutes = {
       200: "a FaultOrder",
       409: "refused: redundancy is missing, or another change is in progress",
       422: "no such data store, service or endpoint",
-      503: "the control store did not accept the order",
-      504: "the control store may have the order: send it again with the same id",
+      503: "the control store did not accept the write",
+      504: "the control store may have saved the request: send it again with the same id",
     },
   },
   stopFault: {
@@ -92,8 +92,8 @@ export const faultRoutes = {
     answers: {
       200: "a FaultOrder",
       409: "no drill is running",
-      503: "the control store did not accept the order",
-      504: "the control store may have the order",
+      503: "the control store did not accept the write",
+      504: "the control store may have saved the request",
     },
   },
 } as const;

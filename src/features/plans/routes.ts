@@ -196,7 +196,7 @@ export const planRoutes = {
       404: "no record has this id",
       409: "the step does not accept this decision",
       422: "the decision is invalid, or several steps are waiting",
-      504: "the control store has not confirmed the order",
+      504: "the control store has not confirmed the write",
     },
   },
 } as const;

@@ -93,8 +93,8 @@ export const rolloutRoutes = {
       200: "a TopologyView: its first region is about to apply it",
       409: "another topology is being rolled out or is in force, or a rule forbids the change",
       422: "the topology or the request body is not valid",
-      503: "the acknowledgement could not be saved to the control store",
-      504: "the control store has not confirmed the order",
+      503: "the change could not be saved to the control store",
+      504: "the control store has not confirmed the write",
     },
   },
 } as const;

@@ -112,7 +112,7 @@ export const secretsRoutes = {
       409: "another request has changed the secrets meanwhile, or an agent cannot take part",
       422: "no such secret, or an invalid body",
       503: "the change could not be saved to the control store, or the directory cannot be written",
-      504: "the control store has not confirmed the order",
+      504: "the control store has not confirmed the write",
     },
   },
   issueCertificate: {

@@ -223,7 +223,7 @@ test("CLAIM-1: a corrupt standby does not claim, but counts in an intact standby
       ["pg-central", { ...sealed(central, "c#1"), damaged }],
       ["pg-east", sealed(150, "e#1")],
     ]);
-  check({ reports: reports(150) }, /the copy of pg-central is damaged/);
+  check({ reports: reports(150) }, /the data of pg-central is damaged/);
   // The claim does not wait for an ineligible member.
   check({ reports: reports(150), member: "pg-east" }, "claim");
   check({ reports: reports(200), member: "pg-east" }, /1 of 2 copies could be compared/);
@@ -249,7 +249,7 @@ test("CLAIM-1: with accepted data loss, a corrupt standby claims if no intact on
     ["pg-central", central],
     ["pg-east", sealed(150, "e#1")],
   ]);
-  check({ reports, approval: accepted }, /the copy of pg-central is damaged/);
+  check({ reports, approval: accepted }, /the data of pg-central is damaged/);
   check({ reports, approval: accepted, silent: new Set(["east"]), now: later }, "claim");
 });
 

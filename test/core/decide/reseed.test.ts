@@ -59,7 +59,7 @@ test("a standby that does not stream must rejoin first, because it may have uniq
 });
 
 test("a standby without known corruption is not reseeded", () => {
-  check(/knows of no damage to the copy of pg-central/, { toRegion: "central" });
+  check(/knows of no damage to the data of pg-central/, { toRegion: "central" });
 });
 
 test("the primary is never reseeded, even if it is corrupt", () => {
@@ -68,7 +68,7 @@ test("the primary is never reseeded, even if it is corrupt", () => {
 });
 
 test("no standby is reseeded from a corrupt primary", () => {
-  check(/the copy of the primary, pg-west, is damaged as well/, {}, { "pg-west": { damaged } });
+  check(/the data of the primary, pg-west, is damaged as well/, {}, { "pg-west": { damaged } });
 });
 
 test("a request for another epoch, or for a region without a member, is refused", () => {

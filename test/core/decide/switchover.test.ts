@@ -104,7 +104,7 @@ test("for a target that is about to be ready, the change waits", () => {
 test("an unreachable, corrupt or ineligible target, or one in maintenance, is refused with the reason", () => {
   refuses(decide({ reports: new Map() }), /pg-east is out of reach, because the agent of east is silent/);
   const damaged = following("e#1", { damaged: { failures: 1, since: 0 } });
-  refuses(decide({ reports: new Map([["pg-east", damaged]]) }), /the copy of pg-east is damaged/);
+  refuses(decide({ reports: new Map([["pg-east", damaged]]) }), /the data of pg-east is damaged/);
   refuses(decide({ inMaintenance: new Set(["east"]) }), /holdfast maintenance east --end/);
   refuses(decide({ dataStore: { ...store, jurisdictions: ["there"] } }), /jurisdiction here, allowed: there/);
   refuses(

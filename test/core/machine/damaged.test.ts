@@ -267,7 +267,7 @@ test("corruption is logged once, also after a restart of the agent", () => {
   look();
   const alarms = said.filter((command) => command.kind === "note" && command.level === "alarm");
   assert.equal(alarms.length, 1);
-  assert.match(alarms[0]?.kind === "note" ? alarms[0].text : "", /the copy of pg-central is damaged/);
+  assert.match(alarms[0]?.kind === "note" ? alarms[0].text : "", /the data of pg-central is damaged/);
 });
 
 test("the primary's agent handles reseed requests only for its own region and for regions without a member", () => {

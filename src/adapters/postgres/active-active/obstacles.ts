@@ -44,9 +44,9 @@ export const hazardsOf = (table: string) =>
         join pg_proc f on f.oid = k.castfunc join pg_roles o on o.oid = f.proowner and not o.rolsuper`,
     ),
     obstacle(
-      "Holdfast needs the name of column %I for row versions",
+      "the column name %I is reserved for row versions",
       "a.attname",
-      `Leave it as jsonb. If it is a column of your own, rename it.`,
+      "If this is your own column, rename it. If Holdfast added it, it must remain a plain jsonb column.",
       `${columns(table)} where a.attname = '${stateColumn}' and (y.oid <> 'jsonb'::regtype or a.attgenerated <> '')`,
     ),
   ].join(" union all ");

@@ -274,7 +274,7 @@ async function awaitNear(server: Server, { from }: Handover, signal: AbortSignal
 }
 
 /**
- * Finds out from its WAL whether a primary has shut down in order. The record of the shutdown is the last that it writes, after all
+ * Finds out from its WAL whether a primary has shut down cleanly. The record of the shutdown is the last that it writes, after all
  * commits, and it waits until its standbys have received it.
  */
 const pageBytes = 8192;

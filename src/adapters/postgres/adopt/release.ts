@@ -96,7 +96,7 @@ export async function prepareRelease(member: Member, runAs?: string): Promise<vo
   await checkpointFormer(ours, findOsUser(runAs)).catch(() => undefined);
 }
 
-/** Shuts the server down in order, so that no recovery is needed. */
+/** Shuts the server down cleanly, so that no recovery is needed. */
 async function endOurs(dataDir: string): Promise<void> {
   const place = treePathsOf(dataDir);
   const postmaster = findTree(place).find((each) => each.isPostmaster);

@@ -156,7 +156,7 @@ export class ScratchServer implements AsyncDisposable {
     }
   }
 
-  /** Shuts down in order, so that every page is on disk. */
+  /** Shuts down cleanly, so that every page is on disk. */
   async stop(signal: AbortSignal): Promise<void> {
     const postmaster = findPostmaster(this.#place.dataDir);
     if (postmaster === null) return;

@@ -112,7 +112,7 @@ export function describePendingRestart(
   process: string,
   fields: readonly string[],
 ): string {
-  return `${process} applies its changed ${fields.join(", ")} at a restart: on the host of ${region} run "systemctl restart holdfast-edge"`;
+  return `${process} needs a restart to apply the change to ${fields.join(", ")}: on the host of ${region} run "systemctl restart holdfast-edge"`;
 }
 
 export function controlPlaneConditions(view: StatusView): readonly Diagnostic[] {

@@ -152,6 +152,7 @@ export class MemberGate implements GateControl {
     return [...this.writers.summaries, ...this.#readers.summaries];
   }
 
+  /** Applies the epoch of a new routing table. `isChanging`: a change of primary is in progress. */
   follow(epoch: Epoch, isChanging: boolean): void {
     this.writers.observeEpoch(epoch);
     // This shortens the pause of the coming switchover.
@@ -171,6 +172,7 @@ export class MemberGate implements GateControl {
     return this.writers.cancel(request) ?? this.#readers.cancel(request);
   }
 
+  /** Applies an update from the same gate in another worker. */
   learn(update: GateUpdate): void {
     if (update.kind === "edge-heard") this.#edgeLiveness.recordLocally(update.region);
     else for (const group of [this.writers, this.#readers]) group.catalogOf(update.database).invalidate();
