@@ -346,8 +346,8 @@ export const mutants: readonly Mutant[] = [
     name: "a copy need not be sealed",
     trap: 0,
     file: "decide/proof.ts",
-    find: "if (!isSealedAt(report, sealRevision)) return;",
-    replace: "if (!sealRevision) return;",
+    find: "if (!isSealedAt(report, sealRevision)) return;\n    if (report.seal.position < flushed) return;",
+    replace: "if (report.position < flushed) return;",
     also: [
       {
         file: "decide/proof.ts",
@@ -651,6 +651,7 @@ export const mutants: readonly Mutant[] = [
     file: "machine/observations.ts",
     find: "const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(context, region);",
     replace: "const fresh = agent !== undefined && isAlive(context, region);",
+    plan: "verdict1-old-record.json",
     also: [
       {
         file: "machine/observations.ts",
