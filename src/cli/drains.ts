@@ -70,7 +70,7 @@ export function describeDrain(drain: DrainView): string {
 export function describeRemaining(staying: readonly string[]): string {
   if (staying.length === 0) return "";
   const [verb, them] = staying.length === 1 ? ["stays", "it"] : ["stay", "them"];
-  return `; ${firstOf(staying)} ${verb} there whenever no other region can or may serve ${them}`;
+  return `; ${firstOf(staying)} ${verb} in the drained region whenever no other region can or may serve ${them}`;
 }
 
 export function describeDrainEnd(forMs: number, undo: string): string {

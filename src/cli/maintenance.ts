@@ -66,11 +66,11 @@ export async function beginMaintenance(asked: Maintenance): Promise<void> {
     if (step.act.kind === "switchover") {
       print(`handing over ${step.act.dataStore}`);
       const failure = await finish(step);
-      const because = `${failure}; ${region} stays drained: fix it, and run the same command again`;
+      const because = `${failure}; ${region} stays drained: fix the cause, and run the same command again`;
       if (failure !== "") fail(because, exit.refused);
     } else {
       const late = await finish(step);
-      const because = `the drain of ${region} is ordered, but ${late}; then run the same command again`;
+      const because = `the drain of ${region} was requested, but ${late}; then run the same command again`;
       if (late !== "") fail(because, exit.unknown);
       drainedAt = performance.now();
       if (!servesNobody) print(`${region} gets no new requests`);
@@ -183,7 +183,7 @@ async function startPlan(asked: Maintenance, view: StatusView, request: Maintena
       const { requests = [] } = (await orNotYet(connection.ask((client) => client.status()))) ?? {};
       tell(requests.find(({ kind, status }) => kind === act.kind && status === "pending")?.detail);
     }
-    return `its plan is still running: see "holdfast plan runs ${run.id}"`;
+    return `the maintenance plan is still running: see "holdfast plan runs ${run.id}"`;
   };
 }
 

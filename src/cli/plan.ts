@@ -104,12 +104,13 @@ function etcdWork(before: Topology, after: Topology): readonly HandWork[] {
     ...membersOnlyIn(after, before).map(({ name }) => ({
       region: name,
       command: "holdfast join",
-      because: 'starts its member of etcd, if "holdfast init" has set that up',
+      because: 'starts the etcd member of this host, if "holdfast init" has set up etcd',
     })),
     ...membersOnlyIn(before, after).map(({ name }) => ({
       region: name,
       command: "systemctl disable --now holdfast-etcd",
-      because: "its member leaves etcd; also move /etc/holdfast/etcd and /var/lib/holdfast/etcd away",
+      because:
+        "the etcd member of this host leaves the cluster; also move /etc/holdfast/etcd and /var/lib/holdfast/etcd away",
     })),
   ];
 }
@@ -136,7 +137,7 @@ function handWork({ region, process, act, name }: ProcessChange, status: StatusV
   );
   const first =
     process === "fencer" && act !== "start" && moves.length > 0
-      ? `; ${moves.join(" and ")} first, since this stops its primary`
+      ? `; run ${moves.join(" and ")} first, since this stops the primary on that host`
       : "";
   const what = name ?? `the ${process} of ${region}`;
   const because = {

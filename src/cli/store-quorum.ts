@@ -51,5 +51,5 @@ export async function storeQuorumProblem(
   const others = outside(scope, ...scopesInMaintenance(view));
   const answers = others.length === 0 ? [] : await queryEtcdEndpoints(others, secretsDir, timeoutMs);
   const [alive, needed] = [answers.filter((answer) => answer !== null).length, majorityOf(endpoints)];
-  return needed <= alive ? "" : `${alive} members of etcd would be alive, and it needs ${needed}`;
+  return needed <= alive ? "" : `${alive} members of etcd would be alive, and its quorum is ${needed}`;
 }

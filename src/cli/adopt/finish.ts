@@ -89,7 +89,7 @@ async function findObstacles(
     ?.members.find((one) => one.name === member.name);
   if (seen && !seen.streaming && !options.oldIsGone)
     found.push({
-      what: `${member.name} does not follow ${addressesOf(handover.from)} now: ${seen.adoption ?? seen.state}`,
+      what: `${member.name} does not replicate from ${addressesOf(handover.from)} now: ${seen.adoption ?? seen.state}`,
       command: "holdfast status",
     });
   if (stopOf(options) === "agent") found.push(...(await findHandoverObstacles(handover)));
@@ -116,7 +116,7 @@ async function awaitWrites(
       return reportError(handover.problem, exit.failed);
     if (handover === null || handover.phase === "following" || handover.phase === "cancelled")
       return reportError(
-        `the order was cancelled by another command, and ${where} is still the primary`,
+        `the handover was cancelled by another command, and ${where} is still the primary`,
         exit.refused,
       );
     if (handover.phase === "fenced" && options.stopCommand !== undefined && !hasStopped) {
@@ -154,7 +154,7 @@ async function awaitWrites(
 function keepEnded({ from, manager }: Handover, { oldIsGone }: FromOptions): readonly string[] {
   if (manager !== "")
     return [
-      `${manager} would promote a server there again: disable it on all its hosts, and do not end its maintenance mode before that`,
+      `${manager} would promote a server of the old cluster again: disable it on all its hosts, and do not end its maintenance mode before that`,
     ];
   if (!oldIsGone) return [];
   return [

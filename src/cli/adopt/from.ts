@@ -64,7 +64,7 @@ async function begin(place: AdoptTarget, options: FromOptions, others: readonly 
   const unwatched = await beginCopy(member, looked);
   if (unwatched !== "" && !options.json)
     process.stderr.write(
-      `after the handover, "holdfast status" could not tell whether ${where} accepts writes again: let the role ${watchRoleOf(member.name)} log in to the database postgres there (${unwatched})\n`,
+      `after the handover, "holdfast status" will be unable to detect whether ${where} accepts writes again: let the role ${watchRoleOf(member.name)} log in to the database postgres on that server (${unwatched})\n`,
     );
   if (!options.wait)
     return printResult(
@@ -88,11 +88,11 @@ async function awaitCopy({ topology, store, member }: AdoptTarget, where: string
       return printResult(
         options,
         { phase: "following", lagBytes: seen.lagBytes },
-        `${member.name} follows ${where}, which is still the primary; "holdfast adopt ${store.name} --finish" switches over to Holdfast`,
+        `${member.name} replicates from ${where}, which is still the primary; "holdfast adopt ${store.name} --finish" switches over to Holdfast`,
       );
     if (until < performance.now())
       return reportError(
-        `${member.name} does not follow ${where} yet; its agent keeps trying, and "holdfast status" shows the progress`,
+        `${member.name} does not replicate from ${where} yet; its agent keeps trying, and "holdfast status" shows the progress`,
         exit.unreachable,
       );
     if (sayAt < performance.now() && !options.json) {
@@ -129,6 +129,6 @@ async function cancel({ store, member }: AdoptTarget, options: FromOptions): Pro
   printResult(
     options,
     { phase: "cancelled" },
-    `${member.name} no longer follows ${where}, which is still the primary; remove ${store.name} from holdfast.yaml, and ${member.dataDir} when you no longer need the copy`,
+    `${member.name} no longer replicates from ${where}, which is still the primary; remove ${store.name} from holdfast.yaml, and ${member.dataDir} when you no longer need the standby's data`,
   );
 }

@@ -58,7 +58,10 @@ export function copyReportLines(
         "now",
         `on ${where}: role holdfast, without a password; a replication slot for each standby, and an unprivileged role of the same name`,
       ),
-      row("later", `"holdfast adopt ${store.name} --finish" stops it; from then on it refuses writes`),
+      row(
+        "later",
+        `"holdfast adopt ${store.name} --finish" stops the old primary; from then on it refuses writes`,
+      ),
     ]),
     "",
     paint("bold", "to know"),

@@ -44,7 +44,7 @@ export function register(program: Command): void {
     .addOption(
       new Option(
         "--from <url>",
-        "copy a primary on another host, such as postgres://postgres@10.1.0.7:5432, which is still the primary. The user must be a superuser. A password can be in PGPASSWORD. With several hosts (postgres://postgres@10.9.0.1,10.9.0.2/) Holdfast uses the one that accepts writes. Parameters: sslmode, sslrootcert, sslcert, sslkey, as in libpq",
+        "replicate from a primary on another host, such as postgres://postgres@10.1.0.7:5432, which stays the primary until --finish. The user must be a superuser. A password can be in PGPASSWORD. With several hosts (postgres://postgres@10.9.0.1,10.9.0.2/) Holdfast uses the one that accepts writes. Parameters: sslmode, sslrootcert, sslcert, sslkey, as in libpq",
       )
         .argParser(readFrom)
         .conflicts(["dataDir", "superuser", "finish"]),
@@ -68,12 +68,12 @@ export function register(program: Command): void {
     .addOption(
       new Option(
         "--cancel",
-        "stop copying that primary, and remove Holdfast's slot and role there; the standby's data stays on disk. After the handover: stop monitoring the old primary",
+        "stop replicating from the primary that was named with --from, and remove Holdfast's slot and role from it; the standby's data stays on disk. After the handover: stop monitoring the old primary",
       ).conflicts(["dataDir", "from"]),
     )
     .option(
       "--member <name>",
-      "member that the cluster becomes; default: the one that copies a primary on this host, else the first promotable one",
+      "member that the cluster becomes; default: the one on this host that replicates from an external primary, else the first promotable one",
     )
     .option(
       "--superuser <name>",
@@ -115,7 +115,7 @@ async function run(name: string, options: Options): Promise<void> {
   const adoption = adoptionOf(member);
   const phase = adoption?.phase;
   if (phase === "adopted" || phase === "taken") {
-    if (options.dryRun) return printResult(options, { phase }, `${member.name} is already taken over`);
+    if (options.dryRun) return printResult(options, { phase }, `${member.name} is already adopted`);
     return await follow(topology, store, member, options);
   }
   const found = await inspectCluster({
@@ -205,7 +205,8 @@ async function follow(topology: Topology, store: DataStore, member: Member, opti
       sayAt = performance.now() + sayEveryMs;
       const view = await statusOf(topology, options.tokenFile);
       const holding = view?.dataStores.find((one) => one.name === store.name)?.holding;
-      const text = view === null ? "waiting for an agent: start them in every region" : `waiting: ${holding}`;
+      const text =
+        view === null ? "waiting for an agent: start the agents of all regions" : `waiting: ${holding}`;
       if (holding !== "" && !options.json) tell(text);
     }
     await sleep(lookEveryMs);

@@ -52,14 +52,17 @@ export function register(program: Command): void {
     )
     .option(
       "--confirm-within <duration>",
-      "roll back unless confirmed within this time after the last region has it (default: 10m on a terminal, else no confirmation)",
+      "roll back unless confirmed within this time after the last region has applied the topology (default: 10m on a terminal, else no confirmation)",
       parseSpan,
     )
     .option("--confirm", "confirm the topology that is being rolled out")
     .option("--take-back", "roll back the topology that is being rolled out")
     .addOption(reasonOption("reason, recorded with the topology"))
     .option("--no-wait", "do not wait until all regions run the new topology")
-    .option("--json", "print the outcome as JSON, always one object; with --dry-run the plan. It never asks")
+    .option(
+      "--json",
+      "print the outcome as JSON, always one object; with --dry-run the plan. The command then asks no questions",
+    )
     .action(async (file: string | undefined, options: Options) => {
       if (options.confirm && options.takeBack)
         return reportError("give either --confirm or --take-back", exit.usage);
@@ -105,7 +108,7 @@ async function apply(file: string, options: Options): Promise<void> {
   const before = compileFor(file, running.text);
   if (typeof before === "string")
     return reportError(
-      `the topology that ${running.region} runs cannot be read here: ${before}`,
+      `the topology that ${running.region} runs cannot be read on this host: ${before}`,
       exit.invalid,
     );
   const tried = await connection.askEach((client) => lacksOf(client, dataIn(loaded.text)));

@@ -132,7 +132,7 @@ async function verify(options: ConnectOptions): Promise<void> {
           ? own.map(({ because }) => `${paint("red", "✗")} ${region}: ${because}\n`).join("")
           : lacks
             ? `${paint("yellow", "?")} ${region}: ${entries} entries, unchanged, but it ${lacks.because}: is its agent cut off?\n`
-            : `${paint("green", "✓")} ${region}: ${entries} entries, whole\n`,
+            : `${paint("green", "✓")} ${region}: ${entries} entries, intact\n`,
       );
     }
     for (const { region, because } of silent)

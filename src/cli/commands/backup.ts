@@ -290,11 +290,11 @@ async function keepsBackups(topology: Topology, policy: BackupPolicy): Promise<b
 
 /** This host cannot know them. */
 function keptElsewhere(policy: BackupPolicy): Verdict {
-  const fits = `the host of ${hostOf(policy)}, which keeps them`;
+  const fits = `the host of ${hostOf(policy)}, which stores the backups`;
   return {
     fit: "warning",
     fits,
-    advice: `run this command on the host of ${hostOf(policy)}, which keeps them`,
+    advice: `run this command on the host of ${hostOf(policy)}, which stores the backups`,
   };
 }
 

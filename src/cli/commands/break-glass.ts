@@ -44,9 +44,9 @@ export function register(program: Command): void {
       }
       saveEmergency(connection.login, { token, until });
       // It is saved in the folder of root then.
-      const how = process.env.SUDO_USER ? " Run them with sudo too." : "";
+      const how = process.env.SUDO_USER ? " Run those commands with sudo too." : "";
       process.stdout.write(
-        `for ${formatDuration(options.for)} (until ${new Date(until).toISOString()}) your commands have admin rights, and need no confirmation by a second user.${how} All users see that in "holdfast status". When you are done: holdfast auth break-glass --end\n`,
+        `for ${formatDuration(options.for)} (until ${new Date(until).toISOString()}) your commands have admin rights, and need no confirmation by a second user.${how} All users see this emergency access in "holdfast status". When you are done: holdfast auth break-glass --end\n`,
       );
     });
 }

@@ -15,7 +15,7 @@ export function register(program: Command): void {
       const { region, regions, certificates = [] } = await connection.ask((client) => client.status());
       const agent = regions.find(({ name }) => name === region)?.agent;
       if (agent === undefined)
-        return reportError(`the agent of ${region} is older than its console: update it`, exit.failed);
+        return reportError(`the agent of ${region} is too old to serve the console: upgrade it`, exit.failed);
       const isSecure = certificates.length > 0;
       const page = `${isSecure ? agent.replace(/^http:/, "https:") : agent}/console/`;
       if (!isSecure || (await connection.ask((client) => client.me())).how !== "shared-token")

@@ -31,9 +31,9 @@ export function register(program: Command): void {
       "return to level 0 automatically after this time, such as 30m. Default: keep the level until it is changed",
       parseSpan,
     )
-    .option("--reason <text>", "reason, recorded with the order")
+    .option("--reason <text>", "reason, recorded with the request")
     .option("--no-wait", "do not wait until edges and routers have applied the change")
-    .option("--json", "print the order as JSON")
+    .option("--json", "print the request as JSON")
     .action(async (service: string, options: Options) => {
       const level = options.off ? 0 : options.level;
       if (level === undefined || (options.off && options.level !== undefined))
@@ -52,7 +52,7 @@ export function register(program: Command): void {
       const isRouted = options.wait && (await untilRouted(connection, record));
       if (options.wait && !isRouted)
         return reportError(
-          `level ${level} of ${service} is ordered, but not every edge and router has applied it after ${waitMaxMs / 1000} s; see the routing table and the agents in "holdfast status"`,
+          `level ${level} of ${service} was requested, but not every edge and router has applied it after ${waitMaxMs / 1000} s; see the routing table and the agents in "holdfast status"`,
           exit.unknown,
         );
       if (!options.json) process.stdout.write(`${sentence(record, isRouted)}\n`);
@@ -69,7 +69,7 @@ async function untilRouted(connection: Connection, { service, order }: LevelReco
 }
 
 function sentence({ service, order }: LevelRecord, isRouted: boolean): string {
-  const state = isRouted ? "is at" : "is ordered to";
+  const state = isRouted ? "is at" : "is being set to";
   if (order.level === 0)
     return `${service} ${state} level 0: everything is on, unless an edge degrades on its own`;
   const end = order.forMs === 0 ? "until you end it with --off" : `for ${describeSpan(order.forMs)}`;

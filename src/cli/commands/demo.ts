@@ -86,7 +86,7 @@ export function register(program: Command): void {
     )
     .option(
       "--delays <span>",
-      "with --profile fitted: begin as if the agents had run for an hour and were never later than this, such as 20ms. Default: they begin to measure, and the lease lasts 5s",
+      "with --profile fitted: begin as if the agents had run for an hour and had measured no delay longer than this, such as 20ms. Default: the agents start without measurements, and the lease lasts 5s",
       parseSpan,
     )
     .addOption(

@@ -87,7 +87,7 @@ export function register(program: Command): void {
     )
     .addOption(
       distanceOption(
-        "Prints the response time of each route from each region, and delays their queries during faults",
+        "Prints the response time of each route from each region, and delays database queries between regions during faults",
       ),
     )
     .option("--rate <number>", "requests per second; slow routes get fewer", parseRate, 15)
@@ -275,7 +275,7 @@ function requestFrom(text: string): RequestTemplate {
 function headerFrom(text: string): Readonly<Record<string, string>> {
   const [, name, value] = /^([\w-]+)\s*:\s*([^\r\n]*)$/.exec(text) ?? [];
   if (name === undefined || value === undefined)
-    throw new InvalidArgumentError("write it as in 'Accept: text/plain'");
+    throw new InvalidArgumentError("must be a header, such as 'Accept: text/plain'");
   return { [name.toLowerCase()]: value };
 }
 

@@ -106,7 +106,7 @@ async function runDns(file: string, own: DnsOptions, command: Command): Promise<
 
 function parseServer(text: string): Address {
   const whole = parseAddress(text) ?? parseAddress(text.includes(":") ? `[${text}]:53` : `${text}:53`);
-  if (whole === null) throw new InvalidArgumentError("an address such as 9.9.9.9 or 10.0.0.2:5353");
+  if (whole === null) throw new InvalidArgumentError("must be an address, such as 9.9.9.9 or 10.0.0.2:5353");
   return whole;
 }
 

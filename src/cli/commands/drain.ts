@@ -33,7 +33,7 @@ export function register(program: Command): void {
       parseSpan,
     )
     .option("--no-wait", "do not wait until edges and routers have applied the change")
-    .option("--json", "print the order as JSON")
+    .option("--json", "print the request as JSON")
     .action(async (region: string, options: Options) => {
       const connection = connect(options);
       const { service = null, percent, toVersion: version, reason: why, for: forMs = 0 } = options;
@@ -42,7 +42,7 @@ export function register(program: Command): void {
       const routed = options.wait ? await untilRouted(connection, record) : null;
       const what = service === null ? region : `${service} in ${region}`;
       const late = routed === null ? "" : describeLagging(routed);
-      if (late !== "") return reportError(`the drain of ${what} is ordered, but ${late}`, exit.unknown);
+      if (late !== "") return reportError(`the drain of ${what} was requested, but ${late}`, exit.unknown);
       if (options.json) return;
       const undo = `holdfast traffic undrain ${region}${service === null ? "" : ` --service ${service}`}`;
       const state = routed === null ? "is to be drained" : "is drained";

@@ -105,7 +105,8 @@ async function record(files: readonly string[], options: RecordOptions): Promise
     } catch (error) {
       return reportError(`cannot read ${file}: ${(error as Error).message}`, exit.invalid);
     }
-    if (typeof found === "string") return reportError(`${file} has no drill to file: ${found}`, exit.invalid);
+    if (typeof found === "string")
+      return reportError(`${file} has no drill to record: ${found}`, exit.invalid);
     drills.push(...found);
   }
   const { report = "" } = options;

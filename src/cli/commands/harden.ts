@@ -90,9 +90,9 @@ async function run({ configDir, undo, ...given }: Options): Promise<void> {
     );
   if (undo) {
     if (runningIn(host.stateDir) !== null)
-      return refuse(['the edge is running: "holdfast server run --stop"']);
+      return refuse(['the edge is running: stop it with "holdfast server run --stop"']);
     if (installed.length > 0 && spawnSync("systemctl", ["is-active", "holdfast-edge"]).status === 0)
-      return refuse(['the edge is running: "systemctl stop holdfast-edge"']);
+      return refuse(['the edge is running: stop it with "systemctl stop holdfast-edge"']);
     undoHardening(topology, region, host);
   } else {
     const obstacles = harden(topology, region, host);

@@ -37,7 +37,7 @@ export function register(program: Command): void {
       for (const { region, answer, because } of answers) {
         const why = answer ? answer.because : because;
         if (why !== "")
-          reportError(`the row versions of ${region} are missing here: ${why}`, exit.unreachable);
+          reportError(`the row versions of ${region} could not be listed: ${why}`, exit.unreachable);
       }
     });
 }

@@ -82,7 +82,7 @@ export function register(program: Command): void {
     .option("--issuer <url>", "issuer URL of the provider, such as https://login.example.com/realms/ops")
     .option(
       "--client-id <id>",
-      "client id of Holdfast there: a public client, with device codes or loopback redirects",
+      "client id of Holdfast at the provider: a public client, with device codes or loopback redirects",
     )
     .option(
       "--claim <name>",

@@ -55,7 +55,7 @@ async function run(number: string | undefined, options: { readonly json?: string
         return names;
       },
     });
-    if (names === null) throw new Error("there is no DNS server");
+    if (names === null) throw new Error("the demo's DNS server has not started");
     const { layout } = demo.world;
     const token = readFileSync(resolve(layout.secretsDir, "token"), "utf8").trim();
     const agents = layout.regions.map(({ host, ports }) => ({ host, port: ports.agent })).reverse();
@@ -111,7 +111,7 @@ async function ordersSince(
       const entry = entryIn(line);
       if (entry === null || entry.how === "rule" || entry.at < since) return [];
       const { at, act, on, why } = entry;
-      return [{ at, text: `you ordered: ${[act, on].join(" ").trim()}${why && `, ${why}`}` }];
+      return [{ at, text: `you requested: ${[act, on].join(" ").trim()}${why && `, ${why}`}` }];
     });
   }
   return [];

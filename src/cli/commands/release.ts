@@ -84,7 +84,7 @@ async function run(dataStore: string, options: Options): Promise<void> {
   printResult(
     options,
     { member: member.name, phase: "released", port, service },
-    `${service} runs again on port ${port}, as before its adoption: connect clients there. "holdfast adopt ${store.name}" adopts it again. If you do not want that, remove ${store.name} from holdfast.yaml, and its standbys in other regions`,
+    `${service} runs again on port ${port}, as before its adoption: connect clients to that port. "holdfast adopt ${store.name}" adopts it again. If you do not want that, remove ${store.name} from holdfast.yaml, and its standbys in other regions`,
   );
 }
 

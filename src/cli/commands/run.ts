@@ -78,7 +78,7 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
   }
   if (pid !== null)
     return reportError(
-      `Holdfast is already running, as process ${pid}: holdfast server run --stop`,
+      `Holdfast is already running, as process ${pid}; to stop it: holdfast server run --stop`,
       exit.refused,
     );
   const region = regionOf(configDir);

@@ -219,7 +219,7 @@ function whatNow(act: SecretsBody["act"], name: SecretName, survey: Survey): str
   if (name === "authority") {
     if (act === "retire") return "certificates of the old CA are refused now";
     return view?.alsoBefore.includes(name)
-      ? "all processes have certificates of the new CA, and those of the old one are still accepted. Then:\n  holdfast security secrets retire authority"
+      ? "all processes have certificates of the new CA, and those of the old one are still accepted. To refuse the old ones:\n  holdfast security secrets retire authority"
       : 'every region has the CA: its processes get their certificates within seconds, and refuse plain text as soon as all have one ("holdfast security tls")';
   }
   if (name === "token" || name === "signing-key") {

@@ -60,7 +60,7 @@ async function run(fromFile: string, toFile: string, options: Options): Promise<
   if (options.undo) {
     const store = await places.open(to).catch((error: Error) => {
       process.stderr.write(
-        `${error.message}\nundoing the move without the new store, which keeps its migration marker until the next move there\n`,
+        `${error.message}\nundoing the move without the new store, which keeps its migration marker until the next move to that store\n`,
       );
       return null;
     });

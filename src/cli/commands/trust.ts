@@ -77,7 +77,7 @@ export function register(program: Command): void {
     )
     .option("--here", "revoke on this host only, while the control store is unavailable")
     .addOption(secretsDir("with --here: the secrets directory"))
-    .option("--no-wait", "do not wait until all regions refuse it")
+    .option("--no-wait", "do not wait until all regions refuse the certificate")
     .action(revoke);
 }
 
@@ -107,7 +107,7 @@ async function packEdge(name: string, { out, topology: file, secretsDir }: PackO
   };
   for (const [path, text] of Object.entries(files)) replaceFile(join(out, path), text);
   process.stdout.write(
-    `${out} is the secrets directory for the host of ${name}: move it there, and name it with --secrets-dir\n`,
+    `${out} is the secrets directory for the host of ${name}: move it to that host, and pass it with --secrets-dir\n`,
   );
 }
 

@@ -15,7 +15,7 @@ export function register(program: Command): void {
     .argument("<region>", "region that was drained")
     .option("--service <name>", "stop draining this service")
     .option("--no-wait", "do not wait until edges and routers have applied the change")
-    .option("--json", "print the order as JSON")
+    .option("--json", "print the request as JSON")
     .action(async (region: string, options: Options) => {
       const connection = connect(options);
       const { service = null } = options;
@@ -28,6 +28,8 @@ export function register(program: Command): void {
       const others = routed?.view?.regions.find(({ name }) => name === region)?.drains ?? [];
       const still = others.map((drain) => drain.service ?? "the whole region").join(", ");
       if (!options.json)
-        process.stdout.write(`${what} gets requests again${still && `; still drained there: ${still}`}\n`);
+        process.stdout.write(
+          `${what} gets requests again${still && `; still drained in that region: ${still}`}\n`,
+        );
     });
 }

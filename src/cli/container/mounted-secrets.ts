@@ -35,7 +35,7 @@ export function syncSecrets(from: string, configDir: string, hasAgent: boolean):
     // An agent would create its own, which no other host accepts.
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
-      `${source} has no file "token": mount the secrets that "holdfast config kubernetes" has created there`,
+      `${source} has no file "token": mount the secrets from "holdfast config kubernetes" at that path`,
     );
   }
   const recordFile = join(configDir, "mounted-secrets.json");

@@ -53,7 +53,7 @@ export function pendingTopology(
   const history = observeMount(before, digest(text), digest(runningText));
   if (history.settled !== before?.settled && text !== runningText)
     log(
-      `the mounted topology may be older than the running one, so it needs "holdfast config apply ${filesIn(from).topology}"`,
+      `the mounted topology may be older than the running one, so it is not applied automatically: to apply it, run "holdfast config apply ${filesIn(from).topology}"`,
     );
   if (JSON.stringify(history) !== stored) replaceFile(historyFile(configDir), JSON.stringify(history));
   return history.settled === digest(text) ? null : text;

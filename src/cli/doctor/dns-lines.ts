@@ -197,17 +197,17 @@ export function secondarySerialLine(
   const fits = "the serial number of our edges within a second or two";
   if (typeof serial === "string") {
     const advice =
-      "look for the zone transfer in its log, and check its key and that it lists the edges as primaries. REFUSED means that its configuration lacks this domain";
+      "look for the zone transfer in the secondary's log, and check its key and that it lists the edges as primaries. REFUSED means that its configuration lacks this domain";
     return measurement("dns-secondary", what, `no copy: ${serial}`, { fit: "problem", fits, advice });
   }
   const numbers = { serial };
-  const measured = `copy with serial ${serial}`;
+  const measured = `zone with serial ${serial}`;
   if (newest === null || newest === serial)
     return measurement("dns-secondary", what, measured, { fit: "ok", fits, advice: "" }, numbers);
   const compared = `${measured}, the newest is ${newest}`;
   if (isLater(newest, serial)) {
     const advice =
-      "until its next refresh, it sends clients to outdated addresses: let it accept NOTIFY from our edges (BIND: primaries or allow-notify, Knot: acl)";
+      "until its next refresh, the secondary sends clients to outdated addresses: let it accept NOTIFY from our edges (BIND: primaries or allow-notify, Knot: acl)";
     return measurement("dns-secondary", what, compared, { fit: "warning", fits, advice }, numbers);
   }
   const advice = `the secondary accepts no zone whose serial is lower than its own: on that server run \`rndc retransfer ${domain}\` (BIND) or \`knotc zone-retransfer ${domain}\` (Knot)`;

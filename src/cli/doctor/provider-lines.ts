@@ -24,8 +24,8 @@ export async function providerLines(topology: Topology, zone: DnsZone): Promise<
       }
       const { writtenBy, changes } = survey;
       const by = writtenBy
-        ? `written by table ${writtenBy.generation}, epoch ${writtenBy.epoch}`
-        : "no edge has written there yet";
+        ? `written from routing table ${writtenBy.generation}, epoch ${writtenBy.epoch}`
+        : "no edge has written records to this provider yet";
       if (changes.length === 0)
         return measurement("dns-provider", what, `nothing to change, ${by}`, { fit: "ok", fits, advice: "" });
       const advice = `this check changed nothing: ${provider.edges.join(" or ")} updates the records with the next routing table, unless a region is failing or drained`;

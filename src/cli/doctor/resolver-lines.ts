@@ -110,7 +110,7 @@ export function resolverLine(
   const isKnown = (address: string) => [...texts(now), ...elsewhere].some((each) => isSameIp(each, address));
   const isOld = now.length > 0 && !texts(kept).every(isKnown);
   const isLong = ttlSeconds < leftSeconds;
-  const flush = `: \`unbound-control flush ${name}\` or \`rndc flushname ${name}\` there removes it at once`;
+  const flush = `: \`unbound-control flush ${name}\` or \`rndc flushname ${name}\` on the resolver removes it at once`;
   const advice = [
     ...(isOld ? [`this cached response is stale, and expires in ${left}${isLong ? flush : ""}`] : []),
     ...(isLong

@@ -35,7 +35,7 @@ export function signingLine({ domain, isWanted, keys, parents }: Signing): Diagn
         "a DS record exists, but the edges do not sign the zone",
         "none",
         isWanted
-          ? "restart the edges, which then sign it"
+          ? "restart the edges, which then sign the zone"
           : "remove the DS record from the parent zone, or sign the zone again (dnssec)",
       );
     if (!isWanted) return null;

@@ -97,7 +97,7 @@ async function commitLines({
       "lease-profile",
       "lease profile",
       best === "fitted" && profile.name === best
-        ? "fitted; commits take at most half of the time that it allows, and would take more with fast"
+        ? "fitted; commits take at most half of the time that this profile allows, but more than half of what the profile fast allows"
         : `${profile.name}; the shortest profile with a 50 % safety margin is ${best ?? "none"}`,
       {
         fit: verdict.fit,
@@ -220,7 +220,7 @@ async function membersLines(
         {
           fit: "warning",
           fits: "far below its quota (2 GiB by default), at which etcd refuses all writes",
-          advice: "compact and defragment it (--auto-compaction-retention=5m)",
+          advice: "compact and defragment etcd (--auto-compaction-retention=5m)",
         },
         { bytes },
       ),
@@ -232,6 +232,6 @@ function unanswered(code: string, what: string, because: string): Diagnostic {
   return measurement(code, what, `no answer: ${because}`, {
     fit: "problem",
     fits: "the store answers",
-    advice: "check that it runs, is reachable from here, and accepts this user",
+    advice: "check that the control store runs, is reachable from here, and accepts this user",
   });
 }

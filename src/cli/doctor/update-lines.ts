@@ -39,9 +39,13 @@ async function updateLine(
     );
   if (mark) {
     const { generation, epoch } = mark;
-    const measured = `written by table ${generation}, epoch ${epoch}`;
+    const measured = `written from routing table ${generation}, epoch ${epoch}`;
     return measurement("dns-updates", what, measured, { fit: "ok", fits, advice: "" }, { epoch, generation });
   }
-  const advice = `GET /v1/state of ${edges.join(" or ")} says why`;
-  return measurement("dns-updates", what, "no edge has written there yet", { fit: "warning", fits, advice });
+  const advice = `for the reason, see GET /v1/state of ${edges.join(" or ")}`;
+  return measurement("dns-updates", what, "no edge has written records to this server yet", {
+    fit: "warning",
+    fits,
+    advice,
+  });
 }

@@ -134,7 +134,7 @@ export async function generate(directory: string, options: GenerateOptions): Pro
   for (const { name, values } of releases.flatMap(({ pods }) => pods))
     if (values.ports.agent && values.ports.edge && values.edgeDirectory === undefined)
       process.stderr.write(
-        `warning: the edge of ${name} can read the agent's secrets, because its own files are beside them: mount those with extraVolumes\n`,
+        `warning: the edge of ${name} can read the agent's secrets, because it needs files that are stored beside those secrets: mount the edge's files with extraVolumes\n`,
       );
   for (const [path, content] of Object.entries(kit?.files ?? {}))
     if (content.trim() !== "{}")

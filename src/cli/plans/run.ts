@@ -62,7 +62,7 @@ async function follow(connection: Connection, first: RunView, isJson: boolean): 
     if (isJson || !canAsk()) {
       if (isJson) process.stdout.write(`${JSON.stringify(run, null, 2)}\n`);
       return reportError(
-        `it waits for an operator: holdfast plan answer ${run.id} ${asking.answers.join("|")} --step ${asking.id}`,
+        `the plan waits for an operator: holdfast plan answer ${run.id} ${asking.answers.join("|")} --step ${asking.id}`,
         exit.unknown,
       );
     }

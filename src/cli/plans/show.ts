@@ -48,7 +48,7 @@ export async function plansFor(options: ShowOptions): Promise<PlansView | null> 
   if (told !== null) return told;
   const kept = fromDisk(localPlansDirectory);
   if (kept === null) return null;
-  process.stderr.write(`so these are the plans in ${localPlansDirectory}\n\n`);
+  process.stderr.write(`showing the plans that are saved in ${localPlansDirectory}\n\n`);
   exitWith(exit.ok);
   return kept;
 }
@@ -58,7 +58,7 @@ function fromDisk(folder: string): PlansView | null {
   return (
     kept && {
       ...kept,
-      stuck: "these plans were read from disk, and the agents may not respond to their commands",
+      stuck: "these plans were read from disk, and the agents may not respond to the commands in them",
     }
   );
 }

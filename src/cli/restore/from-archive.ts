@@ -119,11 +119,11 @@ export function printPlan(store: DataStore, { place, plan, rates }: Chosen, into
     `${store.name} as it was at ${until}, from ${place.title}: the base backup ${backup.name} (${describeSize(backup.bytes)}) and ${describeSize(walBytes)} of WAL, into ${into}; ${describeEstimate(estimateMs)}`,
   );
   if (backup.major !== (plan.latestMajor ?? backup.major))
-    printProgress(`${store.name} ran PostgreSQL ${backup.major} at that moment`);
+    printProgress(`${store.name} ran PostgreSQL ${backup.major} at the target time`);
   if (plan.isLeft) {
     const end = `; the archive has that timeline up to ${stop.lastCommitAt ?? "its base backup"}, and may lack its last seconds`;
     printProgress(
-      `the target time is on a timeline that ${store.name} has since left${plan.isProven ? "" : end}`,
+      `the target time is on a timeline that ${store.name} has since abandoned${plan.isProven ? "" : end}`,
     );
   }
   return until;

@@ -122,6 +122,6 @@ export async function restoreAsFirstPrimary(job: RestoreJob): Promise<void> {
   const restored = await executeRestore(chosen, folder, options, signal);
   await bootstrapFromRestored({ ...restored, folder, member, runAs: options.pgUser }, signal);
   process.stdout.write(
-    `${member.name} has ${store.name} as it was at ${until}. Start the agents of all regions, or let the other hosts join: ${member.name} becomes the first primary then, and the others copy it\n`,
+    `${member.name} has ${store.name} as it was at ${until}. Start the agents of all regions, or let the other hosts join: ${member.name} becomes the first primary then, and the other members clone it\n`,
   );
 }

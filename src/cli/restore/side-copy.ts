@@ -29,7 +29,7 @@ export async function restoreSideCopy(job: RestoreJob, folder: string): Promise<
   const chosen = await chooseDestination(job);
   const until = printPlan(store, chosen, folder);
   printProgress(
-    `the copy will lack writes made after the target time. The live ${store.name} is not changed`,
+    `the restored copy will lack writes made after the target time. The live ${store.name} is not changed`,
   );
   if (options.plan) return;
   const { server, copyMs, recoveryMs } = await executeRestore(chosen, folder, options, signal);

@@ -259,7 +259,7 @@ async function inviteOthers(
   // After the invitations: an edge that fails to start must not delay a recovery.
   await untilEdgesUp();
   if (!options.start || !canAsk()) return;
-  process.stdout.write("Ctrl-C ends only this view of their progress.\n\n");
+  process.stdout.write("Ctrl-C ends only this view of the joining hosts' progress.\n\n");
   const end = await follow(topology, own, token, first.forMs, isProtected, (text) =>
     printStep("waiting", text),
   );

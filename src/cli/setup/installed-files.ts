@@ -85,11 +85,11 @@ export function installedFilesOf(
     ...[...databases].flatMap((dataDir) => [
       {
         path: dataDir,
-        what: "a database; to start that of the last primary without Holdfast, see docs/guide/uninstall.md#run-the-database-without-holdfast",
+        what: "a database; to start the last primary's database without Holdfast, see docs/guide/uninstall.md#run-the-database-without-holdfast",
       },
       {
         path: `${dataDir}.holdfast`,
-        what: `its epoch${hasTails(dataDir) ? ", and writes that were kept when it diverged" : ""}`,
+        what: `the database's epoch${hasTails(dataDir) ? ", and writes that were kept when it diverged" : ""}`,
       },
     ]),
     ...backups.map((path) => ({ path, what: "backups" })),

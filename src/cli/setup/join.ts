@@ -108,7 +108,7 @@ async function knownHost(token: Token | undefined, given: JoinArguments): Promis
   const region = regionOf(configDir);
   if (region === null)
     fail(
-      `${files.topology} already exists, and ${files.region} does not name the region of this host: write REGION=NAME there to keep using it, or move ${configDir} away to join as a new host. Nothing was changed.`,
+      `${files.topology} already exists, and ${files.region} does not name the region of this host: write REGION=NAME into that file to keep this configuration, or move ${configDir} away to join as a new host. Nothing was changed.`,
       exit.refused,
     );
   // The host that made the token may be gone, and this one needs nothing more of it.

@@ -106,7 +106,7 @@ export async function ask(given: Partial<Answers>): Promise<Answers | null> {
       );
       regions.push({
         name: own,
-        host: await askHost("  its address for the others", address),
+        host: await askHost("  address at which other hosts reach it", address),
         votesOnly: false,
       });
       for (const which of ["second", "third"]) {

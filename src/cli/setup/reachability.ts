@@ -40,7 +40,7 @@ export async function closedPorts(
       if (closed.length === 0 || (closed.length === addresses.length && host !== inviter)) return [];
       const ports = [...new Set(closed)].sort((a, b) => a - b).join(", ");
       return [
-        `this host gets no answer from ${host} on TCP ${ports}: let the hosts reach each other there, in both directions, through every firewall between them`,
+        `this host gets no answer from ${host} on TCP ${ports}: let the hosts reach each other on those ports, in both directions, through every firewall between them`,
       ];
     }),
   );

@@ -145,7 +145,7 @@ async function findTaken(
     if (why === "EADDRNOTAVAIL") return [whyElsewhere(topology, hostName, address.host)];
     if (why !== "")
       taken.push(
-        `${formatAddress(address)}, for ${who}, is in use: stop what listens there ("ss -ltnp" shows it)${
+        `${formatAddress(address)}, for ${who}, is in use: stop the process that listens on it ("ss -ltnp" shows it)${
           who === "etcd" ? ', or use the cluster that you have: "holdfast init --etcd URL"' : ""
         }`,
       );

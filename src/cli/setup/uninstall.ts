@@ -51,7 +51,7 @@ export async function uninstall(given: UninstallArguments): Promise<void> {
   const host = { configDir, stateDir: given.stateDir ?? installed.stateDir ?? "/var/lib/holdfast" };
   if (configDir !== defaultConfigDir && host.stateDir === installed.stateDir)
     return reportError(
-      `${host.stateDir} belongs to the units of this host, whose directory is ${defaultConfigDir}: name the state directory of ${configDir} with --state-dir`,
+      `${host.stateDir} belongs to the units of this host, whose configuration directory is ${defaultConfigDir}: name the state directory of ${configDir} with --state-dir`,
       exit.invalid,
     );
   const unwritable = whyUnwritable(host);
@@ -106,7 +106,7 @@ export async function uninstall(given: UninstallArguments): Promise<void> {
 
 /** `view`: from before; null: no agent had answered here. */
 function whatIsLeft({ name, regions }: Topology, region: string, view: StatusView | null): string {
-  if (view === null) return `No host of ${name} runs, as far as this one can tell.`;
+  if (view === null) return `No host of ${name} runs, as far as this host can detect.`;
   const others = hostViews(view).filter((one) => one.name !== region && one.agentAlive);
   if (others.length === 0) return `This was the last host of ${name} that ran.`;
   const who = others.map((one) => one.name).join(" and ");
@@ -187,7 +187,7 @@ async function handOver(
       sleep(handOverWithinMs[force ? "forced" : "usual"], "no member took over in time", { ref: false }),
     ]).catch((error: Error) => describeFailure(error)?.text.split("\n")[0] ?? error.message);
     if (refused === "") printStep("moved", `${name}: its primary is on another host`);
-    else needs.push(`${name} has no other primary: ${refused}`);
+    else needs.push(`the primary of ${name} could not be moved to another host: ${refused}`);
   }
   return needs;
 }

@@ -86,7 +86,7 @@ function tellAgent(region: RegionView): string {
   const { beatMsAgo, sees, isAgeUnknown } = region;
   const seconds = `${isAgeUnknown ? "at least " : ""}${describeSpan(beatMsAgo ?? 0)}`;
   if (life === "silent") return `agent silent for ${seconds}`;
-  if (life === "late") return `agent last heard ${seconds} ago`;
+  if (life === "late") return `agent late, last heartbeat ${seconds} ago`;
   const bad = Object.entries(sees)
     .filter(([, sight]) => sight !== "up")
     .map(([target, sight]) => `${target} ${sight}`);

@@ -23,7 +23,7 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic
       return measurement("zone-file", what, `${survey.records} records`, { fit: "ok", fits, advice: "" });
     case "refused": {
       const advice =
-        "fix it on the hosts of all edges, then `systemctl reload holdfast-edge`. Until then they serve the previous records, and an edge that restarts does not answer for the domain";
+        "fix the zone file on the hosts of all edges, then `systemctl reload holdfast-edge`. Until then they serve the previous records, and an edge that restarts does not answer for the domain";
       return measurement("zone-file", what, survey.because, { fit: "problem", fits, advice });
     }
     case "dot-missing": {
@@ -49,7 +49,7 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic
       return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }
     case "alias-of-domain": {
-      const advice = 'edges ignore it: write `aliases: { "@": HOST }` into the DnsZone';
+      const advice = 'edges ignore this record: write `aliases: { "@": HOST }` into the DnsZone';
       return measurement("zone-file", what, `a CNAME for ${domain} itself`, { fit: "warning", fits, advice });
     }
     case "alias-beside-others": {
@@ -83,7 +83,7 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic
       return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }
     case "below-redirect": {
-      const advice = "it is never served: remove it, or the DNAME record";
+      const advice = "the record is never served: remove it, or the DNAME record";
       const measured = `${survey.name} is below the DNAME record of ${survey.above}`;
       return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }

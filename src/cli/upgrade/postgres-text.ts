@@ -4,10 +4,10 @@ import { describeSpan } from "../../core/model/primitives/describe.ts";
 
 const headings: Readonly<Record<UpgradeRecord["phase"], readonly string[]>> = {
   checking: ["checking every host"],
-  copying: ["copying the data, while clients continue"],
+  copying: ["copying the data, while clients are still served"],
   pausing: ["holding clients, and stopping the primary"],
   resuming: ["starting PostgreSQL"],
-  finishing: ["finishing, while clients continue"],
+  finishing: ["finishing, while clients are still served"],
   done: [],
 };
 
@@ -55,7 +55,7 @@ export function resultText(record: UpgradeRecord): string {
     case "check":
       return [
         `${dataStore} can be upgraded from PostgreSQL ${major} to ${to}:`,
-        "  1. Every member makes a local copy of its data, while clients continue.",
+        "  1. Every member makes a local copy of its data, while clients are still served.",
         `  2. Edges hold clients while the copies are upgraded. If that takes over ${describeSpan(pauseMaxMs)}, version ${major} resumes.`,
         `  3. Writes resume ${Object.keys(record.members).length > 1 ? "when the standbys run the new version too" : "on the only member"}. The old data is kept.`,
         `To measure the pause: ${command} --to ${to} --rehearse`,

@@ -127,7 +127,7 @@ test("a host of another region says nothing of backups that it cannot see", { ti
   writeFileSync(join(root, "spread.yaml"), text);
   const run = await holdfast(["backup", "list", "--topology", join(root, "spread.yaml")]);
   assert.equal(run.code, 0, run.stdout);
-  assert.match(run.stdout, /warning: run this command on the host of eu-west, which keeps them/);
+  assert.match(run.stdout, /warning: run this command on the host of eu-west, which stores the backups/);
 });
 
 test("a backup directory of earlier releases and an archive are listed together, and a damaged archive fails verification", async () => {

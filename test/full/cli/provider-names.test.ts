@@ -42,7 +42,7 @@ spec:
     stdout,
     /www\.shop\.example\.com A: 192\.0\.2\.77 \(TTL 300 s\) -> 203\.0\.113\.8 \(TTL \d+ s\)/,
   );
-  assert.match(stdout, /no edge has written there yet/);
+  assert.match(stdout, /no edge has written records to this provider yet/);
   assert.deepEqual(server.records(), ["www.shop.example.com A 192.0.2.77"]);
 
   writeFileSync(join(dir.path, "route53"), "");

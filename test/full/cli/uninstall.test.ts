@@ -94,7 +94,7 @@ test("a purge keeps databases, backups and files of others, also in folders that
   );
   assert.match(stdout, /kept .*audit: a database/);
   assert.match(stdout, /kept .*backups.*: backups/);
-  assert.match(stdout, /kept .*audit\.holdfast: its epoch, and writes that were kept/);
+  assert.match(stdout, /kept .*audit\.holdfast: the database's epoch, and writes that were kept/);
   assert.match(stdout, /kept .*past: an archive/);
   assert.match(stdout, /kept .*invitations: it holds data or backups/);
   assert.match(stdout, /kept .*evacuate: not made by Holdfast/);

@@ -156,7 +156,7 @@ test("join says why it does not go on with a topology whose region is not known"
   const token = writeToken({ address, secret: makeSecret(), pin: "00".repeat(16) });
   const { code, stderr } = await runHere(["join", token, ...place]);
   assert.equal(code, exit.refused, stderr);
-  assert.match(stderr, /etc\/region does not name the region of this host: write REGION=NAME there/);
+  assert.match(stderr, /etc\/region does not name the region of this host: write REGION=NAME into that file/);
   assert.deepEqual(readdirSync(configDir), ["holdfast.yaml"]);
 });
 

@@ -61,7 +61,7 @@ test("a region never returns and its neighbour hangs: a person approves, and rea
   await dialog.getByRole("button", { name: "Approve" }).click();
   await says(/Customers could order again after: +(\d.*)/, 180_000);
   assert.match(said, /you called the data centres/);
-  assert.match(said, /you ordered: approve orders-db/);
+  assert.match(said, /you requested: approve orders-db/);
   await ended;
   const drills = drillsIn(readFileSync(join(folder, "practice.json"), "utf8"));
   assert.equal(typeof drills !== "string" && drills[0]?.outcome, "met");

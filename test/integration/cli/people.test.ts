@@ -175,7 +175,7 @@ test("an emergency access works while the identity provider is gone, and everybo
 test("audit verify finds a changed byte in a region's file", async () => {
   const whole = await run("on-call", "audit", "verify");
   assert.equal(whole.code, exit.ok, whole.stdout);
-  assert.match(whole.stdout, /^✓ west: \d+ entries, whole$/m);
+  assert.match(whole.stdout, /^✓ west: \d+ entries, intact$/m);
   const file = join(home, "state/audit/audit.jsonl");
   writeFileSync(file, readFileSync(file, "utf8").replace('"who":"on-call"', '"who":"newcomer"'));
   const changed = await run("on-call", "audit", "verify");
