@@ -77,10 +77,10 @@ test("while a copy is being made nothing restarts, and the request is refused af
   copy.rejoining = true;
   const waiting = at(45);
   assert.equal(waiting.status, "pending");
-  assert.match(waiting.detail, /waits: pg-east is being copied/);
+  assert.match(waiting.detail, /waits: pg-east is rejoining as a standby/);
   const { status, detail } = at(90);
   assert.equal(status, "refused", detail);
-  assert.match(detail, /pg-east is being copied/);
+  assert.match(detail, /pg-east is rejoining as a standby/);
 });
 
 test("a primary that was ended in its restart, and leads again, does not restart once more", () => {
@@ -119,5 +119,5 @@ test("the only standby restarts while the witness keeps the WAL, and not while t
   assert.equal(whole.status, "succeeded", whole.detail);
   const { status, detail } = worldWith([fault("kill-region", 10, 2, lost), fault("restart", 30)], two).at(70);
   assert.equal(status, "refused", detail);
-  assert.match(detail, /only 0 of the 1 copies .* because wal-\w+ is out of reach/);
+  assert.match(detail, /only 0 of the 1 standbys .* because wal-\w+ is out of reach/);
 });

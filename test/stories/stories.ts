@@ -196,9 +196,9 @@ export const stories: readonly Story[] = [
     says: [
       /the data of pg-central is damaged/,
       /epoch 2 is committed: pg-east/,
-      /pg-central becomes a standby of pg-east \(epoch 2\), with a new copy/,
+      /pg-central becomes a standby of pg-east \(epoch 2\), from a new clone/,
     ],
-    never: [/claimed for pg-central/, /pg-east becomes .* with a new copy/, /epoch 3/],
+    never: [/claimed for pg-central/, /pg-east becomes .* from a new clone/, /epoch 3/],
     gapMaxMs: 9500,
   },
   {

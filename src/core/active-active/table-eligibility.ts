@@ -89,7 +89,7 @@ export function checkEligibility(
   for (const column of columns.filter(({ name }) => key.includes(name))) {
     if (column.isArray || column.isLoose || !keyTypes.includes(column.base))
       refuse(
-        `its key ${column.name} is of a type whose equal values may be written in several ways: ${column.type}`,
+        `its key ${column.name} has a type in which equal values can have different text forms: ${column.type}`,
         "use a number, a uuid or a text for the key",
       );
     if (column.sequence !== null && Math.abs(column.sequence.step) < stepMin)
@@ -143,7 +143,7 @@ export function checkEligibility(
       if (parts.size > 1 || isCounted)
         refuse(
           `the check ${check.name} could fail for values that come from several regions`,
-          `alter table ${table} drop constraint ${check.name}, or let the last writer of the row decide`,
+          `alter table ${table} drop constraint ${check.name}, or resolve conflicts by whole row (the last writer wins)`,
           true,
         );
     }

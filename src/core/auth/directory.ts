@@ -57,7 +57,9 @@ export function changeUsers(
       const { act: _, tokenForMs, ...account } = change;
       const known = accounts.find(({ name }) => name === account.name);
       if (!known && accountsMax <= accounts.length)
-        return refuse(`there are ${accountsMax} accounts already: use groups of the identity provider`);
+        return refuse(
+          `there are ${accountsMax} accounts already: grant access through groups of the identity provider instead`,
+        );
       const tokens = liveTokens(known, at);
       if (tokenForMs > 0 && tokensMax <= tokens.length) return refuse(tooMany(account.name));
       const all = tokenForMs > 0 ? [...tokens, tokenFor(tokenForMs)] : tokens;

@@ -130,7 +130,7 @@ function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAction, facts: Gu
       );
       if (!outside) return "";
       const where = `${outside.name} is in ${outside.jurisdiction}`;
-      return on.region === undefined ? `${where}, and could be chosen: name a region with --to` : where;
+      return on.region === undefined ? `${where}, and could get the primary: name a region with --to` : where;
     }
     default:
       return refuse satisfies never;

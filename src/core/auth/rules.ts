@@ -113,7 +113,7 @@ export const rules = {
     needsSecond: true,
   },
   "break-glass": {
-    means: "open an emergency access, with the shared token of a host",
+    means: "get emergency access with the shared token of a host",
     roles: [],
     processes: true,
   },

@@ -25,7 +25,7 @@ export function diffTopologies(before: Topology, after: Topology): readonly Chan
 }
 
 const keepsNoData =
-  "its members do not start with this data, since it was made under another name: keep this data store, add another one, and copy the tables";
+  "changing spec.writes renames the data store internally, so its members cannot start with their existing data: keep this data store, add another one, and copy the tables";
 
 /** One member at a time wrote the data store, and now every region does, or the other way round. */
 function isTurned({ kind, path }: Change, before: Topology, after: Topology): boolean {
@@ -134,13 +134,13 @@ function beware(kind: Change["kind"], steps: Steps, before: string | null, after
     return "the number of votes changes: roll this change out to all regions before you make another one";
   if (room === "regions" && below === 1) return "the order of regions in a failover changes";
   if (room === "regions" && part === "jurisdiction")
-    return "the services and data that are allowed there change";
+    return "this changes which services and data the region may hold";
   if (room === "dataStores" && below === 2 && kind === "removed")
     return "Holdfast no longer manages this data; the directories are kept";
   if (room === "dataStores" && part === "replication") {
     return after === '"asynchronous"'
-      ? "from then on a failover may lose acknowledged writes"
-      : "from then on commits wait for standbys";
+      ? "after this change a failover may lose acknowledged writes"
+      : "after this change commits wait for standbys";
   }
   if (room === "dataStores" && part === "acknowledgements" && Number(after) < Number(before)) {
     return "each acknowledged write is on fewer members";

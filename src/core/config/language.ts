@@ -46,7 +46,7 @@ const topology = object({
   leaseProfile: byDefault(
     choice("fitted", "fast", "balanced", "cautious"),
     "fitted",
-    "How long a lease, the right to write, lasts: `fitted` between 1.9 s and 5 s, as short as the delays of the last days allow, `fast` 1.5 s (one continent, tuned store), `balanced` 5 s, `cautious` 15 s (noisy links). A longer lease means fewer needless failovers and a longer outage.",
+    "How long a lease, the right to write, lasts: `fitted` between 1.9 s and 5 s, as short as recently measured renewal delays allow, `fast` 1.5 s (one continent, tuned store), `balanced` 5 s, `cautious` 15 s (noisy links). A longer lease means fewer needless failovers and a longer outage.",
   ),
   store: byDefault(
     variant({
@@ -67,7 +67,7 @@ const topology = object({
     object({
       collector: required(
         url("http://10.1.0.9:4318"),
-        "An OpenTelemetry collector (OTLP over HTTP), with a login and a path if it has them. Edges send spans of requests, and agents send spans of changes of primary.",
+        "An OpenTelemetry collector (OTLP over HTTP), optionally with credentials and a path in the URL. Edges send spans of requests, and agents send spans of changes of primary.",
       ),
       share: byDefault(
         { kind: "share", example: "1%" },
@@ -81,7 +81,7 @@ const topology = object({
     object({
       collector: required(
         url("http://10.1.0.9:4318"),
-        "An OpenTelemetry collector (OTLP over HTTP), with a login and a path if it has them. Agents and edges send it what their `/metrics` show, by the same names.",
+        "An OpenTelemetry collector (OTLP over HTTP), optionally with credentials and a path in the URL. Agents and edges export the same metrics to it as at `/metrics`.",
       ),
       every: byDefault(duration("15s", 1000, 3_600_000), "15s", "How often."),
     }),
@@ -228,7 +228,7 @@ const dataStoreKind = object({
         ),
         survive: optional(
           choice("zone", "region"),
-          "The loss that every commit survives. `region`: commits wait for standbys in other regions. `zone`: they wait for other zones of the primary's region, and other regions follow within `rpo`. Absent: `region`.",
+          "The loss that every commit survives. `region`: commits wait for standbys in other regions. `zone`: they wait for other zones of the primary's region, and other regions replicate asynchronously within `rpo`. Absent: `region`.",
         ),
         rpo: optional(
           duration("5s"),
@@ -277,7 +277,7 @@ const dataStoreKind = object({
   ),
   readLagMax: optional(
     duration("15s", 2000),
-    "How old the data may be that clients read from a standby (`tcpReads` of an Edge). If a standby lags more, clients read from the next one, or from the primary. Absent: 15 seconds.",
+    "Maximum replication lag of a standby that serves reads (`tcpReads` of an Edge). If a standby lags more, clients read from the next one, or from the primary. Absent: 15 seconds.",
   ),
   backups: optional(
     object({
@@ -341,7 +341,7 @@ const dataStoreKind = object({
         ),
         standbyOf: optional(
           name,
-          "With `writes: everywhere`: the member whose synchronous standby this one is. It takes over when that one fails. Absent: it is the primary of its own region.",
+          "With `writes: everywhere`: makes this member a synchronous standby of the named member, which it replaces after a failure. Absent: this member is the primary of its own region.",
         ),
       }),
       1,
@@ -412,7 +412,7 @@ export const kinds = {
     spec: router,
   },
   DnsZone: {
-    doc: "A domain that is delegated to our edges. Its records point to healthy regions.",
+    doc: "A domain that is delegated to Holdfast's edges. Its records point to healthy regions.",
     spec: dnsZoneKind,
   },
   Notification: {

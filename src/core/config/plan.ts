@@ -22,7 +22,7 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
   const found: string[] = [];
   if (before.name !== after.name)
     found.push(
-      `the topology ${before.name} would be named ${after.name}: agents and records belong to a name, so keep it`,
+      `the topology ${before.name} would be named ${after.name}: agents and stored records depend on the name, so keep the old one`,
     );
   if (!isSameStore(before.store, after.store))
     found.push('the control store changes: move its records with "holdfast server store migrate"');
@@ -60,7 +60,7 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
     const [old, next] = [gateEdgeOf(before, hostOf(primary)), gateEdgeOf(after, hostOf(primary))];
     if (old && !isSame(old.admin, next?.admin))
       found.push(
-        `${old.name} runs the gate of the primary of ${name}, and its agent would not reach it before you restart it: run "holdfast switchover ${name}" first, or keep its admin address`,
+        `${old.name} runs the gate of the primary of ${name}, and its agent could not reach this edge until you restart the edge: run "holdfast switchover ${name}" first, or keep its admin address`,
       );
   }
   return found;
@@ -90,17 +90,17 @@ export function irreversibleChanges(changes: readonly Change[]): readonly string
     [
       /^DataStore\/\S+ acknowledgements$/,
       ({ before, after }) => Number(after) < Number(before),
-      "writes that are acknowledged meanwhile are on fewer members",
+      "writes that are acknowledged before a rollback are on fewer members",
     ],
     [
       /^DataStore\/\S+ survive$/,
       ({ kind }) => kind === "added",
-      "writes that are lost with a region in the meantime are not recovered",
+      "writes that are lost with a region before a rollback are not recovered",
     ],
     [
       /^DataStore\/\S+ replication$/,
       ({ after }) => after === '"asynchronous"',
-      "writes that a failover loses meanwhile stay lost",
+      "writes that a failover loses before a rollback stay lost",
     ],
     [
       /^DataStore\/\S+ members\.[^.]+$/,

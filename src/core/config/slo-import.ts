@@ -115,7 +115,7 @@ function readDocument(document: Node, known: Known, wanted: Map<ServiceName, Wan
   if (known.get(name) === null)
     return tell(
       service ?? document,
-      `the objectives of ${name} are an alias`,
+      `the objectives of ${name} are a YAML alias`,
       "write them out in the topology",
     );
   const method = at(spec, "budgetingMethod");

@@ -140,7 +140,7 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
 
   if (outdatedReason && !forced)
     return awaitOperator(
-      `the control store is outdated: ${outdatedReason}; restore a newer copy of it, or accept the loss of writes: holdfast failover ${dataStore.name} --allow-data-loss`,
+      `the control store is outdated: ${outdatedReason}; restore a newer snapshot of the store, or accept the loss of writes: holdfast failover ${dataStore.name} --allow-data-loss`,
       { kind: "loss", awaits: [] },
     );
 
@@ -398,13 +398,13 @@ function rank(
 /** Returns the evidence from members' disks that the control store was rolled back, or an empty string. */
 function whyOutdated({ lease, member, reports }: ClaimFacts, highestEpoch: Epoch): string {
   if (lease.epoch < highestEpoch)
-    return `it knows epoch ${lease.epoch}, but a member was already primary of epoch ${highestEpoch}`;
+    return `it records epoch ${lease.epoch}, but a member was already primary of epoch ${highestEpoch}`;
   // The last primary has every write, whichever standbys were published (PROOF-2).
   if (lease.primary === null || lease.primary.member === member) return "";
   const published = lease.durable.publication ?? 0;
   const onDisk = highestSavedPublication(reports, lease.primary.epoch);
   if (onDisk <= published) return "";
-  return `it knows publication ${published} of epoch ${lease.primary.epoch}, but a member remembers publication ${onDisk}`;
+  return `it records version ${published} of the replication quorum of epoch ${lease.primary.epoch}, but a member has saved version ${onDisk}`;
 }
 
 /** The highest publication number of `epoch` that any member has on disk, or 0. */

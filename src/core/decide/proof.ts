@@ -140,7 +140,7 @@ export function prove(
   if (sealedCandidate.position < requiredPosition(lease))
     return {
       kind: "unproven",
-      because: `${candidate} lacks at least ${lease.durable.position - sealedCandidate.position} bytes of published writes`,
+      because: `${candidate} lacks at least ${lease.durable.position - sealedCandidate.position} bytes of WAL that the primary recorded as replicated`,
     };
   if (lease.primary?.member === candidate && !sealedCandidate.isFetchedOnly)
     return {

@@ -26,7 +26,10 @@ export function decideReseed({ request, lease, dataStore, reports }: ReseedFacts
       `the request is for epoch ${request.ifEpoch}, but ${name} is at epoch ${lease.epoch}; check "holdfast status" before you send it again`,
     );
   const member = dataStore.members.find((one) => isTargetOf(request, one));
-  if (!member) return refuse(`${name} has no member in ${request.toRegion ?? "a region that is not named"}`);
+  if (!member)
+    return refuse(
+      `${name} has no member in ${request.toRegion ?? "the target region (the request names none)"}`,
+    );
   if (member.name === lease.holder)
     return refuse(
       `${member.name} is the primary: first move the primary to an undamaged member with "holdfast switchover ${name}"`,

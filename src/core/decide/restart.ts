@@ -162,7 +162,7 @@ function checkQuorumWithout(
   const why = notStreaming.map((name) => `${name} is ${describeMember(reports.get(name))}`);
   return {
     kind: notStreaming.some((name) => reports.has(name)) ? "wait" : "refuse",
-    because: `without ${next} only ${others.length} of the ${needed} copies that commits wait for would be left, because ${why.join(" and ")}`,
+    because: `without ${next} only ${others.length} of the ${needed} standbys that commits wait for would remain, because ${why.join(" and ")}`,
   };
 }
 
@@ -203,7 +203,7 @@ function isStreaming({ epoch }: LeaseRecord, report: MemberReport | undefined): 
 /** Describes a member's state for operators. */
 export function describeMember(report: MemberReport | undefined): string {
   if (report === undefined) return "out of reach (its agent is silent)";
-  if (report.state === "rejoining") return "being copied or caught up";
+  if (report.state === "rejoining") return "rejoining as a standby";
   if (report.state === "absent") return "without data";
   // This is a former primary that has not noticed the change yet.
   if (report.state === "primary") return "not a standby of the new primary yet";

@@ -132,7 +132,12 @@ function decideLossy(facts: StorageFacts, { lostPercent, clean: healthyLinks }: 
     const isUsable = report.storage?.condition === "ok" && !isInAnyScope(facts.drained, member);
     return isUsable && reached.length > 0 && needed <= standbys.length;
   });
-  if (!target) return hold("no-better-target", finding, "no standby could commit over good links");
+  if (!target)
+    return hold(
+      "no-better-target",
+      finding,
+      "no standby that could take over has enough links without packet loss",
+    );
   return switchOver(facts, target, `${finding}, while ${target.member.name} has good links`);
 }
 

@@ -32,7 +32,7 @@ export function proofFor(facts: RpoFacts, trusted: readonly SealedMember[], memb
   const candidate = trusted.find((sealed) => sealed.member === member);
   if (proof.kind === "proven" || !rpo || !candidate || candidate.position < rpo.position) return proof;
   if (canAvoidLoss(facts, trusted)) return proof;
-  const because = `no copy with every acknowledged write responds, and ${member} lacks at most the RPO of ${describeSpan(rpo.maxMs)}`;
+  const because = `no member with every acknowledged write responds, and ${member} lacks at most the RPO of ${describeSpan(rpo.maxMs)}`;
   return { kind: "proven", members: [candidate], because, lossMaxMs: rpo.maxMs };
 }
 

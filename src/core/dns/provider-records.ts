@@ -98,7 +98,7 @@ export function* syncRecords(
     if (refusal !== "" || left <= changes.length) round++;
     left = Math.min(left, changes.length);
   }
-  return "other edges keep writing at the same time";
+  return "other edges keep changing the DNS records concurrently";
 }
 
 /** UPDATE-4. Those first that lead elsewhere: people wait for them, and not for another TTL. */

@@ -144,7 +144,7 @@ export function whyDataUnusable({
 }: MemberInspection): string {
   // A standby of an external primary waits for the operator's handover (ADOPT-5).
   if (externalPrimary && !adoptable)
-    return problem || `it follows ${externalPrimary.address}, which is still the primary`;
+    return problem || `it replicates from ${externalPrimary.address}, which is still the primary`;
   if (state !== "stopped" || incarnation !== null || (adoptable && problem === "")) return "";
   return problem || "its directory contains a cluster that Holdfast did not create";
 }
@@ -174,7 +174,7 @@ function whyNoBootstrap(context: TransitionContext, draft: DataStoreDraft): stri
   if (draft.leaseRevision === 0 && routedEpoch === 0) return "";
   const evidence =
     routedEpoch > 0 ? `edges sent traffic to it in epoch ${routedEpoch}` : "this agent has seen its lease";
-  return `the control store has no lease of ${dataStore.name}, and every member is empty, but ${evidence}: restore the control store and a copy; or, to start empty, stop all agents and edges, and remove this topology's records from the control store and the tables that edges keep`;
+  return `the control store has no lease of ${dataStore.name}, and every member is empty, but ${evidence}: restore the control store and the data of one member; or, to start empty, stop all agents and edges, and remove this topology's records from the control store and the routing tables that edges have stored`;
 }
 
 /** Returns why an external primary blocks the bootstrap (ADOPT-5), or an empty string. */
@@ -190,8 +190,8 @@ function whyExternalPrimaryBlocks(context: TransitionContext, draft: DataStoreDr
     adoptable || externalPrimary ? [member] : [],
   );
   return chosen
-    ? `${name} has a cluster to adopt, but other members follow ${address}: keep the cluster or the copies, and cancel the rest, with ${cancelCommands(name, involved, reports)}`
-    : `${address} is still the primary of ${name}, and Holdfast follows it: "holdfast adopt ${name} --finish" switches over to Holdfast`;
+    ? `${name} has a cluster to adopt, but other members replicate from ${address}: keep either the cluster or those standbys, and cancel the rest, with ${cancelCommands(name, involved, reports)}`
+    : `${address} is still the primary of ${name}, and Holdfast replicates from it: "holdfast adopt ${name} --finish" switches over to Holdfast`;
 }
 
 /** Retries the bootstrap on the same member, after its claim ended without a commit. */

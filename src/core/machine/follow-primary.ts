@@ -35,7 +35,7 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
   if (inspection.adoptable && inspection.follows) {
     setWaitReason(
       draft,
-      `${member} was set up to take over the writes of ${inspection.follows.address}, but ${draft.dataStore.name} has a primary already: run "holdfast adopt ${draft.dataStore.name} --cancel --member ${member}" on its host, and remove the copy`,
+      `${member} was set up to take over the writes of ${inspection.follows.address}, but ${draft.dataStore.name} has a primary already: run "holdfast adopt ${draft.dataStore.name} --cancel --member ${member}" on its host, and remove that member's data directory`,
     );
     return;
   }
@@ -49,7 +49,7 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
   // The member's disk has a later epoch than the control store, so following would discard writes. A WAL copy is exempt: its
   // epoch may belong to another cluster, which it detects when it follows (WALCOPY-4).
   if (diskEpochOf(inspection) > record.epoch && member !== draft.dataStore.walCopy?.name) {
-    const problem = `the control store is outdated: it knows epoch ${record.epoch}, but ${member} was already primary of epoch ${diskEpochOf(inspection)}; restore a newer copy of the store`;
+    const problem = `the control store is outdated: it records epoch ${record.epoch}, but ${member} was already primary of epoch ${diskEpochOf(inspection)}; restore a newer snapshot of the store`;
     setWaitReason(draft, problem);
     // As part of the member's report, the problem also appears in other agents' status.
     if (local.problem !== problem) patchLocal(draft, { problem });
@@ -184,7 +184,7 @@ function rejoin(
     context,
     "info",
     draft.dataStore.name,
-    `${draft.member} becomes a standby of ${upstream.member} (epoch ${upstream.epoch})${reseed === undefined ? "" : ", with a new copy"}`,
+    `${draft.member} becomes a standby of ${upstream.member} (epoch ${upstream.epoch})${reseed === undefined ? "" : ", from a new clone"}`,
   );
   const seedSource = seedSourceOf(context, draft, upstream);
   const op = {

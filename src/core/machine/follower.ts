@@ -162,7 +162,7 @@ function whyCannotVote(context: TransitionContext, draft: DataStoreDraft, lease:
   const isPromised = context.at < draft.promisedUntil && lease.record.phase !== "vacant";
   if (isPromised) {
     wakeBy(draft, draft.promisedUntil);
-    return `this agent has promised ${lease.record.holder} to wait another ${Math.ceil(draft.promisedUntil - context.at)} ms`;
+    return `this agent granted ${lease.record.holder} a lease extension, and cannot vote for another ${Math.ceil(draft.promisedUntil - context.at)} ms`;
   }
   const storeSilenceMs = context.at - lastStoreResponseAt(context.state);
   if (storeSilenceMs > context.state.timing.storeLostMs)

@@ -116,7 +116,7 @@ export function handleMemberOutcome(
   // A failed `follow` is the normal way for a standby to detect divergence, for example after an in-place restore.
   const problem =
     running.op.kind === "follow" && outcome.kind === "failed" && outcome.mustRejoin
-      ? `${draft.member} cannot follow the primary from its WAL position, so it is rejoining`
+      ? `${draft.member} cannot stream from the primary at its WAL position, so it is rejoining`
       : `${running.op.kind} of ${draft.member} failed: ${because}`;
   patchLocal(draft, { problem: ok ? "" : problem });
   if (!ok) {

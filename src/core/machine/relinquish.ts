@@ -89,7 +89,7 @@ function mayBePrimaryElsewhere(
   if (until <= context.at) return false;
   setWaitReason(
     draft,
-    `${draft.member} is not primary here: waiting for a full lease in which no other host renews it`,
+    `${draft.member} is not running as primary on this host: waiting one lease duration to confirm that no other host renews the lease`,
   );
   wakeBy(draft, until);
   return true;

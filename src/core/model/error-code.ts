@@ -69,7 +69,7 @@ export const errorCodes = {
       "Free space, or choose a directory on another disk. For base backups on one host, keep fewer with --keep.",
   },
   HOLDFAST_BACKUP_NO_SOURCE: {
-    means: "There is no member to copy: neither the primary nor a standby that streams from it responded.",
+    means: "There is no member to back up: neither the primary nor a standby that streams from it responded.",
     retryable: true,
     advice:
       "Run the command on the host of a member, check that the members run, and use the same secrets as the agents.",
@@ -105,7 +105,7 @@ export const errorCodes = {
   HOLDFAST_DEGRADED: {
     means: "The service's current degradation level turns requests of this class off.",
     retryable: true,
-    advice: 'Try again later. "holdfast status" shows who ordered the level, why, and until when.',
+    advice: 'Try again later. "holdfast status" shows who set the level, why, and until when.',
   },
   HOLDFAST_DRAIN_REFUSED: {
     means: "The region cannot be drained or undrained as requested. Nothing was changed.",
@@ -128,7 +128,7 @@ export const errorCodes = {
       "A new certificate of the edge, or its key, cannot be used, or the CA did not issue one. The edge keeps serving the old certificate.",
     retryable: true,
     advice:
-      "Do what the message says before the old certificate expires: put a certificate and its matching key there, or let the CA reach the edge.",
+      "Do what the message says before the old certificate expires: put a certificate and its matching key in the configured files, or let the CA reach the edge.",
   },
   HOLDFAST_EDGE_CONFIG: {
     means: "The edge's configuration is missing, or a value in it is not valid.",
@@ -243,7 +243,7 @@ export const errorCodes = {
   },
   HOLDFAST_JURISDICTION_NONE: {
     means:
-      "The service's sovereignty rules allow no region for this request, or no rule matches it and one must.",
+      "The service's sovereignty rules allow no region for this request, or they refuse requests that match no rule.",
     retryable: false,
     advice:
       "Check which rules in `sovereignty.requests` of the service match the request's header, host, path and network.",
@@ -252,7 +252,7 @@ export const errorCodes = {
     means: "A file or text that should contain an Ed25519 key does not contain one.",
     retryable: false,
     advice:
-      "Put the right key there. If you remove the file, Holdfast creates a new key, which every edge then needs.",
+      "Put a valid Ed25519 key in the file. If you remove the file, Holdfast creates a new key, which every edge then needs.",
   },
   HOLDFAST_LISTEN: {
     means: "An edge cannot listen on an address of the topology.",
@@ -289,12 +289,12 @@ export const errorCodes = {
       "Check the result before you send the request again. With an Idempotency-Key it is safe to repeat.",
   },
   HOLDFAST_PEER_ANSWER: {
-    means: "Another region's agent sent an invalid response. It does not count as a promise.",
+    means: "Another region's agent sent an invalid response. It does not count towards a lease extension.",
     retryable: false,
     advice: "Check that all agents use the same token and version.",
   },
   HOLDFAST_PEER_UNREACHABLE: {
-    means: "Another region's agent did not respond in time. It made no promise.",
+    means: "Another region's agent did not respond in time. It does not count towards a lease extension.",
     retryable: true,
     advice: "Check the link between the two regions.",
   },
@@ -315,7 +315,7 @@ export const errorCodes = {
     means: "The request names an older epoch than the one stored on the member's disk.",
     retryable: false,
     advice:
-      "No action is needed if an outdated request arrived late. If you restored the control store from a snapshot, see the guide.",
+      "No action is needed if an outdated request arrived late. If you restored the control store from a snapshot, see docs/guide/blocked-failover.md.",
   },
   HOLDFAST_PG_FOLDER: {
     means: "The member's data directory cannot be used.",
@@ -335,9 +335,9 @@ export const errorCodes = {
     advice: "Install PostgreSQL, or set HOLDFAST_PG_BIN to the directory of its programs.",
   },
   HOLDFAST_PG_SEED: {
-    means: "The copy of the primary is incomplete.",
+    means: "Cloning the primary did not complete.",
     retryable: true,
-    advice: "Check the link and the free space. Holdfast starts the copy again on its own.",
+    advice: "Check the link and the free space. Holdfast retries the clone automatically.",
   },
   HOLDFAST_PG_SETTING: {
     means: "A PostgreSQL setting conflicts with what Holdfast needs, or PostgreSQL rejects it.",

@@ -108,7 +108,7 @@ export function whyNoSwitchoverTarget({ dataStores, regions }: ClusterView, scop
     );
     const [first] = others;
     if (primary && isInScope(scope, primary) && first !== undefined && !others.has(undefined))
-      return `${name} could only go to ${[...others].join(" or ")}, which ${others.size === 1 ? "is" : "are"} in maintenance: end that first, with "holdfast maintenance ${first} --end"`;
+      return `the primary of ${name} could only move to ${[...others].join(" or ")}, which ${others.size === 1 ? "is" : "are"} in maintenance: end that first, with "holdfast maintenance ${first} --end"`;
   }
   return "";
 }
@@ -129,7 +129,7 @@ function dataStoreBlockers(
   if (partOf !== undefined) return [];
   if (primary === null) return [{ because: `${name} has no primary`, isPermanent: false }];
   if (isInScope(scope, primary))
-    return [{ because: `the primary of ${name} is there`, isPermanent: false, primaryOf: name }];
+    return [{ because: `the primary of ${name} is in ${scope}`, isPermanent: false, primaryOf: name }];
   const primaryScope = [...offline].find((other) => isInScope(other, primary));
   if (primaryScope !== undefined)
     return [
@@ -200,7 +200,7 @@ export function notReadyReason(view: StatusView, scope: Scope): string {
     )
       return `${standby.name} does not stream yet`;
   const down = view.services.filter((service) => service.down?.some((outage) => outage.region === scope));
-  return down.length === 0 ? "" : `${down.map(({ name }) => name).join(", ")} does not answer there`;
+  return down.length === 0 ? "" : `${down.map(({ name }) => name).join(", ")} does not answer in ${scope}`;
 }
 
 /** A region without an agent sends no heartbeats, and counts as alive. */

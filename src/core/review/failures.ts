@@ -69,7 +69,7 @@ export const failureKinds: readonly FailureKind[] = [
   },
   {
     name: "network",
-    title: "The network fails in part",
+    title: "Part of the network fails",
     faults: [],
     scenarios: [
       "cut-out-of-primary",

@@ -161,12 +161,12 @@ type Line = ReviewView["timeline"][number];
 const orders: Readonly<Record<RequestRecord["kind"], string>> = {
   approve: "approved the failover of",
   "allow-data-loss": "accepted the loss of writes for a failover of",
-  switchover: "ordered a switchover of",
-  failback: "ordered a failback of",
-  restart: "ordered a restart of",
-  reseed: "ordered a reseed of",
-  restore: "ordered a restore of",
-  unknown: "ordered an action on",
+  switchover: "requested a switchover of",
+  failback: "requested a failback of",
+  restart: "requested a restart of",
+  reseed: "requested a reseed of",
+  restore: "requested a restore of",
+  unknown: "requested an action on",
 };
 
 function askedLine({ at, by, kind, dataStore, why, status }: RequestRecord): Line {

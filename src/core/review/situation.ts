@@ -169,7 +169,7 @@ function missedRegions(view: StatusView): readonly RegionName[] {
 
 function adviceOnStuck(view: StatusView): string {
   return reachesMajority(view)
-    ? "each agent has its own reason: ask those of the other regions (holdfast status --agent REGION)"
+    ? "check why the agents of the other regions do not take over (holdfast status --agent REGION)"
     : "ask the other regions first, since this one may be cut off (holdfast status --agent REGION); if none answers, no region can take over until more agents run: start them";
 }
 

@@ -61,7 +61,7 @@ export function standbysOf(facts: StandbyFacts, pauseMs: SpanMs | null): readonl
       provenText(facts, provenAt),
       ...(0 < avoidsMs ? [`${span(avoidsMs)} sooner than from the archive`] : []),
       ...(0 < avoidsMs && 0 < extra
-        ? [`${perMinute} a month for each minute of an outage that it avoids`]
+        ? [`costs ${perMinute} a month for each minute of an outage that it avoids`]
         : []),
     ].join(", ");
     return {

@@ -101,7 +101,7 @@ function refuseService(table: RoutingTable, name: string, service: ServiceRoute)
       );
   }
   if (service.mode === "off" || service.targets.some((target) => isUsable(table, target))) return null;
-  return refuse("empty", `service ${name} has no target left and is not off`);
+  return refuse("empty", `service ${name} has no usable target, although its mode is not "off"`);
 }
 
 function refuse(reason: RefusalReason, because: string): Acceptance {

@@ -15,7 +15,7 @@ export function explainChange(before: TableContent | null, after: TableContent):
     ...explainRegions(before, after),
     ...explainServices(before, after),
   ];
-  return changes.length === 0 ? "another topology, the same routes" : changes.join("; ");
+  return changes.length === 0 ? "the topology changed, but the routes did not" : changes.join("; ");
 }
 
 function explainDrains(
@@ -75,7 +75,7 @@ function explainServices(before: TableContent, after: TableContent): string[] {
       return [`service ${name} prefers ${service.prefer?.regions.join(", ") ?? "the region of each edge"}`];
     const keeps = tellKept(service);
     if (keeps !== tellKept(old))
-      return [`service ${name}: ${keeps || "each region keeps all its requests, and tries no version"}`];
+      return [`service ${name}: ${keeps || "each region keeps all its requests, and runs no canary"}`];
     return [`rules of service ${name}`];
   });
   const all = [...gone.map((name) => `service ${name} is gone`), ...changed];

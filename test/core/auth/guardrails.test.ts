@@ -114,7 +114,7 @@ test("a primary stays in its jurisdiction, also if the agents would choose", () 
   assert.match(told(only(["elsewhere"]), "switchover", west), /^west is in /);
   assert.match(
     told(only(["elsewhere"]), "switchover", { dataStore: storeName }),
-    /could be chosen: name a region with --to/,
+    /could get the primary: name a region with --to/,
   );
   assert.equal(told(only(["elsewhere"]), "restart", west), "");
 });

@@ -46,7 +46,11 @@ check(
   "going asynchronous is a warning",
   edit(three, "    synchronous:\n      acknowledgements: 1", "    asynchronous:\n      rpo: 5s"),
   [
-    ["changed", "DataStore/orders-db replication", /from then on a failover may lose acknowledged writes/],
+    [
+      "changed",
+      "DataStore/orders-db replication",
+      /after this change a failover may lose acknowledged writes/,
+    ],
     ["changed", "DataStore/orders-db acknowledgements", /fewer members/],
     ["changed", "DataStore/orders-db rpoMs", /^$/],
   ],

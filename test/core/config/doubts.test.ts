@@ -53,7 +53,7 @@ const rows: readonly (readonly [
     edit(three, "  members:", '  hba: ["host orders analyst 10.2.0.0/16 scram-sha-256"]\n  members:'),
     "warning",
     /matches no client of an edge while the primary is at 127\.0\.0\.1$/,
-    /write samehost for 10\.2\.0\.0\/16/,
+    /write samehost instead of 10\.2\.0\.0\/16/,
   ],
   [
     edit(three, "127.0.0.1:7402", "010.000.000.005:7402"),
@@ -229,7 +229,7 @@ const rows: readonly (readonly [
     /PostgreSQL 15 to 19 has no setting "xyzzy"/,
     /leave it out, or correct its name/,
   ],
-  [edit(three, "expectStatus: 200", "expectStatus: 100"), "warning", /ends with status 100/, /200/],
+  [edit(three, "expectStatus: 200", "expectStatus: 100"), "warning", /never has status 100/, /200/],
   [
     edit(edit(three, "mode: auto", "mode: approve"), "mode: manual", "mode: auto"),
     "warning",
@@ -359,7 +359,7 @@ spec:
   const [told, ...more] = doubtsOf(three + edges(6, real));
   assert.deepEqual(more, []);
   assert.equal(told?.severity, "warning");
-  assert.match(told?.message ?? "", /would issue 5 of these 6 certificates within seven days/);
+  assert.match(told?.message ?? "", /would issue only 5 of these 6 certificates within seven days/);
   assert.match(told?.hint ?? "", /an additional host name, or your own certificate files .*; also in line/);
   for (const fine of [
     edges(5, real),

@@ -9,7 +9,7 @@ const zone = "survive: zone, rpo: 5s";
 
 for (const [from, to, line, reason] of [
   ["host: west-b, address", "host: east-a, address", "pg-west-b", /no host "east-a"/],
-  ["host: west-b, address", "address", "pg-west-b", /none is named/],
+  ["host: west-b, address", "address", "pg-west-b", /the field "host" is missing/],
   ["host: west-b, address", "host: west-a, address", "pg-west-b", /already has a member/],
   ["host: west-b, tcp", "host: west-a, tcp", "pg-west-b", /no edge/],
   ["name: east-b, zone", "name: west-a, zone", "10.2.2.5:7400", /used twice/],

@@ -100,7 +100,11 @@ test("a topology that says nothing of it has the digest that it had before there
 });
 
 for (const [words, message, hint] of [
-  ["  tables: { carts: {} }", /only one member at a time writes/, /writes: everywhere/],
+  [
+    "  tables: { carts: {} }",
+    /tables applies only to a data store with writes: everywhere/,
+    /writes: everywhere/,
+  ],
   ["  writes: everywhere", /the data store replicates no table/, /name its tables/],
   [
     `${everywhere}\n  replication: { asynchronous: { rpo: 5s } }`,
@@ -158,7 +162,10 @@ test("a standby belongs to the part of its member, and the edge beside it leads 
 test("a standby that could not work is refused, with a way out", () => {
   const north = withStandby("pg-north", "pg-west");
   for (const [text, expected] of [
-    [withStandby("pg-north", "pg-west", three), /is a standby of the primary.*remove \\"standbyOf/],
+    [
+      withStandby("pg-north", "pg-west", three),
+      /standbyOf applies only to a data store with writes: everywhere.*remove \\"standbyOf/,
+    ],
     [withStandby("pg-north", "pg-wset"), /is not a writable member.*name one of: pg-west, pg-central/],
     [withStandby("pg-north", "pg-north"), /is not a writable member/],
     [withStandby("pg-central", "pg-west", north), /has a standby already/],

@@ -183,8 +183,8 @@ test("SAFE-1: a claim needs an operator if a member has a later epoch than the c
     ["pg-central", sealed(200, "c#1")],
     ["pg-east", sealed(150, "e#1", 9)],
   ]);
-  check({ reports }, /it knows epoch 3, but a member was already primary of epoch 9.*--allow-data-loss/s);
-  check({ reports, approval: { request: "r1", allowDataLoss: false } }, /it knows epoch 3/);
+  check({ reports }, /it records epoch 3, but a member was already primary of epoch 9.*--allow-data-loss/s);
+  check({ reports, approval: { request: "r1", allowDataLoss: false } }, /it records epoch 3/);
 });
 
 test("SAFE-1: a claim needs an operator if a member has a later publication than the control store", () => {
@@ -194,8 +194,11 @@ test("SAFE-1: a claim needs an operator if a member has a later publication than
       ["pg-east", { ...sealed(150, "e#1", floor), publication }],
     ]);
   const older = { reports: reports(2, lease.epoch) };
-  check(older, /it knows publication 0 of epoch 3, but a member remembers publication 2.*--allow-data-loss/s);
-  check({ ...older, approval: { request: "r1", allowDataLoss: false } }, /it knows publication 0/);
+  check(
+    older,
+    /it records version 0 of the replication quorum of epoch 3, but a member has saved version 2.*--allow-data-loss/s,
+  );
+  check({ ...older, approval: { request: "r1", allowDataLoss: false } }, /it records version 0/);
   check({ ...older, approval: accepted, now: later }, "claim");
   check({ reports: reports(2, lease.epoch - 1) }, "claim");
   // PROOF-2: the last primary has every write, whichever standbys the store lists.

@@ -74,7 +74,7 @@ test("no standby is reseeded from a corrupt primary", () => {
 test("a request for another epoch, or for a region without a member, is refused", () => {
   check(/for epoch 9, but .* is at epoch 3/, { ifEpoch: 9 });
   check(/has no member in north/, { toRegion: "north" });
-  check(/has no member in a region that is not named/, { toRegion: null });
+  check(/has no member in the target region \(the request names none\)/, { toRegion: null });
 });
 
 test("PROOF-1: a standby is unpublished before its reseed, which is refused if that is not allowed", () => {

@@ -113,7 +113,7 @@ test("the next restart waits until the previous standby streams again", () => {
 test("a restart that would break the commit quorum waits for a standby that may return soon (RESTART-1)", () => {
   const decision = decideRestart(facts({ away: ["pg-east"] }));
   assert.ok(decision.kind === "wait");
-  assert.match(decision.because, /without pg-central only 0 of the 1 copies .* because pg-east is stopped/);
+  assert.match(decision.because, /without pg-central only 0 of the 1 standbys .* because pg-east is stopped/);
   const late = facts();
   const old = { ...late.reports.get("pg-east"), state: "primary", epoch: 6 } as MemberReport;
   const afterFailover = decideRestart({ ...late, reports: new Map([...late.reports, ["pg-east", old]]) });

@@ -54,7 +54,7 @@ test("a primary is not handed to a region whose hosts may be switched off", () =
   assert.equal(whyNoSwitchoverTarget(viewOf(["a", "b"], ["b"]), "b"), "");
   assert.match(
     whyNoSwitchoverTarget(viewOf(["a", "b"], ["b"]), "a"),
-    /only go to b, .*"holdfast maintenance b --end"$/,
+    /only move to b, .*"holdfast maintenance b --end"$/,
   );
 });
 

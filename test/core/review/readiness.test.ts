@@ -445,8 +445,8 @@ test("each standby mode has its own arithmetic, proof and price", () => {
     standbys.map(({ mode, text }) => `${mode}: ${text}`),
     [
       "active: serves after 2.29 s (takeover 2.29 s), proven today, 50 min sooner than from the archive",
-      "hot: serves after 2.29 s (takeover 2.29 s), proven 12 days ago, 50 min sooner than from the archive, 17.6 a month for each minute of an outage that it avoids",
-      "warm: serves after 3 min (takeover 2.29 s + plan scale 2.96 min), never proven, 47 min sooner than from the archive, 8.51 a month for each minute of an outage that it avoids",
+      "hot: serves after 2.29 s (takeover 2.29 s), proven 12 days ago, 50 min sooner than from the archive, costs 17.6 a month for each minute of an outage that it avoids",
+      "warm: serves after 3 min (takeover 2.29 s + plan scale 2.96 min), never proven, 47 min sooner than from the archive, costs 8.51 a month for each minute of an outage that it avoids",
       "archive: serves after 50 min (restore 43 min + plan rebuild 7 min), proven 9 days ago",
     ],
   );

@@ -108,8 +108,8 @@ test("a restore in place is told as one, with who ordered it before it began", (
   assert.deepEqual(
     review?.timeline.map(({ text }) => text),
     [
-      "lead ordered a restore of orders: wrong migration",
-      "lead ordered a failback of orders (it was refused)",
+      "lead requested a restore of orders: wrong migration",
+      "lead requested a failback of orders (it was refused)",
     ],
   );
 });

@@ -271,7 +271,7 @@ test("what is wrong with a member is told apart from what to do, and old reads a
   };
   assert.deepEqual(todo({ replayHeldBy: "replay is blocked by a manual pause; to end it, run: resume" }), [
     "pg-north: reads from it return old data: replay is blocked by a manual pause",
-    'do not wait if a service reads from it; a "conflict with recovery" error from the next command is harmless; to end it, run: resume',
+    'act now if a service reads from this standby; a "conflict with recovery" error from the next command is harmless; to end it, run: resume',
   ]);
   assert.deepEqual(todo({ disk: "disk nearly full: 3 % free; make room on the disk of /srv" }), [
     "pg-north: disk nearly full: 3 % free",

@@ -83,7 +83,7 @@ test("a store restored within an epoch promotes nobody by an older promise, and 
     await Promise.all([central, north].map((region) => world.startRegion(region, signal)));
     observer = await watch();
     const holds = new RegExp(
-      `it knows publication \\d+ of epoch ${epoch}, but a member remembers publication ${publication}`,
+      `it records version \\d+ of the replication quorum of epoch ${epoch}, but a member has saved version ${publication}`,
     );
     await observer.until(
       "pg-central holds",

@@ -37,7 +37,7 @@ function unwritten({ name, domain }: DnsZone, lost: RegionName): Diagnostic {
     "names-one-region",
     `DnsZone/${name}`,
     "warning",
-    `without ${lost} no edge updates the DNS records of ${domain}, so they keep pointing there`,
+    `without ${lost} no edge updates the DNS records of ${domain}, so they keep pointing to the lost region`,
     "list an edge of another region in the field edges",
     { regions: 1 },
   );

@@ -42,7 +42,7 @@ export const findingCodes = {
   "backup-none": "A data store has no backups.",
   "tables-get-column": "Tables with active-active replication get an extra column and triggers.",
   "members-together": "A region holds several members of one data store.",
-  "store-fast-but-far": "The control store is too far away for the lease profile fast.",
+  "store-fast-but-far": "The control store is too far away for the `fast` lease profile.",
   "store-sites": "An etcd cluster has fewer than three members, or an even number.",
   "store-one-machine": "The embedded control store is on one machine, but the regions are not.",
   "mode-waits": "Agents do not act on their own: add an operator's reaction time to every figure.",

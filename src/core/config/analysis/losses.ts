@@ -142,7 +142,7 @@ function short(missing: Shortage, lost: RegionName | null): Diagnostic {
     lost === null ? `Service/${services[0]}` : `Region/${lost}`,
     "error",
     `${when}, ${services.join(" and ")} ${services.length === 1 ? "needs" : "need"} ${demandRps} requests/s but ${regions.join(" and ")} can serve only ${capacityRps}: ${lackRps} are missing`,
-    `add capacity for ${lackRps} requests/s there, or another region; otherwise edges reject requests of the lowest tier`,
+    `add capacity for ${lackRps} requests/s in those regions, or add a region; otherwise edges reject requests of the lowest tier`,
     { demandRps, capacityRps, lackRps },
   );
 }

@@ -113,14 +113,15 @@ export function rateDrift(profile: LeaseProfile, ratio: number, errorRatio: numb
 
 /** No decision depends on the wall clock, but people read incidents by it. */
 export function rateOffset(offsetMs: SpanMs, errorMs: SpanMs): Verdict {
-  const fits = "within 1 s: no decision depends on it, but the times in incidents do";
+  const fits = "clocks agree within 1 s: an offset affects incident timestamps, but no decision";
   if (Math.abs(offsetMs) - errorMs <= 1000) return { fit: "ok", fits, advice: "" };
   return { fit: "warning", fits, advice: "run a time service (chrony) on both hosts" };
 }
 
 /** etcd, hardware guide: 99 of 100 fsyncs below 10 ms. PostgreSQL waits for one at each commit, on two hosts. */
 export function rateFsync(p99Ms: SpanMs): Verdict {
-  const fits = "99 % of flushes take at most 10 ms: each commit waits for one here and one on a standby";
+  const fits =
+    "99 % of flushes take at most 10 ms: each commit waits for a flush on the primary and one on a standby";
   if (p99Ms <= 10) return { fit: "ok", fits, advice: "" };
   return {
     fit: p99Ms <= 100 ? "warning" : "problem",
@@ -158,7 +159,7 @@ export function rateBandwidth(perSecond: number, needed: number): Verdict {
   return {
     fit: needed <= perSecond ? "warning" : "problem",
     fits,
-    advice: "use a faster link, or give this region no copy of the data",
+    advice: "use a faster link, or run no database member in this region",
   };
 }
 

@@ -30,7 +30,7 @@ export const archiveKind = object({
             folder: object({
               region: required(
                 { kind: "reference", to: "Region" },
-                "Region with a member of this data store, on whose host the directory is.",
+                "Region whose host has the directory. It must have a member of this data store.",
               ),
               host: hostField,
               path: required(

@@ -58,7 +58,7 @@ export const dnsZoneKind = object({
   ),
   regions: required(
     map(region, list(ip, 1)),
-    "Addresses at which clients enter each region: its edges, or load balancers before them.",
+    "Addresses at which clients enter each region: its edges, or load balancers in front of them.",
   ),
   names: required(
     map(
@@ -135,7 +135,7 @@ export const dnsZoneKind = object({
         ),
         edges: required(
           list({ kind: "reference", to: "Edge" } as const, 1),
-          "Edges that send the updates. The first one writes; an edge with an older routing table does not.",
+          "Edges that send the updates. The first one writes. An edge with an older routing table sends no update.",
         ),
       }),
       1,
@@ -162,7 +162,7 @@ export const dnsZoneKind = object({
         ),
         edges: required(
           list({ kind: "reference", to: "Edge" } as const, 1),
-          "Edges that change the DNS records. An edge with an older routing table does not.",
+          "Edges that change the DNS records. An edge with an older routing table makes no change.",
         ),
         url: optional(
           {
@@ -172,7 +172,7 @@ export const dnsZoneKind = object({
             fits: "an https:// address without a path (http:// on this machine only)",
             example: "https://dns-api.example.net",
           },
-          "Address of its HTTP interface. Absent: the address of the provider.",
+          "URL of the provider's API. Absent: its public API.",
         ),
       }),
       1,
@@ -232,7 +232,7 @@ export const edgeDns = object({
   listen: required(address("10.1.0.8:53"), "Where DNS queries arrive, over UDP and TCP."),
   also: optional(
     list(address("[2001:db8:1::8]:53"), 1),
-    "Further addresses of the host at which it listens, such as the IPv6 one.",
+    "Additional addresses on which the DNS server listens, such as the IPv6 one.",
   ),
   answersPerSecond: byDefault(
     { kind: "integer", min: 0, max: 1_000_000, example: 200 },

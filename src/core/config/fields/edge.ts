@@ -91,7 +91,7 @@ export const servingFields = {
   ),
   tcpReads: optional(
     map({ kind: "reference", to: "DataStore" }, { kind: "address", example: "10.1.0.8:5433" }),
-    "A second TCP listener for a data store, for clients that only read. It connects them to the nearest standby that is not older than `readLagMax` of the DataStore, else to the primary. Absent: none.",
+    "A second TCP listener for a data store, for clients that only read. It connects them to the nearest standby whose lag is within `readLagMax` of the DataStore, else to the primary. Absent: none.",
   ),
   cache: optional(
     { kind: "boolean" },
@@ -122,7 +122,7 @@ export const servingFields = {
       },
       1,
     ),
-    "Load balancers before the edge. The edge trusts their `Forwarded` and `X-Forwarded-*` headers and their PROXY protocol, and replaces the headers of all other clients.",
+    "Load balancers in front of the edge. The edge trusts their `Forwarded` and `X-Forwarded-*` headers and their PROXY protocol, and replaces the headers of all other clients.",
   ),
   dns: optional(
     edgeDns,

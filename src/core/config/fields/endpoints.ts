@@ -57,7 +57,7 @@ export const endpointFields = {
       }),
       1,
     ),
-    "Instances of the service. Entries with the same region and version [share that region's requests](../guide/multiple-instances.md). Of several versions in a region the first is in use.",
+    "Instances of the service. Entries with the same region and version [share that region's requests](../guide/multiple-instances.md). If a region lists several versions, the first one gets the requests.",
   ),
   protocol: optional(
     choice("http1", "http2", "grpc"),

@@ -48,7 +48,7 @@ export const followPrimaryFields = {
         ),
         memberTargets: optional(
           map(name, { kind: "address", example: "10.1.1.6:6379" }),
-          "For a region with several hosts: the server beside a member, which replaces the region's while that member is the primary. Absent: none.",
+          "For a region with several hosts: a target server for each member, used instead of the region's target while that member is the primary. Absent: none.",
         ),
       }),
     ),

@@ -60,7 +60,7 @@ export const notificationKind = object({
         ),
         webhookSecretFile: optional(
           path("secrets/pagerduty-webhook"),
-          "File on the agents' machines with the secrets of webhook subscriptions, one a line, by which PagerDuty reports that an alert was acknowledged there. Absent: Holdfast does not learn of it.",
+          "File on the agents' machines with the secrets of webhook subscriptions, one a line, by which PagerDuty reports that an alert was acknowledged there. Absent: acknowledgements in PagerDuty do not reach Holdfast.",
         ),
       }),
       alertmanager: object({

@@ -206,7 +206,7 @@ export const trafficFields = {
       pending: byDefault(integer(0, 1_000_000, 100), "1024", "Requests that wait for a connection."),
       requests: byDefault(integer(1, 1_000_000, 200), "512", "Requests in progress."),
     }),
-    "Concurrency limits of one edge for one upstream. Absent: the concurrency limit that the edge learns, and 512 connections. Bodies that are streamed (events, uploads, downloads) do not count towards these two.",
+    "Concurrency limits of one edge for one upstream. Absent: the concurrency limit that the edge learns, and 512 connections. Bodies that are streamed (events, uploads, downloads) do not count towards these default limits.",
   ),
   deadline: optional(
     duration("5s", 10),
@@ -247,7 +247,7 @@ export const trafficFields = {
       holdDown: byDefault(
         duration("2m", 5000),
         "2m",
-        "How long traffic stays away before it begins to return, and the minimum time after a move before the service may leave another region.",
+        "How long a region stays evacuated before traffic begins to return, and the minimum time before the service may be evacuated from another region.",
       ),
       movesPerDay: byDefault(
         integer(1, 100, 4),

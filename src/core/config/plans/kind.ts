@@ -35,7 +35,7 @@ const outside = {
     run: required(name, "Name of the command in the host's `/etc/holdfast/commands.yaml`."),
     region: optional(
       region,
-      "Region whose host runs the command. Absent: any host that allows it, outside the region that is being left.",
+      "Region whose host runs the command. Absent: any host that allows it, outside the region being evacuated.",
     ),
     repeatable: byDefault(
       flag,
@@ -142,7 +142,7 @@ export const planKind = object({
         name: required(name, "Unique within the plan."),
         only: optional(
           choice("planned", "unplanned"),
-          "`planned`: only if the region that is being left is reachable. `unplanned`: only if it is not. Absent: in both cases.",
+          "`planned`: only if the region being evacuated is reachable. `unplanned`: only if it is not. Absent: in both cases.",
         ),
         together: byDefault(flag, "false", "Whether the step runs in parallel with the previous step."),
         within: optional(

@@ -12,11 +12,11 @@ export function activeActiveViolations(drafts: Drafts): readonly Violation[] {
       return [...ofStore(draft, drafts), ...ofStandbys(draft), ...ofTables(draft)];
     const found = (draft.spec.members ?? []).flatMap((member, index): readonly Violation[] => {
       const path = ["spec", "members", index, "standbyOf"];
-      const message = "every member of this data store is a standby of the primary";
+      const message = "standbyOf applies only to a data store with writes: everywhere";
       return member?.standbyOf == null ? [] : [{ draft, path, message, hint: 'remove "standbyOf"' }];
     });
     if (draft.spec.tables == null) return found;
-    const message = "only one member at a time writes these tables";
+    const message = "tables applies only to a data store with writes: everywhere";
     const hint = 'add "writes: everywhere", or remove "tables"';
     return [...found, { draft, path: ["spec", "tables"], message, hint }];
   });
@@ -61,7 +61,11 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Violation[
         `remove one of them, or make it a standby with "standbyOf"; ${ownRegion}`,
       );
   if (new Set(regions).size === 1)
-    tell(["members"], "only one region accepts writes", 'add a member in another region, or remove "writes"');
+    tell(
+      ["members"],
+      "active-active replication needs writable members in at least two regions",
+      'add a member in another region, or remove "writes"',
+    );
   if (31 < regions.length)
     tell(
       ["members"],
@@ -84,7 +88,7 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Violation[
       'remove "walCopy"',
     );
   if (readLagMax != null)
-    tell(["readLagMax"], "clients always read in their own region", 'remove "readLagMax"');
+    tell(["readLagMax"], "readLagMax does not apply to an active-active data store", 'remove "readLagMax"');
   if (1 < (databases?.length ?? 0))
     tell(
       ["databases", 1],

@@ -80,7 +80,7 @@ function unknownHost({ Region }: Drafts, place: Place): readonly Violation[] {
   if (names.length === 0 || names.includes(writtenHost(spec)) || names.includes(undefined)) return [];
   const message =
     spec.host === null
-      ? `region ${quote(region.name)} lists hosts, and none is named here`
+      ? `region ${quote(region.name)} lists hosts, but the field "host" is missing here`
       : `region ${quote(region.name)} has no host ${quote(spec.host)}`;
   const hint = region.spec.hosts
     ? `set host to one of ${names.join(", ")}`
@@ -119,11 +119,7 @@ function memberHosts({ DataStore, Region, Edge }: Drafts): readonly Violation[] 
     }
     for (const directory of directoriesOf(draft).filter(isListed))
       if (hosts.length > 0 && !hosts.includes(writtenHost(directory.spec)))
-        refuse(
-          directory,
-          "has no member of this data store to copy from",
-          `choose one of ${hosts.join(", ")}`,
-        );
+        refuse(directory, "has no member of this data store to back up", `choose one of ${hosts.join(", ")}`);
   }
   return found;
 }

@@ -191,7 +191,7 @@ function backupPlace(draft: Draft<"DataStore">): readonly Violation[] {
   if (region === undefined || regions.includes(region) || regions.includes(undefined)) return [];
   const path = ["spec", "backups", "region"];
   const message = `backups are stored in ${quote(region)}, but the data store has no member there`;
-  const hint = `only hosts of members can copy the data: choose one of ${[...new Set(regions)].join(", ")}`;
+  const hint = `only the host of a member can take backups: choose one of ${[...new Set(regions)].join(", ")}`;
   return [{ draft, path, message, hint }];
 }
 
@@ -220,7 +220,8 @@ function services(drafts: Drafts): readonly Violation[] {
     }
     if (allowed.length === 0 && serving.length > 0 && regions.length + jurisdictions.length > 0) {
       const message = `no region may serve ${quote(draft.name ?? "this service")}`;
-      const hint = "a region must be in both lists, and a witness cannot serve: extend one of the lists";
+      const hint =
+        "a region must match both sovereignty.regions and sovereignty.jurisdictions, and a witness cannot serve: extend one of the lists";
       found.push({ draft, path: ["spec", "sovereignty"], message, hint });
     }
     found.push(

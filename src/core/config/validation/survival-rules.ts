@@ -23,7 +23,7 @@ function breachOf({ Region }: Drafts, draft: Draft<"DataStore">): Violation | nu
     return (
       survive && {
         ...at("survive"),
-        message: "every region commits on its own",
+        message: "survive does not apply to an active-active data store",
         hint: 'remove "survive", and add standbys with "standbyOf"',
       }
     );
@@ -48,7 +48,7 @@ function breachOf({ Region }: Drafts, draft: Draft<"DataStore">): Violation | nu
     if (!short) return null;
     return {
       ...(survive ? at("survive") : { draft, path: ["spec", "members"] }),
-      message: `to survive a region, commits in ${quote(short.name ?? "")} must wait for ${acknowledgements} standby(s) in other regions, which have ${outside(short)}`,
+      message: `to survive the loss of a region, commits in ${quote(short.name ?? "")} must wait for ${acknowledgements} standby(s) in other regions, which have ${outside(short)}`,
       hint: 'add a member in another region, lower "acknowledgements", or set "survive: zone"',
     };
   }
@@ -61,7 +61,7 @@ function breachOf({ Region }: Drafts, draft: Draft<"DataStore">): Violation | nu
   if (short)
     return {
       ...at("survive"),
-      message: `to survive a zone, commits on ${quote(short.name ?? "")} must wait for ${acknowledgements} standby(s) in other zones of ${quote(home.name ?? "")}, which have ${beside(short.zone)}`,
+      message: `to survive the loss of a zone, commits on ${quote(short.name ?? "")} must wait for ${acknowledgements} standby(s) in other zones of ${quote(home.name ?? "")}, which have ${beside(short.zone)}`,
       hint: 'add a member in another zone, lower "acknowledgements", or set "survive: region"',
     };
   if (walCopy && !members.some((member) => member?.region === walCopy.region))
@@ -74,7 +74,7 @@ function breachOf({ Region }: Drafts, draft: Draft<"DataStore">): Violation | nu
   if (rpo === null && near.length < copies.length)
     return {
       ...at("survive"),
-      message: "other regions follow asynchronously, and need an RPO",
+      message: "other regions replicate asynchronously, and need an RPO",
       hint: 'add the maximum data loss for a region failure, such as "rpo: 5s"',
     };
   return null;

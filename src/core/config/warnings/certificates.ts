@@ -52,7 +52,7 @@ function tooManyAlike(drafts: Drafts): readonly DraftWarning[] {
             cause: `alike ${names}`,
             draft,
             path,
-            message: `Let's Encrypt would issue ${alikeMax} of these ${same.length} certificates within seven days, since all have the same names`,
+            message: `Let's Encrypt would issue only ${alikeMax} of these ${same.length} certificates within seven days, since all have the same names`,
             hint: "give some of the edges an additional host name, or your own certificate files (certificates)",
           }),
         ),

@@ -110,7 +110,7 @@ function rulesForClients(draft: Draft<"DataStore">): readonly DraftWarning[] {
         draft,
         path: ["spec", "hba", at],
         message: `this rule matches no client of an edge while the primary is at ${[...new Set(outside)].join(" or ")}`,
-        hint: `PostgreSQL sees the address of its gate, and not the client's: write samehost for ${cidr}, and keep networks out with a firewall`,
+        hint: `PostgreSQL sees the address of its gate, and not the client's: write samehost instead of ${cidr}, and keep networks out with a firewall`,
       },
     ];
   });

@@ -137,7 +137,11 @@ function journeys(drafts: Drafts, draft: Draft<"Service">): readonly DraftWarnin
           hint,
         });
       if (step?.expectStatus !== undefined && step.expectStatus < 200)
-        add("expectStatus", `no response ends with status ${step.expectStatus}`, "expect 200 or above");
+        add(
+          "expectStatus",
+          `a final HTTP response never has status ${step.expectStatus}`,
+          "expect 200 or above",
+        );
       const host = Object.entries(step?.headers ?? {}).find(([name]) => name.toLowerCase() === "host")?.[1];
       if (drafts.Service.length < 2 || step?.path === undefined || draft.name === undefined) continue;
       const isFound = host?.split(".")[0] === draft.name || step.path.split(/[/?#]/)[1] === draft.name;
@@ -342,7 +346,11 @@ function withoutEffect(drafts: Drafts): readonly DraftWarning[] {
       add(draft, ["spec", "rules", "ttl"], "Holdfast serves no DNS in this topology");
     const isWritten = levels?.page || (levels?.flags && Object.keys(levels.flags).length > 0);
     if (isWritten && levels?.steps?.length === 0)
-      add(draft, ["spec", "levels"], "flags and the page need a level: add one under steps");
+      add(
+        draft,
+        ["spec", "levels"],
+        "levels.flags and levels.page need a degradation level: add one under steps",
+      );
   }
   for (const draft of drafts.Edge)
     if (draft.spec.cache && drafts.Service.every(({ spec }) => spec.rules?.staleMax === 0))

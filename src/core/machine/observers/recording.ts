@@ -166,7 +166,7 @@ export function replayEntry(replay: Replay, entry: RecordingEntry, hasher: Hashe
       event: entry.event,
       commands,
       recorded: { commands: entry.commands, digest: entry.digest },
-      because: `${commands.length} command(s) with digest ${digest.slice(0, 12)} now, ${entry.commands} with ${entry.digest.slice(0, 12)} then`,
+      because: `the replay gives ${commands.length} command(s) with digest ${digest.slice(0, 12)}, but the recording has ${entry.commands} with ${entry.digest.slice(0, 12)}`,
     };
   return {
     kind: "same",

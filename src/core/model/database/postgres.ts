@@ -94,7 +94,7 @@ export interface PendingSetting {
 const managedSettings: Readonly<Record<string, string>> = {
   listen_addresses: "the value is derived from the member's address in the topology",
   port: "the value is derived from the member's address in the topology",
-  unix_socket_directories: "the agent expects it at that location",
+  unix_socket_directories: "the agent expects the socket in the directory that Holdfast sets",
   unix_socket_permissions: "only its agent may use the socket",
   cluster_name: "it is the member's name",
   data_directory: "it is the member's dataDir in the topology",

@@ -54,7 +54,7 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
         name,
         "notice",
         `clients of ${name} wait for a planned change of its PostgreSQL version`,
-        `to follow it: holdfast upgrade postgres ${name}`,
+        `to watch its progress: holdfast upgrade postgres ${name}`,
       ),
     );
   // Before the first lease there was never a primary to lose, and after "holdfast release" others run it.
@@ -197,7 +197,7 @@ function apart(name: string, { code, text, params }: Diagnostic): readonly [stri
     ? [
         `${name}: reads from it return old data: ${wrong}`,
         [
-          "do not wait if a service reads from it",
+          "act now if a service reads from this standby",
           ...(params.variant === "replay-paused" ? [resumeMayFail] : []),
           ...remedy,
         ].join("; "),
@@ -218,7 +218,7 @@ export function walCopyConditions(
   if (!walCopy.streaming)
     return tell(
       "not-streaming",
-      `${walCopy.name} gets no WAL, so it cannot stand in for a member of ${name} that is lost now`,
+      `${walCopy.name} gets no WAL, so it cannot acknowledge commits if a member of ${name} fails now`,
       walCopy.because,
     );
   const { freePercent } = walCopy;

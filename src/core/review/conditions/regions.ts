@@ -49,7 +49,7 @@ export function regionConditions(view: StatusView): readonly Diagnostic[] {
           "link",
           `${from}/${to}`,
           "warning",
-          `the link from ${from} to ${to} loses ${lostPercent} %`,
+          `the link from ${from} to ${to} loses ${lostPercent} % of packets`,
           adviceOnLink,
         ),
       ),
@@ -124,7 +124,7 @@ export function controlPlaneConditions(view: StatusView): readonly Diagnostic[] 
           "",
           "warning",
           `the next failure will page no operator: ${unsent.join("; ")}`,
-          'repair one of them, and test it: "holdfast incident notify NAME"',
+          'repair one of these notifiers, and test it: "holdfast incident notify NAME"',
           { hurtsInMs: 0 },
         ),
       ]

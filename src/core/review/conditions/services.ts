@@ -20,7 +20,7 @@ export function serviceConditions(view: StatusView): readonly Diagnostic[] {
           "service-down",
           name,
           "error",
-          `${name} ${failsEverywhere(1)}, but responds to its users, so traffic follows their responses`,
+          `${name} ${failsEverywhere(1)}, but responds to its users, so routing is based on the results of real requests`,
           `fix the health check, or what it reports: ${healthProblemOf(service, view.region) ?? "its health check path responds in no region"}`,
         ),
       ];

@@ -41,7 +41,7 @@ function ofHeld({ service, region, brake, evidence, because }: BlockedEvacuation
     isQuiet ? "requests-differ" : "region-worse",
     `${service}/${region}`,
     isQuiet ? "warning" : "error",
-    `${service} serves users worse in ${region}: ${evidence}. Traffic stays, because ${because}`,
+    `${service} serves users worse in ${region}: ${evidence}. Traffic is not moved, because ${because}`,
     advice[brake] ?? `look at ${service} in ${region}; to move its traffic anyway: ${drain}`,
   );
 }

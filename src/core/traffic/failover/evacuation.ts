@@ -201,7 +201,8 @@ function brakeOn(
       "requests hung in every region within the last minute, and this one may still have a backlog",
     ];
   // EVACUATE-3
-  if (operatorOrder === "stands") return ["operator", "an operator's drain or canary is in force there"];
+  if (operatorOrder === "stands")
+    return ["operator", "an operator's drain or canary is active in that region"];
   if (operatorOrder === "ended") return ["operator", `an operator ended a drain within the last ${holdDown}`];
   if (facts.isNeeded) return ["sovereignty", "no other region may serve some of the requests"];
   if (facts.percentMax === 0) return ["capacity", facts.shortage];
