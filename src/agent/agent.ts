@@ -175,7 +175,7 @@ export function startAgent(options: AgentOptions): Agent {
     onBug: (error, event) => {
       parts.log(
         "alarm",
-        "a bug: the state machine reached an impossible state. This agent stops, and another takes over after its lease ends",
+        "internal error: the state machine reached an impossible state. This agent stops, and another takes over after its lease ends",
         {
           event: event.kind,
           error: String(error),

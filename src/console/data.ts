@@ -85,9 +85,9 @@ function Archive({ archive }: { readonly archive: ArchiveView }): VNode {
 function whyNobody(phase: DataStoreView["phase"], isStoreLost: boolean): string {
   if (isStoreLost)
     return "This agent cannot reach the control store, and does not know which member accepts writes.";
-  if (phase === "none") return "It has had no primary yet.";
+  if (phase === "none") return "This data store has had no primary yet.";
   return phase === "released"
-    ? "It was released: Holdfast does not run it any more."
+    ? "This data store was released: Holdfast does not run it any more."
     : "No member accepts writes.";
 }
 

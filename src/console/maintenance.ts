@@ -101,7 +101,8 @@ async function runPlan(request: MaintenanceRequest, by: string, why: string): Pr
     await pause(500);
     run = await apiGet<RunView>(`/v1/runs/${run.id}`);
   }
-  if (run.ended?.how !== "done") throw new Error(run.ended?.because ?? "it is still running: see Plans");
+  if (run.ended?.how !== "done")
+    throw new Error(run.ended?.because ?? "the plan is still running: see Plans");
 }
 
 /** Performs a step without a run. */

@@ -69,7 +69,7 @@ function Alarm(props: { readonly view: StatusView; readonly isFirst: boolean }):
     acknowledgedBy !== null
       ? `Acknowledged by ${acknowledgedBy}`
       : isPast
-        ? "It closes after two minutes without a recurrence"
+        ? "The alert closes after two minutes without a recurrence"
         : `Not acknowledged${alarm.lapsedBy === undefined ? "" : ` since it got worse (${alarm.lapsedBy} had before)`}`;
   const headline = isPast
     ? `Resolved: the alert "${withoutCommand(text)}" cleared`

@@ -110,7 +110,7 @@ function Notes({ review: { id, notes, actions } }: { readonly review: ReviewView
         }</li>`,
     )}</ul>
     <form class="tools" onSubmit=${submit((given) => ({ add: "action", text: textOf(given, "text"), owner: textOf(given, "owner"), due: textOf(given, "due") }))}>
-      <input name="text" required aria-label="Action" placeholder="What would have made this impossible?" size="40" />
+      <input name="text" required aria-label="Action" placeholder="What would have prevented this incident?" size="40" />
       <input name="owner" required aria-label="Owner" placeholder="Owner" size="12" />
       <input name="due" type="date" aria-label="Due" /><button>Add the action</button>
     </form>

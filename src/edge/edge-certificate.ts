@@ -134,7 +134,7 @@ export class EdgeCertificate {
 
   /** Applies a signed certificate update. Resolves with the reason for a refusal, or "" once it is in effect. */
   async applyUpdate({ trust: text, keyId, signature }: SignedTrust, keys: PublicKeys): Promise<string> {
-    if (this.#config === null) return "this edge was configured by an older version: start it again";
+    if (this.#config === null) return "this edge was configured by an older version: restart the edge";
     const invalid = verifyText(text, keyId, signature, keys);
     if (invalid !== "") return invalid;
     const update = updateSchema.safeParse(jsonIfAny(text)).data;

@@ -201,7 +201,7 @@ async function file({ observer, say }: ControlParts, drill: DrillView, at: numbe
     version,
     report: "",
   };
-  await observer.file(body).catch((error: Error) => say(`the drill is not filed: ${error.message}`));
+  await observer.file(body).catch((error: Error) => say(`the drill could not be recorded: ${error.message}`));
 }
 
 async function readJson(request: IncomingMessage): Promise<unknown> {

@@ -134,7 +134,7 @@ export async function inject(
     case "flap":
     case "drop-table":
     case "switchover":
-      throw new Error(`${fault} consists of several faults, which only a rehearsal can run`);
+      throw new Error(`${fault} consists of several faults, which only a drill can run`);
     default:
       return fault satisfies never;
   }

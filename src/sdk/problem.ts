@@ -90,7 +90,7 @@ export function transactionConflict(because: string): Reply {
   return problemReply({
     status: 503,
     code: "HOLDFAST_TRANSACTION_CONFLICT",
-    title: "Another transaction was in the way",
+    title: "The transaction conflicted with another one",
     detail: `Nothing was done: ${because}.`,
     retryAfterS: 1,
   });

@@ -134,7 +134,7 @@ test("an agent that has just started does not take the last word of a dead prima
   const restarted = { ...state, agents: { ...state.agents, west: { ...west, aliveSince: west.seenAt } } };
   assert.match(
     viewStatus(restarted, 1010).servedBy,
-    /^writes to orders-db may wait in west .*: the agent of east has just started, and has not heard from pg-west yet; /,
+    /^writes to orders-db may wait in west .*: the agent of east has just started, and has no report from pg-west yet; /,
   );
   const later = 1010 + 2.5 * state.timing.beatMs;
   const alive = (view: AgentState) =>
@@ -631,7 +631,7 @@ test("an agent that has just started does not take those whom it has not heard y
     viewStatus({ ...heard, agents, storeSeenAt: now, startedAt: now - ranMs }, now).servedBy;
   assert.match(
     saidAfter(2000),
-    /it is not known yet which member takes over: .* has not heard from central$/,
+    /it is not known yet which member takes over: .* has no report from central$/,
   );
   assert.match(saidAfter(60_000), /no member can take over/);
 });

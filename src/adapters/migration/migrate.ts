@@ -133,7 +133,7 @@ export async function undo(
       because:
         mark?.state === "left"
           ? `${options.from.name} has already transferred its leases to ${mark.other}: move them back from there`
-          : `there is no unfinished move from ${options.from.name}`,
+          : `there is no unfinished migration from ${options.from.name}`,
     };
   // MOVE-1: in `leaving`, no lease is in the target yet. This write changes the mark, so another run can no longer go on to
   // `left`.
@@ -160,7 +160,7 @@ export async function undo(
   await setMark(from, marked, null);
   return {
     kind: "undone",
-    because: `the move is undone: start the agents with ${options.from.name}`,
+    because: `the migration is rolled back: start the agents with ${options.from.name}`,
   };
 }
 
@@ -266,7 +266,7 @@ async function verify(place: MigrationStore, wanted: ReadonlyMap<string, string>
   if (wrong.length === 0 && extra.length === 0) return;
   throw new HoldfastError(
     "HOLDFAST_STORE_MOVE_FAILED",
-    `${place.name} returns records that differ from those written: ${[...wrong, ...extra].slice(0, 5).join(", ")}; another process writes there`,
+    `${place.name} returns records that differ from those written: ${[...wrong, ...extra].slice(0, 5).join(", ")}; another process is writing to that store`,
   );
 }
 

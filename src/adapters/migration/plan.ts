@@ -148,18 +148,18 @@ function whyNotBetween(
   const refuse = (because: string): MoveVerdict => ({ kind: "refused", because: [because] });
   if (leaving?.state === "arriving")
     return refuse(
-      `a move from ${leaving.other} to ${from.place} is not finished: finish it first with the same command`,
+      `a migration from ${leaving.other} to ${from.place} is not finished: finish it first with the same command`,
     );
   if (arriving?.state === "leaving")
     return refuse(
-      `a move from ${to.place} to ${arriving.other} is not finished: finish it first, or roll it back with --undo`,
+      `a migration from ${to.place} to ${arriving.other} is not finished: finish it first, or roll it back with --undo`,
     );
   // Whether an earlier move was undone while this store was unreachable. No lease of it can have arrived here.
   const wasUndone =
     !leaving && arriving?.other === from.place && !to.records.some(({ key }) => key.startsWith("lease/"));
   if (arriving?.state === "arriving" && arriving.id !== leaving?.id && !wasUndone)
     return refuse(
-      `a different move, from ${arriving.other} to ${to.place}, is not finished: finish it first with the same command`,
+      `a different migration, from ${arriving.other} to ${to.place}, is not finished: finish it first with the same command`,
     );
   if (!leaving || arriving?.id === leaving.id) return null;
   if (leaving.other !== to.place)

@@ -124,7 +124,7 @@ function textOf({ lines, link, acknowledge = [] }: NotificationMessage): string 
     ...lines.map((line) => `- ${line}`),
     ...(links.length === 0
       ? []
-      : ["", "To acknowledge it, open one of these and press the button:", ...links]),
+      : ["", "To acknowledge the alert, open one of these links and press the button:", ...links]),
     ...(link === "" ? [] : ["", `Console: ${link}`]),
   ].join("\n");
 }

@@ -24,7 +24,7 @@ export function openSlack(options: { readonly urlFile: string }): Messenger {
       if (!URL.canParse(url.text))
         return {
           kind: "failed",
-          because: `${options.urlFile} contains no URL: put the address of the incoming webhook there`,
+          because: `${options.urlFile} contains no URL: write the URL of the incoming webhook into that file`,
         };
       const message = messageOf(notice);
       const outcome = await post(url.text, JSON.stringify(message), {}, signal);

@@ -181,7 +181,7 @@ export class Housekeeping {
       const follows = role === "standby" && epoch === upstream.epoch && sealedBasis === 0;
       if (!follows || !this.#server.hasProcesses()) return {};
       const what = `logical replication slot${names.length === 1 ? "" : "s"} ${names.join(", ")}`;
-      this.#server.log(`${member} restarts as a standby, with a copy of ${what}`);
+      this.#server.log(`${member} restarts as a standby, to synchronize ${what}`);
       const copy = () => copySlots(this.#server, upstream, names, both);
       await this.#operations.telling(`restarting with a copy of ${what}`, copy).catch((error: Error) => {
         this.#server.log(`${member} runs without a copy of ${what}: ${error.message}`);

@@ -56,7 +56,7 @@ export function moved(): FileFailure {
     "HOLDFAST_STORE_UNREACHABLE",
     true,
     "the file was moved, removed or replaced while it was open",
-    "put it back: agents then continue, and never create a new one in its place",
+    "restore the file to its path: agents then continue, and never create a new one in its place",
   );
 }
 

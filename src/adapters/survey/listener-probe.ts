@@ -46,7 +46,7 @@ export function probeListener(
     if (how !== "postgres") return;
     socket.on("connect", () => socket.write(sslRequest));
     socket.on("data", (bytes: Buffer) =>
-      end(bytes[0] === 0x4e || bytes[0] === 0x53 ? "" : "it does not speak PostgreSQL"),
+      end(bytes[0] === 0x4e || bytes[0] === 0x53 ? "" : "the listener does not use the PostgreSQL protocol"),
     );
   });
 }

@@ -510,6 +510,6 @@ function filesOf(
   }
   throw new HoldfastError(
     code,
-    `"${did}" cannot be read with ${keyFile} in ${folder}, which differs from the key of the region that made the change: copy the whole directory from there`,
+    `"${did}" cannot be read with ${keyFile} in ${folder}, which differs from the key of the region that made the change: copy the whole directory from that region`,
   );
 }

@@ -119,7 +119,7 @@ function checkPem(
   if (own && secret && !own.checkPrivateKey(secret))
     throw new HoldfastError(
       code,
-      `${join(folder, "etcd-key.pem")} is not the key of ${join(folder, "etcd-cert.pem")}: put both there`,
+      `${join(folder, "etcd-key.pem")} is not the key of ${join(folder, "etcd-cert.pem")}: install a matching pair`,
     );
 }
 

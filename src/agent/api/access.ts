@@ -114,7 +114,7 @@ export function createAccessMiddleware(
       // COOKIE-1
       const session = sessionOf(c);
       if (session !== undefined) return access.identify(session);
-      return { kind: "unknown", because: "there was no bearer token" };
+      return { kind: "unknown", because: "the request has no bearer token" };
     }
     return isShared(token) ? { kind: "known", actor: shared, until: null } : access.identify(token);
   };

@@ -90,7 +90,7 @@ function whyNoLevel({ topology }: AgentState, name: string, level: number) {
   if (level <= steps.length) return null;
   const known =
     steps.length === 0
-      ? "it has no levels: add them in the topology"
+      ? "the service has no degradation levels: add them in the topology"
       : `it has ${["0 (everything)", ...steps.map((step, index) => `${index + 1} (${step.name})`)].join(", ")}`;
   return invalid(`${name} has no level ${level}; ${known}`);
 }

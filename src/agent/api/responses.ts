@@ -63,7 +63,7 @@ export const levelOrder = z.looseObject({
   by: text,
   why: text,
   at: millis.describe("time of the request, as Unix time in milliseconds"),
-  forMs: millis.describe("duration of the order; 0: until the next order"),
+  forMs: millis.describe("how long the level applies; 0: until another level is set"),
   ended: z.looseObject({ at: millis, because: text }).nullable(),
 });
 
@@ -88,14 +88,14 @@ export const drainOrder = z.looseObject({
     ),
   automatic: z
     .looseObject({
-      owner: text.describe("the region whose agent gave the order, and brings the traffic back"),
+      owner: text.describe("the region whose agent started the drain and will end it"),
       cause: text.describe("errors, latency, journey or dependency"),
       relapses: wholeNumber.describe("attempts to return the traffic that were rolled back"),
       failedShare: z.number().describe("failed share of the region's requests when traffic left it, 0 to 1"),
       meanMs: millis.describe("mean latency of the region's requests when traffic left it"),
     })
     .optional()
-    .describe("set by traffic failover; absent: an operator or a plan gave the order"),
+    .describe("set by traffic failover; absent: an operator or a plan started the drain"),
   maintenance: z
     .looseObject({
       led: z

@@ -132,12 +132,12 @@ export const routes = {
     method: "put",
     path: "/v1/levels/:id",
     gives: levelResponse,
-    summary: "Order a degradation level for a service",
+    summary: "Set a degradation level for a service",
     needs: ["degrade"],
     takes: levelBodySchema,
     contentType: json,
     answers: {
-      200: "a LevelRecord: the order, and those before it",
+      200: "a LevelRecord: this level change and earlier ones",
       422: "no such service, no such level, or an invalid body",
       503: "the request could not be saved to the control store",
       504: "the control store has not confirmed the write",
@@ -152,7 +152,7 @@ export const routes = {
     takes: drainBodySchema,
     contentType: json,
     answers: {
-      200: "a DrainRecord: the order, and those before it",
+      200: "a DrainRecord: this drain request and earlier ones",
       409: "refused: the other regions lack the capacity, or the region is in maintenance",
       422: "no such region or service, or an invalid body",
       503: "the request could not be saved to the control store",

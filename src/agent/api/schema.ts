@@ -40,7 +40,7 @@ export const requestBodySchema = z
         acceptsVersionChange: z
           .boolean()
           .optional()
-          .describe("needed if that data has another major version of PostgreSQL"),
+          .describe("required if the restored data has another major version of PostgreSQL"),
       })
       .optional()
       .describe("restore: the data that all members start from"),
@@ -88,7 +88,7 @@ const forMs = z
 
 export const levelBodySchema = z.strictObject({
   level: z.int().min(0).max(9).describe("0: no degradation"),
-  forMs: forMs.describe("duration in milliseconds; 0: until the next order"),
+  forMs: forMs.describe("duration in milliseconds; 0: until another level is set"),
   ...asked,
 });
 

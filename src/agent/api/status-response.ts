@@ -100,7 +100,7 @@ const dataStore = z.looseObject({
   fitted: z
     .looseObject({ leaseMs: millis, because: text })
     .optional()
-    .describe("the lease duration fitted to the delays of the holder's host, and the reason"),
+    .describe("the lease duration, adjusted for the delays measured on the primary's host, and the reason"),
   unledMs: millis.optional().describe("time since the last lease holder reported, while there is no primary"),
   stalled: text.optional().describe("why commits may wait although there is a primary"),
   commitWait: z
@@ -217,7 +217,7 @@ const region = z.looseObject({
       }),
     )
     .optional()
-    .describe("what an operator has drained there; absent: nothing"),
+    .describe("what an operator has drained in this region; absent: nothing"),
   needed: z
     .array(text)
     .optional()
@@ -286,7 +286,7 @@ const traffic = z.looseObject({
     .array(
       z.looseObject({ service: text, region: text, cause: text, brake: text, evidence: text, because: text }),
     )
-    .describe("regions that serve users worse than another, and why their traffic stays"),
+    .describe("regions that serve users worse than another, and why their traffic has not been moved"),
 });
 
 export const statusResponse = z.looseObject({
@@ -318,7 +318,7 @@ export const statusResponse = z.looseObject({
       drains: z
         .record(text, wholeNumber)
         .optional()
-        .describe("drain orders that the routing table includes: REGION or REGION/SERVICE -> number"),
+        .describe("drain requests that the routing table includes: REGION or REGION/SERVICE -> number"),
     })
     .nullable(),
   alarm: z

@@ -152,7 +152,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
       const change = (found: StoredRecord | null) => {
         const known = readAs<ReviewRecord>(reviewRecord, found?.value ?? "");
         if (found && known === null)
-          return "its notes cannot be read, and stay as they are: a newer version may have written them";
+          return "the review's notes cannot be read, and were not changed: a newer version may have written them";
         return changedReview(known, body, by, clock.wall()) ?? "there is no open action with this number";
       };
       return failureOf(await updateRecord(parts, recordKeys.review(id), change, signal));

@@ -47,5 +47,5 @@ export async function addressesOf(host: string): Promise<readonly string[]> {
 }
 
 export function describeUnreachable({ host, address }: UnreachableName): string {
-  return `${host} resolves to ${address} on this host, where the others cannot reach it: use its address instead, or correct /etc/hosts`;
+  return `${host} resolves to ${address} on this host, which other hosts cannot reach: use the IP address of this host instead, or correct /etc/hosts`;
 }

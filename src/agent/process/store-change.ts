@@ -77,7 +77,7 @@ export async function releaseMembers(
     if (owed.size === 0) return;
     if (tries === triesBeforeAlarm && failures.length > 0) {
       const names = [...owed.values()].map(({ name }) => name).join(", ");
-      const text = `etcd still lists the member of ${names}, which has left the topology; this agent keeps trying to remove it`;
+      const text = `etcd still lists the member of ${names}, which was removed from the topology; this agent keeps trying to remove it`;
       log("alarm", text, { error: failures.join("; ") });
     }
     const { first, longest } = releaseEveryMs;

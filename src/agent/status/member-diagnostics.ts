@@ -59,7 +59,7 @@ export function diagnoseMember(facts: MemberFacts): readonly MemberDiagnostic[] 
 
 function oldPrimaryText({ dataStore, member, report }: MemberFacts): string {
   return report?.oldPrimary
-    ? `the old primary ${report.oldPrimary} accepts writes again, which Holdfast does not replicate: stop it there, and disable what starts it; if it should accept writes, run "holdfast adopt ${dataStore.name} --cancel --member ${member.name}" on the host of ${member.name}`
+    ? `the old primary ${report.oldPrimary} accepts writes again, which Holdfast does not replicate: stop that server, and disable its automatic start; if it should accept writes, run "holdfast adopt ${dataStore.name} --cancel --member ${member.name}" on the host of ${member.name}`
     : "";
 }
 
@@ -127,6 +127,6 @@ function adoptionText(report: MemberReport | undefined): string {
       : `follows ${address}, which Holdfast does not run; ${lag}`;
   }
   return report?.adoptable
-    ? "its cluster runs as before, and is adopted when every region's agent is running"
+    ? "the existing cluster runs unchanged, and will be adopted when every region's agent is running"
     : "";
 }

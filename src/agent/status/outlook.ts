@@ -235,7 +235,7 @@ function ofVotes(topology: Topology, view: StatusView, lost: readonly RegionName
       voters.includes(name) && ((agentAlive && !isGone) || isHidden === true) && !lost.includes(name),
   );
   if (!voters.some((name) => lost.includes(name)) || alive.length >= majorityOf(voters)) return [];
-  const left = `${alive.length} of ${voters.length} agents are left, too few to decide on a takeover`;
+  const left = `${alive.length} of ${voters.length} agents are left, too few to agree on a failover`;
   if (topology.store.kind !== "etcd") return [{ severity: "worse", text: left }];
   const text = losesStore(topology, view, lost)
     ? `${left}, and writes stop with the control store`

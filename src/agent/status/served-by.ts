@@ -82,7 +82,7 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
   }
   const unheardMs = storeLostFor(state, now);
   if (unheardMs !== null)
-    return `this agent does not know whether writes to ${store.name} are served: it has lost the control store for ${describeSpan(unheardMs)}; ${askAnother}`;
+    return `this agent does not know whether writes to ${store.name} are served: it has had no response from the control store for ${describeSpan(unheardMs)}; ${askAnother}`;
   const leader = state.agents[hostOfMember(dataStore, lease.record.holder) ?? ""];
   const silent = `${store.holder} (epoch ${store.epoch}) has been silent for ${atLeast(leader)}${describeSpan(now - lease.seenAt)}`;
   return `writes to ${store.name} are NOT served: ${silent}; ${store.holding || "its lease has expired, and another member may take over"}`;
@@ -121,7 +121,7 @@ function standbyTakeoverOf(
   const unheardMs = storeLostFor(state, now);
   if (unheardMs !== null)
     return none(
-      `no member can take over until the control store answers: ${state.self} has lost it for ${describeSpan(unheardMs)}`,
+      `no member can take over until the control store answers: ${state.self} has had no response from it for ${describeSpan(unheardMs)}`,
     );
   const { mode, regions } = state.topology;
   const { dataStore, lease } = state.dataStores[store.name] as DataStoreState;
@@ -135,7 +135,7 @@ function standbyTakeoverOf(
     .filter((name) => !isHeard(name) && !gone.includes(name) && isAwaited(state, name, now));
   if (awaited.length > 0)
     return none(
-      `it is not known yet which member takes over: the agent of ${state.self} has just started, and has not heard from ${describeNames(awaited)}`,
+      `it is not known yet which member takes over: the agent of ${state.self} has just started, and has no report from ${describeNames(awaited)}`,
     );
   const { acknowledgements } = store.durable;
   const { rpo, followers = [] } = lease?.record.durable ?? {};

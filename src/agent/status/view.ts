@@ -315,7 +315,7 @@ function stalledText(
     return { stalled: unresponsiveGateText(holder) };
   const seen = state.agents[leader ? hostOf(leader) : state.self];
   if (seen && seen.record.region !== state.self && !isKnownAlive(seen))
-    return { stalled: `the agent of ${state.self} has just started, and has not heard from ${holder} yet` };
+    return { stalled: `the agent of ${state.self} has just started, and has no report from ${holder} yet` };
   // Without the store nobody is heard, and the primary goes on by the promises of the others (LEASE-6).
   const isStoreLost = storeLostFor(state, now) !== null;
   const isFollowed = members.some(

@@ -126,7 +126,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_can_take_over",
-      help: "1 when another region takes over by itself if that of the primary fails now.",
+      help: "1 when another region takes over by itself if the primary's region fails now.",
       type: "gauge",
       rows: stores.map((store) => [{ data_store: store.name }, store.takeover?.needs === "nothing" ? 1 : 0]),
     },

@@ -62,7 +62,7 @@ export class DynamicUpdates implements UpdateTarget {
     if (cnames.length === 0) return;
     const nameList = cnames.map((name) => formatName(name).slice(0, -1)).join(", ");
     throw new Error(
-      `${nameList} has a CNAME record at ${this.server}, which ignores addresses beside it: remove it, so that edges can write the addresses`,
+      `${nameList} has a CNAME record at ${this.server}, which ignores address records of the same name: remove the CNAME record, so that edges can write the addresses`,
     );
   }
 
@@ -97,7 +97,9 @@ export class DynamicUpdates implements UpdateTarget {
         if (code === updateCodes.ok) code = (await this.#exchange((id) => writeUpdate({ ...part, id }))).code;
       if (code === updateCodes.ok) return;
       if (code !== updateCodes.exists && code !== updateCodes.absent)
-        throw new Error(`${this.server} refuses the update with code ${code}: see its own log`);
+        throw new Error(
+          `${this.server} refuses the update with code ${code}: see the log of that DNS server`,
+        );
     }
     throw new Error("other edges keep writing at the same time");
   }

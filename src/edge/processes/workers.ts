@@ -403,7 +403,7 @@ export class Workers implements Frontend, WorkerOwner {
       if (worker.countCheckWithoutMessage() === checksWithoutMessageMax)
         this.#kill(worker, `did not respond for ${(checksWithoutMessageMax * checkEveryMs) / 1000} s`);
       else if (worker.countUnconfirmedCheck() === unconfirmedChecksMax)
-        this.#kill(worker, "did not confirm a gate order");
+        this.#kill(worker, "did not confirm a gate state change");
   }
 
   #kill(worker: WorkerProcess, because: string): void {

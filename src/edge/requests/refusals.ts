@@ -105,7 +105,7 @@ export function deadlineExceeded(deadlineMs: number): Problem {
   return {
     status: 504,
     code: "HOLDFAST_DEADLINE",
-    title: "The time for this request is over",
+    title: "The request timed out",
     detail: `There was no answer within ${deadlineMs} ms, including retries and waiting time.`,
     retryAfterS: 1,
   };

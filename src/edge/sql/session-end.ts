@@ -15,7 +15,7 @@ export const lingerMs: SpanMs = 1000;
 
 export const notExecuted = fatal(
   "the primary is changing and this connection ends: a statement without an answer was not executed",
-  "Connect again and repeat it.",
+  "Connect again and repeat the statement.",
 );
 export const rolledBack = fatal(
   "the primary is changing and this connection ends: the open transaction is rolled back",
@@ -55,7 +55,7 @@ export const noPrimary = fatal(
 );
 export const edgeShuttingDown = fatal(
   "the edge is shutting down: a statement without a response was not executed",
-  "Connect again and retry it.",
+  "Connect again and retry the statement.",
 );
 export const tooManyConnections = fatal(
   "this edge has reached its connection limit",

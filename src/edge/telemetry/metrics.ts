@@ -187,7 +187,7 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_tcp_sessions: "TCP sessions open now.",
   holdfast_edge_gate_sessions: "Sessions at the gate now.",
   holdfast_edge_gate_epoch: "Highest epoch that the gate has seen.",
-  holdfast_edge_gate_orders_total: "Orders to the gate, by outcome.",
+  holdfast_edge_gate_orders_total: "Commands from the agent to the gate, by outcome.",
 };
 
 function histogramLines(name: string, labels: string, histogram: HistogramSnapshot): string[] {

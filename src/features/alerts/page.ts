@@ -78,7 +78,7 @@ export function createAlertPage({ clock, links, notifying, topology, channels, v
     const alarm = notifying().last();
     // While the control store is away, only the region knows of an alarm that has sent the message.
     if (alarm?.id !== linked.alarm)
-      return page(410, "No such alert is open here", [
+      return page(410, "This alert is not open in this region", [
         "The alert is closed, or has not reached this region: open the link of another region.",
       ]);
     if (alarm.closedAt !== null)

@@ -209,7 +209,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
   const whyRefused = (body: FaultBody): FaultOutcome | null => {
     const conflict = (because: string) => refuse("HOLDFAST_DRILL_REFUSED", `drill refused: ${because}`);
     const other = running();
-    if (other) return conflict(`another drill is running, ordered by ${other.by}: ${faultText(other)}`);
+    if (other) return conflict(`another drill is running, started by ${other.by}: ${faultText(other)}`);
     const refusal = refuseDrill(body, { topology, view: view() });
     if (refusal?.code === "unknown") return refuse("HOLDFAST_REQUEST_INVALID", refusal.because);
     if (refusal) return conflict(refusal.because);
@@ -232,11 +232,14 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
       const outcome = await attempt(known());
       if (typeof outcome !== "string") return outcome;
       if (outcome === "unknown")
-        return refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", "the control store may or may not have the order");
+        return refuse(
+          "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
+          "the control store has not confirmed the drill request, which may have been saved",
+        );
       const [stored] = all();
       if (outcome === "succeeded" && stored) return { kind: "ordered", order: stored };
     }
-    return refuse("HOLDFAST_REQUEST_UNAVAILABLE", "could not save the order to the control store");
+    return refuse("HOLDFAST_REQUEST_UNAVAILABLE", "could not save the drill request to the control store");
   };
 
   runtime.every("the live drill", drillsEveryMs, look);

@@ -29,7 +29,9 @@ export const runBodySchema = z.strictObject({
   maintenance: z
     .strictObject({ alone: z.boolean().optional(), keepPrimaries: z.boolean().optional() })
     .optional()
-    .describe("with leave or return: begin or finish maintenance, with the flags of holdfast maintenance"),
+    .describe(
+      "with the built-in plan `leave` or `return`: begin or finish maintenance, with the flags of holdfast maintenance",
+    ),
   by,
   why,
 });
@@ -188,7 +190,7 @@ export const planRoutes = {
     ...writeRoute,
     path: "/v1/runs/:id",
     gives: runAnswer,
-    summary: "Answer a step that waits for an operator, roll back all steps, or stop",
+    summary: "Decide on a step that waits for an operator, roll back all steps, or stop the run",
     needs: ["run-plan", "approve-step"],
     takes: answerBodySchema,
     answers: {

@@ -97,7 +97,8 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
   const current = () => records.seen.get(key)?.record;
 
   const setTrouble = (now: string): null => {
-    if (now !== "" && now !== trouble) log("warning", `this agent keeps its topology: ${now}`);
+    if (now !== "" && now !== trouble)
+      log("warning", `this agent keeps running its current topology: ${now}`);
     trouble = now;
     return null;
   };

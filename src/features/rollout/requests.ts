@@ -55,7 +55,7 @@ export function beginRollout(
     isUsedBy(next) && !isUsedBy(topology) && !everyAgentReads(withoutAwaited(state), capability);
   if (isTooNew(hasInstances, "instances"))
     return conflict(
-      'several instances per region, discover, private and protocol need version 0.4 of every agent and edge: "holdfast status" shows which is older or silent',
+      'several instances per region, discover, private and protocol need version 0.4 of every agent and edge: "holdfast status" shows which is older or does not respond',
     );
   if (isTooNew(hasSingletons, "singletons"))
     return conflict(

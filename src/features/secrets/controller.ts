@@ -182,7 +182,10 @@ export function startSecrets(
     },
     async change(body, signal) {
       if (body.act === "restrict" && body.name !== "authority")
-        return refuse("HOLDFAST_REQUEST_INVALID", "restrict takes the name authority");
+        return refuse(
+          "HOLDFAST_REQUEST_INVALID",
+          "the restrict action applies only to the secret named authority",
+        );
       const role = roleOf(body.name);
       if (role !== null && !rolesIn(topology).includes(role))
         return refuse(
@@ -197,7 +200,7 @@ export function startSecrets(
       const conflict =
         trouble === ""
           ? whyOutdated(body.after, number, last)
-          : `${region} does not have the last change: ${trouble}`;
+          : `${region} does not have the latest secrets change: ${trouble}`;
       if (conflict !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", conflict);
       const isFirst = role !== null && lacksPassword(role, await everyLogins());
       let next: Awaited<ReturnType<typeof secrets.change>>;

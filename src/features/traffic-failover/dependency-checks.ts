@@ -93,7 +93,7 @@ export function createDependencyChecks(
     const doPass = states.length > 0 && states.every((state) => state === "failing");
     const isOnlyHere = states.length > 0 && states.every((state) => state === "passing");
     if (watch.failures < inRow || !isOnlyHere) return { finding: null, doPass };
-    const evidence = `${target.what} fails from ${region} (${watch.problem}), and responds to ${[...others.keys()].join(" and ")}`;
+    const evidence = `${target.what} fails from ${region} (${watch.problem}), but works from ${[...others.keys()].join(" and ")}`;
     return { finding: { cause: "dependency", source: "region", evidence }, doPass };
   };
 

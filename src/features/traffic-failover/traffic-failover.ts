@@ -193,7 +193,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     if (!stranded || stranded.bad < Math.max(strandedMin, rules.errorRate * stranded.total)) return null;
     if (shifts.isGrowing(region) && shift.percent < percentMax()) return null;
     const evidence = `${Math.round(stranded.bad)} of ${Math.round(stranded.total)} requests failed there`;
-    const because = `the other regions can take only ${shift.percent} % of it`;
+    const because = `the other regions can take only ${shift.percent} % of its traffic`;
     return { ...about, cause: shift.automatic.cause, evidence, brake: "capacity", because };
   };
 

@@ -120,14 +120,14 @@ function whyNoTrial(
     );
   if (standing?.version !== undefined && standing.version !== version && standing.percent === 100)
     return refusal(
-      `all requests to ${service} in ${region} go to version ${standing.version}, and this order would send the undrained requests back to the previous version: first make ${standing.version} the first endpoint of ${region} in holdfast.yaml, apply that, and run "holdfast traffic undrain ${region} --service ${service}"`,
+      `all requests to ${service} in ${region} go to version ${standing.version}, and this drain would send the undrained requests back to the previous version: first make ${standing.version} the first endpoint of ${region} in holdfast.yaml, apply that, and run "holdfast traffic undrain ${region} --service ${service}"`,
     );
   const [router] = state.topology.routers ?? [];
   if (router) return refusal(`${router.name} cannot share requests between two versions`);
   return everyAgentReads(state, "versions")
     ? null
     : refusal(
-        'an agent or an edge is of a version that cannot tell two versions of a service apart: "holdfast upgrade" shows which',
+        'an agent or an edge is too old to split requests between two versions of a service: "holdfast upgrade" shows which',
       );
 }
 

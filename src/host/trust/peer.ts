@@ -65,7 +65,7 @@ const words: Readonly<Record<string, string>> = {
   CERT_REVOKED: "its certificate was revoked",
   UNABLE_TO_GET_CRL: "revoked.pem has no list of the CA that signed its certificate",
   CRL_HAS_EXPIRED:
-    "the list of revoked certificates here (revoked.pem) has expired: put the newest one there",
+    "the list of revoked certificates here (revoked.pem) has expired: replace it with the CA's current list",
   CRL_NOT_YET_VALID:
     "the list of revoked certificates here (revoked.pem) is not valid yet: compare this host's clock with others",
   CERT_NOT_YET_VALID: "its certificate is not valid yet: compare the clocks of both hosts",

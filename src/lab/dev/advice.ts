@@ -11,7 +11,7 @@ const mends: readonly (readonly [RegExp, (command: string) => string])[] = [
   [
     /authentication (response|method):? 10\b|SCRAM/,
     () =>
-      "Its PostgreSQL driver is from before 2018 and cannot log in by SCRAM, which PostgreSQL has used since 14: use a newer one",
+      "The service's PostgreSQL driver is from before 2018 and cannot log in by SCRAM, which PostgreSQL has used since 14: use a newer one",
   ],
   [
     /does not support SSL|SSL is not enabled|SSL off/i,

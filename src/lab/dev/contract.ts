@@ -87,7 +87,7 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
     survived,
     headline: survived
       ? "your service meets the requirements for failover"
-      : "an outage would hurt your service",
+      : "your service does not meet the requirements for failover",
     findings: findings.sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind)),
   };
 }

@@ -56,7 +56,9 @@ export function missingForScenario({ faults, links }: Pick<Scenario, "faults" | 
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     const way =
-      code === "EACCES" ? 'try "sudo chmod 666 /dev/net/tun", or "sudo" for this' : '"modprobe tun"';
+      code === "EACCES"
+        ? 'try "sudo chmod 666 /dev/net/tun", or run this command with "sudo"'
+        : '"modprobe tun"';
     missing.push(`delay between regions needs /dev/net/tun, which cannot be opened (${code}): ${way}`);
   }
   return missing;

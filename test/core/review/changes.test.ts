@@ -119,7 +119,9 @@ test("what people have planned wakes nobody", () => {
   assert.deepEqual(urgencyOf({ ...calm, regions: [{ ...off, drains: [maintenance] }] }), [
     ["region-silent/east", "note"],
   ]);
-  const remarks = [{ key: "from east", urgency: "page", text: "no rows have come from east" }] as const;
+  const remarks = [
+    { key: "from east", urgency: "page", text: "no rows have been replicated from east" },
+  ] as const;
   const stalled = { ...calm, dataStores: [{ ...store, members: [member("pg-west", "west", { remarks })] }] };
   const ofRows = (view: StatusView) => urgencyOf(view).find(([key]) => key?.startsWith("from east"))?.[1];
   assert.equal(ofRows({ ...stalled, regions: [off] }), "page");

@@ -110,7 +110,7 @@ test("a region that has not heard of an alarm does not say that it is over", asy
     return /<h1>(.*)<\/h1>/.exec((await response?.text()) ?? "")?.[1];
   };
   for (const known of [null, { ...open, id: "alarm-1797910000", closedAt: 3 }])
-    assert.equal(await headingFor(known), "No such alert is open here");
+    assert.equal(await headingFor(known), "This alert is not open in this region");
   assert.equal(await headingFor({ ...open, closedAt: 3 }), "This alert is closed");
 });
 

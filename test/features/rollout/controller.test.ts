@@ -226,7 +226,7 @@ test("an agent says why it does not take it before the others give up, however l
     agent.clock.at += 500;
   }
   const [{ ended } = kept] = agent.written;
-  assert.match(ended?.because ?? "", /^west did not apply it: .*its folder is gone/);
+  assert.match(ended?.because ?? "", /^west did not apply the topology: .*its folder is gone/);
   assert.ok((ended?.at ?? 0) < beganAt + 15_000);
 });
 

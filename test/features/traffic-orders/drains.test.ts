@@ -77,7 +77,7 @@ test("a version is tried only where it runs, where everybody can tell it apart, 
   assert.equal(refusal("2"), undefined);
   assert.match(String(refusal("4")), /no version 4 of .* in west; versions there: 2, 3/);
   const { agents } = stateWith([], ["drains"]);
-  assert.match(String(refusal("2", { agents })), /cannot tell two versions of a service apart/);
+  assert.match(String(refusal("2", { agents })), /too old to split requests between two versions/);
   const order = { number: 1, percent: 100, by: "lead", why: "", at: 1, forMs: 0, ended: null, version: "2" };
   const record: DrainRecord = { schema: 1, region: first, service: name, order, before: [] };
   const drains = { [`${first}/${name}`]: { record, revision: 1 } };

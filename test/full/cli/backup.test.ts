@@ -190,7 +190,10 @@ test("a member that does not answer is told, and nothing is left", async () => {
     ...["backup", "take", "--topology", file, "--folder", folder, "--secrets-dir", root],
   ]);
   assert.equal(run.code, 4);
-  assert.match(run.stderr, /^HOLDFAST_BACKUP_NO_SOURCE: there is no member to copy: pg-west: .*pg-central: /);
+  assert.match(
+    run.stderr,
+    /^HOLDFAST_BACKUP_NO_SOURCE: there is no member to back up: pg-west: .*pg-central: /,
+  );
   assert.match(run.stderr, /= help: /);
 });
 

@@ -158,7 +158,7 @@ test("what makes no sense, what is not there and what does not answer have exit 
   const silent = await move(other.sqlite, other.etcd);
   assert.equal(silent.code, 4, silent.stderr);
   const undo = await move(files.sqlite, files.etcd, "--undo");
-  assert.deepEqual([undo.code, /no unfinished move from/.test(undo.stderr)], [5, true], undo.stderr);
+  assert.deepEqual([undo.code, /no unfinished migration from/.test(undo.stderr)], [5, true], undo.stderr);
   const none = await move(files.etcd, files.sqlite);
   assert.deepEqual([none.code, /has no lease/.test(none.stderr)], [5, true], none.stderr);
   assert.equal((await move(dead, files.etcd)).code, 3);

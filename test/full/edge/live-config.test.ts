@@ -158,7 +158,7 @@ test("GATES-1: a gate opens for a new member, and closes once it carries no more
   await until(() => another.received().endsWith("I"), "clients are served there");
   assert.match(
     (await viewOf(edge)).problem,
-    /the gate of pg-old stays as it is while clients write through it/,
+    /the gate of pg-old is not reconfigured while clients write through it/,
   );
   assert.equal(writer.isClosed, false);
   assert.equal(await order("pg-old", "closed"), 200);

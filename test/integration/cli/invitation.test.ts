@@ -100,7 +100,7 @@ test("an invitation works for one host, which may ask again, and for nobody afte
   const other = { guest: "another-host", step: "take" } as const;
   assert.match(
     becauseOf(await callInviter(token, other)),
-    /used at \d\d:\d\d UTC, and works once; .*holdfast invite east/,
+    /used at \d\d:\d\d UTC, and can be used only once; .*holdfast invite east/,
   );
   assert.match(becauseOf(await callInviter(invite(-1), other)), /was valid until \d\d:\d\d UTC/);
   assert.match(

@@ -60,7 +60,7 @@ test("init on one host and join on two others protect a database", { skip }, asy
   assert.equal(mistyped.code, 2);
   assert.match(mistyped.stderr, /token is incomplete/);
   assert.equal(used.code, 5);
-  assert.match(used.stderr, /was used at .*, and works once/);
+  assert.match(used.stderr, /was used at .*, and can be used only once/);
 
   const tried = await on("north", "join", token("north"), "--try");
   // How fast this machine is now is for it to say.

@@ -46,7 +46,7 @@ export const alterationSetupSql = `
       select t.name, pg_get_userbyid(c.relowner) into known, owner from ${schema}.tables t, pg_class c join pg_namespace n on n.oid = c.relnamespace
         where c.oid = altered and (t.name = n.nspname || '.' || c.relname or n.nspname = 'public' and t.name = c.relname);
       if known is null then
-        raise exception '% is not shared with other regions', altered using errcode = 'object_not_in_prerequisite_state',
+        raise exception '% is not replicated to other regions', altered using errcode = 'object_not_in_prerequisite_state',
           hint = 'Name it in "tables" of its data store, and see "holdfast status". Or run the statement by itself, in each region.';
       end if;
       if not pg_has_role(session_user, owner, 'usage') then
@@ -67,7 +67,7 @@ export const alterationSetupSql = `
         if ${rowsWritten} <= before then return; end if;
       end if;
       raise exception 'only the definition of % can be changed everywhere, not its rows', altered using errcode = 'feature_not_supported',
-        hint = 'The statement must begin with alter, create, drop, comment, grant or revoke. Write rows in one region: they reach the others by themselves.';
+        hint = 'The statement must begin with alter, create, drop, comment, grant or revoke. Write rows in one region: they are replicated to the others automatically.';
     end`)};`;
 
 export interface Alteration {

@@ -90,7 +90,7 @@ function ofStream({
       because !== "" && stalledMs < behindMs,
       stalledReplicationKey(region),
       "page",
-      `no rows have come from ${region} for ${describeSpan(behindMs)}: ${because}`,
+      `no rows have been replicated from ${region} for ${describeSpan(behindMs)}: ${because}`,
     ),
     ...when(
       refused.count > 0,

@@ -60,7 +60,7 @@ export async function initializeProgress(
 ): Promise<InitialProgress> {
   const [found] = await there<There>(lookThere, [own.region]);
   if (!found) throw new Error("replication has not started in that region yet");
-  if (found.is_standby) throw new Error("the server that answers there is a standby");
+  if (found.is_standby) throw new Error("the server that responds in that region is a standby");
   const { number, read, now, since } = found;
   if (number === own.number)
     throw new Error(

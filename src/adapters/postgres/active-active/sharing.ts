@@ -261,7 +261,7 @@ export class Sharing {
       const { table, found, because } = await this.#takeChanges(name, rule).catch((error: Error) => ({
         table: this.#tables.find((one) => one.name === name) ?? null,
         found: this.#captured.find((one) => one.table.name === name),
-        because: `it could not be prepared: ${error.message}`,
+        because: `the table could not be prepared for replication: ${error.message}`,
       }));
       if (table === undefined) missing.set(name, rule);
       if (table) shared.push(table);

@@ -35,7 +35,7 @@ export function findObstacles(
     });
   if (standby)
     found.push({
-      what: `it is a standby, but ${name} has to begin as a primary: adopt its primary instead. Promote this one only after that has been stopped for good, or both accept writes`,
+      what: `it is a standby, but ${name} has to begin as a primary: adopt its primary instead. Promote this standby only after its primary has been stopped permanently, or both will accept writes`,
       command: psql("select pg_promote()"),
     });
   if (!fsync && !isElsewhere)
@@ -128,8 +128,8 @@ export async function findClusterObstacles(
   const manager = findManager(dataDir);
   if (manager !== null)
     found.push({
-      what: `${manager} runs it, and would start it again, or promote another server`,
-      command: "holdfast adopt ... --from postgres://..., on another host, which copies it first",
+      what: `${manager} manages the cluster, and would restart it or promote another server`,
+      command: "holdfast adopt ... --from postgres://..., on another host, which clones the cluster first",
     });
   return found;
 }
@@ -157,7 +157,7 @@ export function findUnreadable(
   return below(dataDir)
     .slice(0, unreadableMax)
     .map((path) => ({
-      what: `${name} may not read ${path}, so no copy of the cluster can be made`,
+      what: `${name} may not read ${path}, so no standby can be cloned from the cluster`,
       command: `chown -R ${name} '${path}' && chmod -R u+rX '${path}'`,
     }));
 }

@@ -71,7 +71,7 @@ export async function completeHandover(
   } else if (handover.phase === "ready" && handover.stop !== "gone")
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
-      `${member} was promoted while ${addressesOf(handover.from)} is the primary: run "holdfast adopt DATA-STORE --cancel", remove the data of ${member}, and copy it again`,
+      `${member} was promoted while ${addressesOf(handover.from)} is the primary: run "holdfast adopt DATA-STORE --cancel", remove the data of ${member}, and start the adoption again`,
     );
   await createOwnRoles(server, handover.brings.superuser);
   await server.query("comment on role holdfast is null");
@@ -93,7 +93,7 @@ export async function completeHandover(
 /** A person may take the order back until the old primary is to be stopped. */
 function orderOf({ handover }: ExternalStandby): Handover {
   if (handover !== null && ["ready", "taken", "fenced"].includes(handover.phase)) return handover;
-  throw new DatabaseError("HOLDFAST_PG_STATE", "the order to take over writes was cancelled");
+  throw new DatabaseError("HOLDFAST_PG_STATE", "the request to take over writes was cancelled");
 }
 
 /** An earlier attempt has promoted it, and the host or the server has failed since. */
@@ -158,7 +158,7 @@ async function giveUpFencing(
   if (!runsNothing.includes(error.code ?? "")) throw error;
   // The file may be there all the same.
   await withWriter(handover.from, (client) => runOnOldPrimary(client, "allow")).catch(() => undefined);
-  const because = `it cannot be made to refuse writes at its next start (${error.message}): stop it, make sure that nothing starts it again, and run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
+  const because = `the old primary cannot be made to refuse writes at its next start (${error.message}): stop it, make sure that nothing starts it again, and run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
   return goBack(copy, handover, because);
 }
 
@@ -223,7 +223,7 @@ async function giveUp(
   const because =
     seen.kind === "reads"
       ? "the old primary no longer accepts writes, but has writes that the standby lacks"
-      : `it did not shut down cleanly, and may have writes that the standby lacks: start it again, and it sends them as a standby; if it is gone for good, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
+      : `the old primary did not shut down cleanly, and may have writes that the standby lacks: start it again, and it sends them as a standby; if it is gone for good, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
   throw new DatabaseError(
     "HOLDFAST_PG_UPSTREAM",
     `${where}: ${because} (the standby's WAL ends at ${formatLsn(end)})`,
@@ -262,7 +262,7 @@ async function awaitNear(server: Server, { from }: Handover, signal: AbortSignal
         if (giveUpAt < performance.now())
           throw new DatabaseError(
             "HOLDFAST_PG_UPSTREAM",
-            `the standby is ${rows[0]?.bytes} bytes behind ${addressesOf(from)}${isFollowing ? "" : ", and does not follow it"}; the handover needs a lag of at most ${nearBytes} bytes`,
+            `the standby is ${rows[0]?.bytes} bytes behind ${addressesOf(from)}${isFollowing ? "" : ", and does not replicate from it"}; the handover needs a lag of at most ${nearBytes} bytes`,
             { retryable: true },
           );
         return undefined;

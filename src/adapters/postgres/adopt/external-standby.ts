@@ -110,7 +110,7 @@ export class ExternalStandby {
     // The person's command may have written more since: that the copy is cancelled, or another order.
     if (now?.phase === "ready" && now.order === handover?.order)
       await this.write({ phase: "following", stop: "agent" });
-    throw new DatabaseError("HOLDFAST_PG_STATE", "the order to take over writes was cancelled");
+    throw new DatabaseError("HOLDFAST_PG_STATE", "the request to take over writes was cancelled");
   }
 
   /** Why a person's command did not stop the old primary; empty: no failure is known. */
@@ -142,7 +142,7 @@ export class ExternalStandby {
     if (handover.phase === "cancelled")
       return {
         ...seen,
-        problem: `it no longer follows ${addressesOf(handover.from)}: remove the data store from holdfast.yaml, or run "holdfast adopt DATA-STORE --from URL" again`,
+        problem: `the member no longer replicates from ${addressesOf(handover.from)}: remove the data store from holdfast.yaml, or run "holdfast adopt DATA-STORE --from URL" again`,
       };
     this.#beside.run(lookEveryMs, () =>
       this.#server.monitoringQuery<Row>(look, timeoutMs).then(

@@ -57,7 +57,7 @@ export async function beginCopy(
   // The copy could not follow with the data of another cluster.
   if (keepsIn !== null)
     await rename(member.dataDir, keepsIn).catch((cause: Error) => {
-      const because = `the copy of another cluster in ${member.dataDir} cannot be kept in ${keepsIn} (${cause.message}): a mount point, for instance, cannot be renamed; move the files away, or remove them when you no longer need that copy`;
+      const because = `the copy of another cluster in ${member.dataDir} cannot be moved to ${keepsIn} (${cause.message}): a mount point, for instance, cannot be renamed; move the files away, or remove them when you no longer need that copy`;
       throw new DatabaseError("HOLDFAST_PG_FOLDER", because, { cause });
     });
   await writeHandover(stateDir, { ...handover, watch }, account);

@@ -92,7 +92,7 @@ export async function inspectRemotePrimary(request: {
       ...notesOn(facts, psql),
       ...(keepsIn === null
         ? []
-        : [`${member.dataDir} has the copy of another cluster: it is kept in ${keepsIn}`]),
+        : [`${member.dataDir} contains data of another cluster, which will be moved to ${keepsIn}`]),
     ];
     const { major, patroni, autoFailover } = facts;
     return {
@@ -350,7 +350,7 @@ function notesOnSlots(slots: readonly LogicalSlot[]): readonly string[] {
       const subscription = quoteIdentifier(consumer ?? name);
       const how =
         plugin === "pgoutput"
-          ? `; if that is a subscription, run there: alter subscription ${subscription} disable; alter subscription ${subscription} set (slot_name = none); drop subscription ${subscription}; then empty its tables, and create it again`
+          ? `; if the consumer is a subscription, run on the subscriber: alter subscription ${subscription} disable; alter subscription ${subscription} set (slot_name = none); drop subscription ${subscription}; then empty its tables, and create it again`
           : "";
       return `slot ${name} (database ${database}, ${plugin}): ${who}${how}`;
     }),
@@ -363,7 +363,7 @@ export async function findRestartRisks(client: Client, facts?: Facts): Promise<r
   if (autoFailover)
     return [
       {
-        what: "pg_auto_failover would start it again, or promote another node",
+        what: "pg_auto_failover would start the old primary again, or promote another node",
         command:
           'stop pg_autoctl on all its nodes, standbys first: holdfast adopt ... --finish --stop-command "..."',
       },
@@ -375,7 +375,7 @@ export async function findRestartRisks(client: Client, facts?: Facts): Promise<r
   if (canRun !== "")
     return [
       {
-        what: `it cannot be stopped through SQL (${canRun})`,
+        what: `the old primary cannot be stopped through SQL (${canRun})`,
         command: 'holdfast adopt ... --finish --stop-command "ssh OLD-HOST sudo systemctl stop postgresql"',
       },
     ];
@@ -386,7 +386,7 @@ export async function findRestartRisks(client: Client, facts?: Facts): Promise<r
   if (rows[0]?.paused) return [];
   return [
     {
-      what: "Patroni would start it again, or promote another member",
+      what: "Patroni would start the old primary again, or promote another member",
       command: `patronictl pause ${cluster} --wait`,
     },
   ];

@@ -32,7 +32,7 @@ export function notesOn(
     notes.push(
       `the oldest transaction has been open for ${describeSpan(openForMs)}: if it is a backup or a report that has to finish, wait for it`,
     );
-  if (0 < tls) notes.push(`${tls} of these use TLS with the server: their TLS will end at the edge`);
+  if (0 < tls) notes.push(`${tls} open sessions use TLS with the server: their TLS will end at the edge`);
   if (isElsewhere) {
     if (slots?.some((name) => !isHoldfastSlot(name)))
       notes.push("its replication slots are not carried over: their consumers have to start again");
@@ -50,7 +50,8 @@ export function notesOn(
     );
   if (archiver !== null) {
     notes.push(noteOnArchive(archiver, member));
-    if (archiverFails) notes.push("archiving fails now, and WAL fills the disk until it works: see its log");
+    if (archiverFails)
+      notes.push("archiving fails now, and WAL fills the disk until it works: see the PostgreSQL log");
   }
   if (!checksums)
     notes.push("it has no page checksums: damage on its disk stays unnoticed until a query fails");

@@ -196,14 +196,18 @@ export async function connectToWriter(
       problems.push(`${textOf(address)}: ${adviceOn(error as Error & { code?: string }, old)}`);
     }
   }
-  throw new DatabaseError("HOLDFAST_PG_UPSTREAM", `no old primary to follow: ${problems.join("; ")}`, {
-    retryable: true,
-  });
+  throw new DatabaseError(
+    "HOLDFAST_PG_UPSTREAM",
+    `no old primary to replicate from: ${problems.join("; ")}`,
+    {
+      retryable: true,
+    },
+  );
 }
 
 function adviceOn({ code, message }: Error & { code?: string }, { user }: OldPrimary): string {
   if (code === "ECONNREFUSED")
-    return `nothing accepts connections there; if PostgreSQL runs, let it listen on that address (listen_addresses in its postgresql.conf, and a restart)`;
+    return `nothing accepts connections at that address; if PostgreSQL runs, let it listen on that address (listen_addresses in its postgresql.conf, and a restart)`;
   if (code === "28000" && message.includes("pg_hba.conf"))
     return `${message}; add "host all ${user} ADDRESS/32 scram-sha-256" to its pg_hba.conf, with the address of this host, and reload it`;
   if (code === "28P01") return `${message}; give the password in the URL or in PGPASSWORD`;

@@ -180,5 +180,8 @@ function lastLed(
 function withWayOut(gap: HoldfastError, { lastCommitAt }: RecoveryStop): HoldfastError {
   if (lastCommitAt === null) return gap;
   const before = new Date(Date.parse(lastCommitAt) - 1).toISOString();
-  return new HoldfastError(gap.code, `${gap.message}; "--to ${before}" restores what comes before it`);
+  return new HoldfastError(
+    gap.code,
+    `${gap.message}; "--to ${before}" restores the data from before that gap`,
+  );
 }

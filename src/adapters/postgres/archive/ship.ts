@@ -158,7 +158,7 @@ export class WalShipper {
     if (agoMs < quietMs)
       throw new HoldfastError(
         "HOLDFAST_ARCHIVE_PLACE",
-        `${place.title} has the archive of another cluster, which wrote there ${describeSpan(Math.max(0, agoMs))} ago (${other.member} of ${other.store}, system ${other.systemId}): give each installation a directory, a bucket or a prefix of its own. If that one is gone for good, empty the archive destination`,
+        `${place.title} has the archive of another cluster, which wrote there ${describeSpan(Math.max(0, agoMs))} ago (${other.member} of ${other.store}, system ${other.systemId}): give each installation a directory, a bucket or a prefix of its own. If that cluster no longer exists, empty the archive destination`,
       );
   }
 

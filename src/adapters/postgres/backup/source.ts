@@ -81,7 +81,7 @@ export async function findSource(request: SourceRequest, signal: AbortSignal): P
   if (best) return best;
   throw new DatabaseError(
     "HOLDFAST_BACKUP_NO_SOURCE",
-    `there is no member to copy: ${asked.filter((one) => typeof one === "string").join("; ")}`,
+    `there is no member to back up: ${asked.filter((one) => typeof one === "string").join("; ")}`,
     { retryable: true },
   );
 }

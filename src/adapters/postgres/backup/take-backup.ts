@@ -63,7 +63,7 @@ export async function takeBackup(request: TakeBackupRequest, signal: AbortSignal
   if (name <= newest)
     throw new DatabaseError(
       "HOLDFAST_BACKUP_NOT_TAKEN",
-      `there is already a backup from the future: ${newest}, while this host's clock says ${name}; correct the clock, or move that backup away`,
+      `an existing backup has a timestamp in the future: ${newest}, while this host's clock says ${name}; correct the clock, or move that backup away`,
     );
   const making = join(folder, unfinishedName("taking", name));
   await rm(making, { recursive: true, force: true });

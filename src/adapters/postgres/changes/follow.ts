@@ -93,7 +93,7 @@ export function refuseOldEpoch(file: MemberFile, upstream: Upstream): void {
   if (highestEpoch <= upstream.epoch) return;
   throw new DatabaseError(
     "HOLDFAST_PG_EPOCH",
-    `${member} cannot follow ${upstream.member} of epoch ${upstream.epoch}: it has already seen epoch ${highestEpoch}`,
+    `${member} cannot replicate from ${upstream.member} of epoch ${upstream.epoch}: it has already seen epoch ${highestEpoch}`,
   );
 }
 
@@ -124,7 +124,7 @@ export async function followPromoted(
   if (promotedAt < positionOf(row) && promotedAt < endOfRecords(server.dataDir, row))
     throw new DatabaseError(
       "HOLDFAST_PG_DIVERGED",
-      `${server.context.conf.member.name} cannot follow ${upstream.member} without a history check: its own WAL ends beyond the promotion; compare the histories`,
+      `${server.context.conf.member.name} cannot replicate from ${upstream.member} without a history check: its own WAL ends beyond the promotion; compare the histories`,
     );
   if (fork) await installTimelineHistory(server, fork, row, signal);
   const target = { timeline: fork?.timeline ?? null, position: promotedAt };

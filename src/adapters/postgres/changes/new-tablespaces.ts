@@ -46,7 +46,7 @@ async function createMissingDirectories(server: Server, signal: AbortSignal): Pr
     if (because !== "")
       throw new DatabaseError(
         "HOLDFAST_PG_START",
-        `${name} needs the directory ${path} on its host for a new tablespace of its primary, and the agent cannot make it (${because}); run there: install -d -m 700 -o ${account.name} ${path}`,
+        `${name} needs the directory ${path} on its host for a new tablespace of its primary, and the agent cannot create it (${because}); run on that host: install -d -m 700 -o ${account.name} ${path}`,
         { retryable: true },
       );
     server.log(

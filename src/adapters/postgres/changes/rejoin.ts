@@ -86,7 +86,7 @@ export async function followIfHistoryMatches(
     if (relation.kind !== "can-stream")
       throw new DatabaseError(
         "HOLDFAST_PG_DIVERGED",
-        `${file.state.member} cannot follow ${upstream.member}: ${relation.because}; it has to rejoin`,
+        `${file.state.member} cannot replicate from ${upstream.member}: ${relation.because}; it has to rejoin`,
         { mustRejoin: true },
       );
     target = relation.target;
@@ -203,7 +203,7 @@ async function startForInspection(
       return { kind: "unreadable", because: error.message };
     throw new DatabaseError(
       "HOLDFAST_PG_START",
-      `${error.message}; its data is unchanged: remove the cause, or move ${server.dataDir} away, and its agent copies the primary again`,
+      `${error.message}; its data is unchanged: remove the cause, or move ${server.dataDir} away, and its agent clones the primary again`,
       { retryable: true, cause: error },
     );
   }

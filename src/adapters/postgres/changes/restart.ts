@@ -20,7 +20,7 @@ export async function restartStandby(
   if (role !== "standby" || sealedBasis !== 0)
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
-      `${member} does not follow a primary now, so it was not restarted`,
+      `${member} is not replicating from a primary, so it was not restarted`,
     );
   server.context.minimumLimits = minimumLimits;
   await restartWithRequiredSettings(server, signal);

@@ -65,7 +65,7 @@ export class RetainedData {
     this.unreadableDataMessage =
       unreadable.length === 0
         ? ""
-        : `its former data, with which PostgreSQL did not start, is kept in ${unreadable.join(" and ")}: remove it once it is no longer needed, because it takes as much space as the copy`;
+        : `its former data, with which PostgreSQL did not start, is kept in ${unreadable.join(" and ")}: remove it once it is no longer needed, because it is a full data directory`;
   }
 }
 

@@ -114,6 +114,6 @@ export async function seedMember(
   if (problem !== "") server.log(`${conf.member.name}: ${problem}`);
   if (0 < oldTablespaces.length)
     server.log(
-      `${conf.member.name} has a new copy with its tablespaces beside it; you can remove the old tablespaces in ${oldTablespaces.join(" and ")}`,
+      `${conf.member.name} was cloned again, and its tablespaces are now beside its data directory; you can remove the old tablespaces in ${oldTablespaces.join(" and ")}`,
     );
 }

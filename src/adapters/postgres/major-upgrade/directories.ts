@@ -85,7 +85,7 @@ export async function switchData(
   if (source === undefined || from === null)
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
-      `${member} lacks its data for the other PostgreSQL version: move ${dataDir} away, and its agent copies the primary`,
+      `${member} lacks its data for the other PostgreSQL version: move ${dataDir} away, and its agent clones the primary`,
     );
   await dropSharedMemory(dataDir);
   await writeDurable(journalOf(file), JSON.stringify({ from, to, source, isAside: false }), file.account);

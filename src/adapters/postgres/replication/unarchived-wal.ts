@@ -97,7 +97,7 @@ export class UnarchivedWal {
       } catch (error) {
         this.#task.scheduleIn(retryMs);
         const { member } = this.#server.context.conf;
-        this.problem = `WAL that ${member.name} did not archive while it was the primary waits in ${directoryOf(this.#server)} for archive_command (${(error as Error).message}): remove a file there if the archive has it`;
+        this.problem = `WAL that ${member.name} did not archive while it was the primary waits in ${directoryOf(this.#server)} for archive_command (${(error as Error).message}): remove any file in that directory that is already archived`;
       }
     });
   }

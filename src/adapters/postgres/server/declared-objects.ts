@@ -117,7 +117,7 @@ async function createDeclared(
         // This happens when "holdfast init" declared a database, and a cluster with other role names was adopted afterwards.
         if (!exists && (error as { code?: string }).code === "42704")
           problems.push(
-            `cannot create database ${name}: there is no role ${owner}; name its owner in spec.databases, or remove it there if you do not need it`,
+            `cannot create database ${name}: there is no role ${owner}; name its owner in spec.databases, or remove the database from that list if you do not need it`,
           );
         else recordError(`cannot create database ${name}`)(error);
       }

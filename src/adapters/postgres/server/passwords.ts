@@ -106,7 +106,9 @@ export async function applyNewPasswords(server: Server): Promise<void> {
   await server.files.useReplicatorPassword(secrets.replicator);
   const names = logins.map(([role]) => role).join(" or ");
   const loginNote =
-    names === "" ? "" : `: new logins as ${names} need the password from there, and open sessions stay`;
+    names === ""
+      ? ""
+      : `: new logins as ${names} need the password from that file, and open sessions stay connected`;
   server.log(`the passwords in postgres.json are now valid${loginNote}`);
 }
 

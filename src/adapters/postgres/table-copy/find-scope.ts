@@ -21,7 +21,7 @@ const schemas = `
   order by 2`;
 
 const refusal = (because: string) => new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
-const earlier = "If it was dropped before that moment, restore an earlier one";
+const earlier = "If it was dropped before the recovery target, restore to an earlier time";
 
 /** `preferred`: the database that counts, if several have such a schema. */
 export async function findSchema(

@@ -54,7 +54,7 @@ export async function findTable(
     throw refusal(
       0 < all.length
         ? `the restored data has no table ${text}; it has ${titles(all)}`
-        : `the restored data has no table ${text} in any of its databases (${databases.join(", ")}). If it was dropped before that moment, restore an earlier one`,
+        : `the restored data has no table ${text} in any of its databases (${databases.join(", ")}). If it was dropped before the recovery target, restore to an earlier time`,
     );
   if (0 < others.length)
     throw refusal(`several tables have that name; give --table one of ${titles([found, ...others])}`);

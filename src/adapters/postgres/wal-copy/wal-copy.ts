@@ -231,7 +231,7 @@ class WalCopyDatabase implements Database {
     if (upstream.epoch < floor)
       throw new DatabaseError(
         "HOLDFAST_PG_EPOCH",
-        `${this.#request.walCopy.name} cannot follow ${upstream.member} of epoch ${upstream.epoch}: it has already seen epoch ${floor}, so the control store is outdated; restore a newer copy of the store`,
+        `${this.#request.walCopy.name} cannot replicate from ${upstream.member} of epoch ${upstream.epoch}: it has already seen epoch ${floor}, so the control store is outdated; restore a newer copy of the store`,
       );
     return false;
   }

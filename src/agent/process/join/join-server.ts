@@ -161,7 +161,7 @@ async function answer(
   const now = Date.now();
   const before = readInvitationClaim(folder, secret);
   if (before !== null && before.guest !== guest)
-    return refuse(`this invitation was used at ${timeOf(before.at)}, and works once`);
+    return refuse(`this invitation was used at ${timeOf(before.at)}, and can be used only once`);
   if (invitation.until < now) return refuse(`this invitation was valid until ${timeOf(invitation.until)}`);
   const tooOld = joinRefusal(host.featureLevel?.(), installed);
   if (tooOld !== null) return { kind: "refused", because: tooOld };
@@ -177,7 +177,7 @@ async function answer(
       requirements: host.requirements?.(),
     };
   if (claimInvitation(folder, secret, guest, now).guest !== guest)
-    return refuse("another host has just used this invitation, which works once");
+    return refuse("another host has just used this invitation, which can be used only once");
   log("info", `a host has joined as ${invitation.region}`, {});
   const bundle = readSecretsBundleFor(host.topology, invitation.region, secretsDir);
   const certificates = await issueFirstCertificates(host.topology, invitation.region, secretsDir, addresses);

@@ -92,11 +92,7 @@ export class EdgeTls {
     if (refusal === "") return this.#onEdge(client, tcpSocket);
     client.on("error", () => undefined);
     client.write(
-      fatal(
-        `this gate refuses the process that connects: ${refusal}`,
-        "See: holdfast security tls.",
-        "28000",
-      ),
+      fatal(`this gate refuses the connecting process: ${refusal}`, "See: holdfast security tls.", "28000"),
     );
     closeGracefully(client);
   }

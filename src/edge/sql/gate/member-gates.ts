@@ -48,7 +48,7 @@ export class MemberGates {
         await gate.orderReaders({ epoch: 0, until: 0, leave: true });
       // Its member may have been promoted meanwhile.
       if (gate.state.verdict !== forwarding.closed) {
-        problems.push(`the gate of ${member} stays as it is while clients write through it`);
+        problems.push(`the gate of ${member} is not reconfigured while clients write through it`);
         continue;
       }
       this.#open.delete(member);

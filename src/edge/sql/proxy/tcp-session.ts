@@ -267,7 +267,8 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     if (because !== undefined) this.#mover.logNotMoved(because);
     if (move !== null) this.#listener.recordMove("failed", monotonicNow() - move.startedAt);
     if (this.#link.hasRequestInDoubt) this.destroy();
-    else if (this.continuity?.isRecovering) this.continuity.abortRecovery("no primary has taken it");
+    else if (this.continuity?.isRecovering)
+      this.continuity.abortRecovery("no primary has accepted the session");
     else if (this.#isCancel) this.finish();
     else this.#closeWith(move === null ? noPrimary : notExecuted);
   }

@@ -22,10 +22,10 @@ export function admit(
   }
   if (last?.id === body.id) return last;
   if (last && last.phase !== "done")
-    return `another run (${last.action}, by ${last.by}) is in progress: follow it with "${command}", or add --cancel`;
+    return `another run (${last.action}, by ${last.by}) is in progress: watch its progress with "${command}", or add --cancel`;
   if (dataStore.shared) return `${name} uses active-active replication, which major upgrades do not support`;
   if (!everyAgentReads(state, "major-upgrades"))
-    return 'an agent or edge is silent, or too old for major upgrades: "holdfast upgrade" shows which';
+    return 'an agent or edge does not respond, or is too old for major upgrades: "holdfast upgrade" shows which';
   const unhealthy = unhealthyReason(facts);
   const lease = state.dataStores[name]?.lease?.record;
   if (unhealthy !== "" || !lease)

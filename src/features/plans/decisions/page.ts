@@ -91,7 +91,7 @@ export function rescueSteps(view: PlansView): readonly string[] {
     "Log in on a host of any running region. Commands with `sudo` need no login at an identity provider there; if the shared token is restricted to processes, run `sudo holdfast auth break-glass --reason 'REASON'` first.",
     "`sudo holdfast status` asks all agents. `--agent REGION` asks one.",
     `A failover needs ${view.majority} of ${voters} agents, and the control store. Start what can be started on each host: \`sudo systemctl start holdfast-etcd holdfast-agent holdfast-fencer holdfast-edge\`.`,
-    "If a host is lost for good, give a new one its address. `sudo holdfast invite REGION` on a running host prints what to type there. Never run two agents for one region.",
+    "If a host is lost for good, give a new one its address. `sudo holdfast invite REGION` on a running host prints the command to run on the new host. Never run two agents for one region.",
     "If the control store has lost its majority for good, restore it first: see `docs/guide/etcd-recovery.md` in the package.",
   ];
 }
@@ -104,7 +104,9 @@ function stepLines(step: PlanStepView, at: number, all: readonly PlanStepView[])
     `   - Done when ${step.until}.`,
     ...(step.undo === null ? [] : [`   - Undo: \`${step.undo}\``]),
     `   - Took: ${tookText(step)}. May be done by: ${step.who.join(", ")}.`,
-    ...(step.problem === "" ? [] : [`   - It would have failed when this was written: ${step.problem}.`]),
+    ...(step.problem === ""
+      ? []
+      : [`   - This step would have failed when this page was generated: ${step.problem}.`]),
     "",
   ];
 }

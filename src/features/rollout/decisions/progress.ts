@@ -178,12 +178,12 @@ export function watchRollout(
     );
   if (watch.runsSince === null) {
     if (facts.because !== "" && watch.since + saysWhyAfterMs <= now)
-      return end("taken-back", `${region} did not apply it: ${facts.because}`);
+      return end("taken-back", `${region} did not apply the topology: ${facts.because}`);
     const isLate = watch.since + takeWithinMs <= now;
     return isLate
       ? end(
           "taken-back",
-          `${region} did not apply it within ${takeWithinMs / 1000} s: ${whyLate(facts.agents[region])}`,
+          `${region} did not apply the topology within ${takeWithinMs / 1000} s: ${whyLate(facts.agents[region])}`,
         )
       : { watch, write: null };
   }

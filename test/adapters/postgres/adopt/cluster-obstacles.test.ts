@@ -8,5 +8,5 @@ import type { Member } from "../../../../src/core/model/topology.ts";
 test("nobody is told to promote a standby without hearing that its primary must have ended", () => {
   const place = { major: 17, psql: "psql" } as ClusterConnection;
   const [first] = findObstacles(place, { name: "pg-west" } as Member, { standby: true } as ObjectCounts, []);
-  assert.match(first?.what ?? "", /adopt its primary instead\. .* or both accept writes/);
+  assert.match(first?.what ?? "", /adopt its primary instead\. .* or both will accept writes/);
 });

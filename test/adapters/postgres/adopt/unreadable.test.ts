@@ -16,6 +16,6 @@ test("files that PostgreSQL's user may not read are obstacles, and links to such
   const { uid, gid } = statSync(dataDir);
   assert.deepEqual(findUnreadable(dataDir, { name: "postgres", uid, gid }), []);
   const [found, ...others] = findUnreadable(dataDir, { name: "postgres", uid: uid + 1, gid });
-  assert.match(found?.what ?? "", /^postgres may not read .*log\/old\.gz, so no copy/);
+  assert.match(found?.what ?? "", /^postgres may not read .*log\/old\.gz, so no standby can be cloned/);
   assert.deepEqual(others, []);
 });

@@ -100,7 +100,7 @@ test("ROLLOUT-2: what was wrong in the rollout before counts from when it is see
 
 test("ROLLOUT-2: a region that does not take it ends it", () => {
   const steps = lookOn(rollout, (_, { reached }) => ({ slow: reached === 2 }));
-  assert.match(steps.at(-1) ?? "", /^20.5: taken-back, north did not apply it within 15 s/);
+  assert.match(steps.at(-1) ?? "", /^20.5: taken-back, north did not apply the topology within 15 s/);
 });
 
 test("ROLLOUT-2: the agent that cannot take it says why, before the others give it up", () => {
@@ -109,7 +109,10 @@ test("ROLLOUT-2: the agent that cannot take it says why, before the others give 
     watchRollout(watch, rollout, { ...facts, now, because });
   const { watch } = at(0, "no store");
   assert.equal(at(12_000, "", watch).write, null);
-  assert.equal(at(12_000, "no store", watch).write?.ended?.because, "east did not apply it: no store");
+  assert.equal(
+    at(12_000, "no store", watch).write?.ended?.because,
+    "east did not apply the topology: no store",
+  );
 });
 
 test("ROLLOUT-2: the reason says what the others know of an agent that did not take it", () => {
@@ -119,7 +122,7 @@ test("ROLLOUT-2: the reason says what the others know of an agent that did not t
     const { write } = watchRollout(watch, rollout, { ...facts, troubles, now: 15_000, agents: { east } });
     return write?.ended?.because;
   };
-  const late = "east did not apply it within 15 s";
+  const late = "east did not apply the topology within 15 s";
   assert.equal(endWith(running("old", 14_000)), `${late}: its agent has not reported for the last 14 s`);
   assert.equal(
     endWith(running("old", 0, "0.0.9")),

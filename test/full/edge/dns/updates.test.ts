@@ -85,7 +85,10 @@ test("a conflicting CNAME is reported, and the addresses are written once it is 
   });
   const table = tableOf(1, "central");
   const zone = compileZone({ plan: zoneConfig, records: [], table, more: 0 }, plainView);
-  await assert.rejects(updates.sync(zone, table), /^Error: www\.shop\.example\.com has a CNAME .*remove it/);
+  await assert.rejects(
+    updates.sync(zone, table),
+    /^Error: www\.shop\.example\.com has a CNAME .*remove the CNAME record/,
+  );
   assert.equal(await addresses(server.port, "shop.example.com"), "192.0.2.2");
   nsupdate("update delete www.shop.example.com CNAME");
   await updates.sync(zone, table);

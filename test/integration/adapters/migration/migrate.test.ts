@@ -157,7 +157,7 @@ test("a run that stood still while it was taken back takes no lease afterwards, 
     if (ended !== null)
       assert.ok(
         ended.kind === "refused" &&
-          /cannot undo the move: there is no unfinished move/.test(ended.because.join()),
+          /cannot undo the move: there is no unfinished migration/.test(ended.because.join()),
       );
   }
   assert.ok(10 <= points, `${points} points`);

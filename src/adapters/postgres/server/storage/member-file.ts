@@ -225,7 +225,7 @@ function refuseForeign(found: Owner, expected: Owner, dataDir: string): void {
     if (found[field] !== expected[field])
       throw new DatabaseError(
         "HOLDFAST_PG_FOREIGN_DATA",
-        `the data directory ${dataDir} belongs to ${field} ${found[field]}, not to ${expected[field]}; give ${expected.member} a directory of its own, or, if this one was copied by hand, move it away: its agent then copies the primary`,
+        `the data directory ${dataDir} belongs to ${field} ${found[field]}, not to ${expected[field]}; give ${expected.member} a directory of its own, or, if this one was copied by hand, move it away: its agent then clones the primary`,
       );
 }
 
@@ -242,7 +242,7 @@ async function readJson<T>(path: string): Promise<T | null> {
   } catch (cause) {
     throw new DatabaseError(
       "HOLDFAST_PG_FOREIGN_DATA",
-      `${path} is damaged (${text.length} bytes, not JSON); restore it, or remove it with the data directory, so that the member is copied again`,
+      `${path} is damaged (${text.length} bytes, not JSON); restore it, or remove it with the data directory, so that the member is cloned again`,
       { cause },
     );
   }

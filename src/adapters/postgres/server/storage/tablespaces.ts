@@ -119,7 +119,7 @@ export async function requireTablespaceData(dataDir: string, member: string): Pr
     if (!inside.some((directory) => directory.startsWith("PG_")))
       throw new DatabaseError(
         "HOLDFAST_PG_DISK",
-        `${member} lacks the data of a tablespace in ${await readlink(link)}: mount its disk; if the data is lost, move ${dataDir} away, and the agent copies the primary again; if the tablespace was dropped, remove ${link}`,
+        `${member} lacks the data of a tablespace in ${await readlink(link)}: mount its disk; if the data is lost, move ${dataDir} away, and the agent clones the primary again; if the tablespace was dropped, remove ${link}`,
         { retryable: true },
       );
   }

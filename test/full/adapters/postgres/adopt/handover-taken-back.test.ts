@@ -178,7 +178,7 @@ test("an old primary that goes on as before is never marked as one that cannot w
   await orderHandover(member, "person");
   const refused = await a.initialize({ epoch: 1 }, within(60_000));
   assert.ok(refused.kind === "failed");
-  assert.match(refused.because, /is still the primary: it cannot be made to refuse writes/);
+  assert.match(refused.because, /is still the primary: the old primary cannot be made to refuse writes/);
   assert.equal(handoverOf(member)?.phase, "following");
   rmSync(signal, { recursive: true });
   await write(old, from);

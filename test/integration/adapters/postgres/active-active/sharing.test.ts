@@ -162,7 +162,10 @@ test("what the owner changes everywhere is made once in each region, also in one
   await assert.rejects(everywhere("update orders set n = ''"), /not its rows/);
   await assert.rejects(everywhere("comment on table orders is ''; delete from orders"), /not its rows/);
   await assert.rejects(everywhere("drop table items", "west", "items"), /only the owner/);
-  await assert.rejects(everywhere("drop table parents", "west", "parents"), /is not shared/);
+  await assert.rejects(
+    everywhere("drop table parents", "west", "parents"),
+    /is not replicated to other regions/,
+  );
   await user("west").query("reset session authorization");
   // As where migrations run in each region.
   await user("east").query("set session authorization shopper");
