@@ -1,7 +1,10 @@
 /** A relay with the edge's reads and writes and none of its logic: what Node itself costs. Its argument is a file with its port and the server's. */
 import { readFileSync } from "node:fs";
 import { createServer, type Socket } from "node:net";
-import { acceptWithSharedBuffer, connectWithSharedBuffer } from "../../src/edge/clients/slab.ts";
+import {
+  acceptWithSharedBuffer,
+  connectWithSharedBuffer,
+} from "../../src/edge/clients/shared-read-buffer.ts";
 import { send } from "../../src/edge/sql/send.ts";
 
 const host = "127.0.0.1";

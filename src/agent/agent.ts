@@ -2,8 +2,8 @@
 
 import type { Command } from "../core/machine/command.ts";
 import type { AgentEvent, AgentEventBody } from "../core/machine/event.ts";
+import { createDuplicateAgentWatch, type DuplicateAgent } from "../core/machine/observers/duplicate-agent.ts";
 import type { StartOptions } from "../core/machine/observers/recording.ts";
-import { createDuplicateAgentWatch, type DuplicateAgent } from "../core/machine/observers/rival.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
 import { ownVersionInfo } from "../core/model/formats.ts";
 import type { HostName, MemberName, RegionName } from "../core/model/id.ts";

@@ -16,12 +16,12 @@ import type { SignedTrust } from "../core/model/secrets.ts";
 import type { SessionMoveSettings } from "../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import type {
-  PlaneInspection,
-  PlaneKind,
+  DataPlaneInspection,
+  DataPlaneKind,
   PlaneView,
   RoutersView,
   TableIdentity,
-} from "../core/model/traffic/plane.ts";
+} from "../core/model/traffic/data-plane.ts";
 import type { ServiceTraffic } from "../core/model/traffic/traffic-failover.ts";
 import type { VersionInfo } from "../core/model/version.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -30,7 +30,7 @@ import type { Log } from "../runtime/log.ts";
 
 export interface Plane {
   readonly name: string;
-  readonly kind: PlaneKind;
+  readonly kind: DataPlaneKind;
   /** Whether it is in a region without an agent. */
   readonly isAway?: boolean;
   readonly router: Router;
@@ -267,7 +267,7 @@ interface Watched extends Plane {
 
 interface Look {
   /** null: the plane did not report it. */
-  readonly sight: PlaneInspection | null;
+  readonly sight: DataPlaneInspection | null;
   readonly because: string;
 }
 
@@ -280,7 +280,7 @@ async function look(router: Router, signal: AbortSignal): Promise<Look> {
 }
 
 /** The differences in one sentence; empty: none. */
-function whatIsWrong({ table, drift }: PlaneInspection, wanted: SignedTable): string {
+function whatIsWrong({ table, drift }: DataPlaneInspection, wanted: SignedTable): string {
   if (table === null) return "the data plane has no routing table";
   if (compare(table, wanted.table) < 0) return `it uses table ${table.generation}`;
   return drift.join("; ");

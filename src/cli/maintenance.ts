@@ -3,7 +3,10 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HoldfastError } from "../core/model/error-code.ts";
-import type { ShutdownBlocker } from "../core/model/needed.ts";
+import { lostBySwitchover } from "../core/model/planned-change.ts";
+import type { RunView } from "../core/model/run.ts";
+import { isHostScope, type Scope } from "../core/model/scope.ts";
+import type { ShutdownBlocker } from "../core/model/shutdown-blockers.ts";
 import {
   isAlive,
   maintenanceOf,
@@ -12,10 +15,7 @@ import {
   quorumStandbysIn,
   servicesIn,
   shutdownBlockers,
-} from "../core/model/needed.ts";
-import { lostBySwitchover } from "../core/model/planned-change.ts";
-import type { RunView } from "../core/model/run.ts";
-import { isHostScope, type Scope } from "../core/model/scope.ts";
+} from "../core/model/shutdown-blockers.ts";
 import type { RequestBody, StatusView } from "../core/model/status.ts";
 import {
   agentsRunMaintenance,

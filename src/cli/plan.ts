@@ -11,9 +11,9 @@ import {
   whyNotApplicable,
 } from "../core/config/plan.ts";
 import { hostOf } from "../core/model/hosts.ts";
-import { primariesIn } from "../core/model/needed.ts";
 import type { UnmetRequirements } from "../core/model/rollout.ts";
 import { hostScope } from "../core/model/scope.ts";
+import { primariesIn } from "../core/model/shutdown-blockers.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { hostViews } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";

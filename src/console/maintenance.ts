@@ -1,10 +1,10 @@
 /** Frees a region of requests and primaries, so that its hosts can be switched off, and brings it back: as `holdfast maintenance` does. */
 
 import type { VNode } from "preact";
-import { primariesIn, quorumStandbysIn, shutdownBlockers } from "../core/model/needed.ts";
 import { describeNames } from "../core/model/primitives/describe.ts";
 import type { RequestRecord } from "../core/model/record.ts";
 import type { RunView } from "../core/model/run.ts";
+import { primariesIn, quorumStandbysIn, shutdownBlockers } from "../core/model/shutdown-blockers.ts";
 import type { DrainView, RegionView, StatusView } from "../core/model/status.ts";
 import {
   agentsRunMaintenance,

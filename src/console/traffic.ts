@@ -1,7 +1,7 @@
 /** The data planes beside this agent: which routing table each uses, how much it answers, and what it cannot do. */
 import type { VNode } from "preact";
 import type { StatusView } from "../core/model/status.ts";
-import type { PlaneView, RoutersView } from "../core/model/traffic/plane.ts";
+import type { PlaneView, RoutersView } from "../core/model/traffic/data-plane.ts";
 import { Card, StatusIcon, type Tone } from "./components.ts";
 import { html } from "./html.ts";
 import { useQuery } from "./use-query.ts";

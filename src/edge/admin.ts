@@ -47,7 +47,7 @@ export interface AdminContext {
   inject(fault: TimedFault): void;
   /** In the Prometheus text format. */
   metrics(): Promise<string>;
-  countOrder(member: string, outcome: "obeyed" | "refused"): void;
+  countGateCommand(member: string, outcome: "obeyed" | "refused"): void;
   /** Why the edge is not ready; empty if it is ready. */
   notReadyReason(): string;
 }
@@ -64,7 +64,7 @@ const instant = z
   .transform((value) => value ?? Number.POSITIVE_INFINITY);
 
 /** Unless a later order renews it, the gate holds traffic from `holdAt`, and closes its sessions at `cutAt`. */
-const gateOrder = z.object({
+const gateCommandSchema = z.object({
   member: z.string(),
   epoch: z.number().int().nonnegative(),
   // A mode of a newer version becomes `hold`: sessions stay open, and nothing passes until the next order that this version
@@ -75,9 +75,9 @@ const gateOrder = z.object({
   lostRegions: z.array(z.string()).default([]),
 });
 
-const gateOrders = z.array(gateOrder);
+const gateCommandsSchema = z.array(gateCommandSchema);
 
-const readersOrder = z.object({
+const readersCommandSchema = z.object({
   member: z.string(),
   epoch: z.number().int().nonnegative(),
   until: z.number(),
@@ -104,7 +104,7 @@ const rolesRequest = z.object({
   isSynchronous: z.boolean().default(false),
 });
 
-const faultOrder = z.object({
+const faultSchema = z.object({
   service: z.string(),
   fails: z.boolean(),
   percent: z.number().min(0).max(100),
@@ -219,14 +219,14 @@ export class AdminServer {
         return { status: because === "" ? 200 : 409, body: { because } };
       }
       case "POST /v1/gate":
-        return this.#applyGateOrder(await readJson(request, gateOrder));
+        return this.#applyGateCommand(await readJson(request, gateCommandSchema));
       case "POST /v1/gates": {
-        const orders = await readJson(request, gateOrders);
-        return { status: 200, body: await Promise.all(orders.map((order) => this.#applyGateOrder(order))) };
+        const orders = await readJson(request, gateCommandsSchema);
+        return { status: 200, body: await Promise.all(orders.map((order) => this.#applyGateCommand(order))) };
       }
       case "POST /v1/gate/readers":
-        return this.#withGate(await readJson(request, readersOrder), async (gate, order) =>
-          orderResult(await gate.orderReaders(order)),
+        return this.#withGate(await readJson(request, readersCommandSchema), async (gate, order) =>
+          commandResult(await gate.orderReaders(order)),
         );
       case "POST /v1/gate/drain":
         return this.#withGate(await readJson(request, drainRequest), async (gate, { waitMs }) => ({
@@ -238,7 +238,7 @@ export class AdminServer {
           told: await gate.prepareMoves(next),
         }));
       case "PUT /v1/fault": {
-        const { forMs, ...fault } = await readJson(request, faultOrder);
+        const { forMs, ...fault } = await readJson(request, faultSchema);
         this.#context.inject({ ...fault, until: monotonicNow() + forMs });
         return { status: 200, body: { forMs } };
       }
@@ -252,11 +252,11 @@ export class AdminServer {
     }
   }
 
-  #applyGateOrder(order: z.infer<typeof gateOrder>): Promise<AdminResponse> {
+  #applyGateCommand(order: z.infer<typeof gateCommandSchema>): Promise<AdminResponse> {
     return this.#withGate(order, async (gate) => {
       const refusal = await gate.order(order, order.lostRegions);
-      this.#context.countOrder(order.member, refusal === "" ? "obeyed" : "refused");
-      return orderResult(refusal);
+      this.#context.countGateCommand(order.member, refusal === "" ? "obeyed" : "refused");
+      return commandResult(refusal);
     });
   }
 
@@ -286,7 +286,7 @@ function rawTable({ signed, bytes }: TableHolder): unknown {
 }
 
 /** `obeyed` is the API's name for "applied". `because` is the reason for a refusal, or empty. */
-const orderResult = (because: string) => ({ obeyed: because === "", because });
+const commandResult = (because: string) => ({ obeyed: because === "", because });
 
 function tableResponse(outcome: ApplyOutcome): AdminResponse {
   const status = { applied: 200, unchanged: 200, refused: 409, unknown: 504 }[outcome.kind];

@@ -222,7 +222,8 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     setRoles: (store, roleKeys) => frontend.setRoles(store, roleKeys),
     inject: (fault) => frontend.injectFault(fault),
     metrics: async () => frontend.metrics(),
-    countOrder: (member, outcome) => metrics.count("holdfast_edge_gate_orders_total", { member, outcome }),
+    countGateCommand: (member, outcome) =>
+      metrics.count("holdfast_edge_gate_orders_total", { member, outcome }),
     notReadyReason,
   });
 

@@ -5,7 +5,7 @@ import {
   nextAutomaticLevel,
 } from "../core/traffic/automatic-level.ts";
 import { type LevelState, levelStateAt } from "../core/traffic/degrade.ts";
-import { entitledRps } from "../core/traffic/share.ts";
+import { capacityShareRps } from "../core/traffic/share.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import type { Metrics } from "./telemetry/metrics.ts";
 import type { ServiceBackend } from "./upstreams/service-backend.ts";
@@ -62,7 +62,7 @@ export class ServiceLevel {
       // Use the average, because a single sample may show only a burst, or a load that has just ended.
       offeredRps: this.incomingRps + otherWorkersRps,
       // This edge's share of the capacity of the regions that are available.
-      entitledRps: entitledRps(
+      capacityShareRps: capacityShareRps(
         route.capacity,
         new Set(picker.ordered.filter((upstream) => !upstream.isEjected).map(({ region }) => region)),
       ),

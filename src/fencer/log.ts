@@ -14,7 +14,7 @@ export function createLog(subject: LogSubject): (text: string, traceEpoch?: Epoc
   const resource = logResource("fencer", version, region);
   const lines = linesTo(toStderr);
   return (text, traceEpoch) =>
-    lines.say((dropped) =>
+    lines.writeLine((dropped) =>
       JSON.stringify({
         at: new Date().toISOString(),
         who: "fencer",

@@ -168,9 +168,9 @@ export class MemberFencer {
   }
 
   #expire(now: InstantMs): void {
-    const late = (now - this.#state.deadline).toFixed(1);
+    const overdueMs = (now - this.#state.deadline).toFixed(1);
     this.#killInProgress ??= this.#killMember(
-      `no keepalive in epoch ${this.#state.epoch}, ${late} ms past the deadline`,
+      `no keepalive in epoch ${this.#state.epoch}, ${overdueMs} ms past the deadline`,
     );
   }
 

@@ -10,7 +10,7 @@ export interface CertificatePair {
   /** PEM. */
   readonly key: string;
   /** What clients will have against it; empty: nothing that can be seen from here. */
-  doubts(nowMs: number): readonly CertificateWarning[];
+  warningsAt(nowMs: number): readonly CertificateWarning[];
 }
 
 export interface CertificateWarning {
@@ -30,7 +30,7 @@ export function pairOf(certFile: Uint8Array, keyFile: Uint8Array): CertificatePa
   const cert = chainFrom(certificate, all)
     .map((each) => each.toString())
     .join("");
-  return { certificate, cert, key: pem, doubts: (nowMs) => doubtsOf(certificate, all, nowMs) };
+  return { certificate, cert, key: pem, warningsAt: (nowMs) => doubtsOf(certificate, all, nowMs) };
 }
 
 /** For who may not read the key. Throws where there is no certificate. */

@@ -3,7 +3,7 @@
 import type { Lsn } from "../core/model/database/lsn.ts";
 import type { Epoch, MemberName, RegionName, Revision, StoreName } from "../core/model/id.ts";
 import type { DirectReport } from "../core/model/record.ts";
-import type { WalPiece } from "./wal-tail.ts";
+import type { WalChunk } from "./wal-tail.ts";
 
 /** "I cannot reach the store. Do you see it? If not, promise not to let anyone claim `dataStore` for a lease from now." */
 export interface PeerRequest {
@@ -35,7 +35,7 @@ export interface Peers {
   keepNear(signal: AbortSignal): Promise<void>;
   ask(region: RegionName, question: PeerRequest, signal: AbortSignal): Promise<PeerResponse>;
   /** WAL from the copy beside the agent of `region`. */
-  readWal(region: RegionName, question: WalRequest, signal: AbortSignal): Promise<WalPiece>;
+  readWal(region: RegionName, question: WalRequest, signal: AbortSignal): Promise<WalChunk>;
   /** See `MajorUpgrade.readPiece`. */
   readUpgradePiece(
     agent: string,

@@ -6,7 +6,12 @@ import type { SignedTable } from "../core/model/routing.ts";
 import type { SignedTrust } from "../core/model/secrets.ts";
 import type { NextPrimary, SessionInfo, SessionMoveSettings } from "../core/model/session.ts";
 import type { InstantMs } from "../core/model/time.ts";
-import type { Capabilities, GateMode, PlaneInspection, TrafficCounts } from "../core/model/traffic/plane.ts";
+import type {
+  Capabilities,
+  DataPlaneInspection,
+  GateMode,
+  TrafficCounts,
+} from "../core/model/traffic/data-plane.ts";
 import type { ServiceTraffic } from "../core/model/traffic/traffic-failover.ts";
 
 export type ApplyOutcome =
@@ -24,7 +29,7 @@ export interface Router {
   /** The table that the data plane uses; null: none yet. */
   current(signal: AbortSignal): Promise<SignedTable | null>;
   /** Asks the data plane which table it uses, and whether its state has drifted from it. Changes nothing. Rejects without an answer. */
-  look(signal: AbortSignal): Promise<PlaneInspection>;
+  look(signal: AbortSignal): Promise<DataPlaneInspection>;
   /** Absent: it counts nothing that we know of. Rejects without an answer. */
   counts?(signal: AbortSignal): Promise<TrafficCounts>;
   /** What the services did in the last seconds; null, or absent: it does not measure that. Rejects without an answer. */

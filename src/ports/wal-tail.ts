@@ -2,7 +2,7 @@
 import type { Lsn } from "../core/model/database/lsn.ts";
 
 /** A piece of it. */
-export interface WalPiece {
+export interface WalChunk {
   /** Of the last timeline: the content of its history file; empty for the first. */
   readonly history: string;
   readonly timeline: number;
@@ -14,4 +14,4 @@ export interface WalPiece {
 }
 
 /** `length`: the most that is wanted. */
-export type ReadWalTail = (from: Lsn, length: number, signal: AbortSignal) => Promise<WalPiece>;
+export type ReadWalTail = (from: Lsn, length: number, signal: AbortSignal) => Promise<WalChunk>;

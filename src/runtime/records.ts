@@ -1,6 +1,6 @@
 /** An agent's cache of one kind of record, kept current by the watch of the control store and by the outcomes of its own writes. */
 
-import type { Seen } from "../core/model/decision.ts";
+import type { ObservedRecord } from "../core/model/decision.ts";
 import type { Revision } from "../core/model/id.ts";
 import type { CasOutcome, StoredRecord } from "../ports/store.ts";
 import type { Runtime } from "./runtime.ts";
@@ -8,7 +8,7 @@ import { storeTimeoutMs, type Update, untilNoConflict, writeUntilKnown } from ".
 
 export interface Records<R> {
   /** By key. */
-  readonly seen: Map<string, Seen<R>>;
+  readonly seen: Map<string, ObservedRecord<R>>;
   receive(record: StoredRecord): void;
   write(key: string, expect: Revision, record: R, signal?: AbortSignal): Promise<CasOutcome>;
   /** Read-modify-write on the cached record. If `change` returns a string, nothing is written. */
@@ -29,7 +29,7 @@ export function watchRecords<R extends object | null>(
   encode: (record: R) => string = JSON.stringify,
 ): Records<R> {
   const { clock } = runtime;
-  const seen = new Map<string, Seen<R>>();
+  const seen = new Map<string, ObservedRecord<R>>();
   const receive = ({ key, value, revision }: StoredRecord) => {
     const before = seen.get(key);
     if (!(keys.endsWith("/") ? key.startsWith(keys) : key === keys)) return;

@@ -17,7 +17,7 @@ import type {
   WriteOutcome,
 } from "../core/machine/event.ts";
 import { transition } from "../core/machine/machine.ts";
-import { createDuplicateAgentWatch } from "../core/machine/observers/rival.ts";
+import { createDuplicateAgentWatch } from "../core/machine/observers/duplicate-agent.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
 import { ownVersionInfo } from "../core/model/formats.ts";
 import type { Random } from "../core/model/primitives/random.ts";
@@ -247,10 +247,10 @@ export class Agent {
       if (this.state === null) return;
       this.#perform(command);
     }
-    this.#wakeBy(state.wakeAt);
+    this.#scheduleWakeUp(state.wakeAt);
   }
 
-  #wakeBy(atMs: number): void {
+  #scheduleWakeUp(atMs: number): void {
     if (!Number.isFinite(atMs)) return;
     const at = Math.max(this.#host.whenMonotonic(atMs), this.#kernel.now);
     if (this.#wakeAt <= at) return;

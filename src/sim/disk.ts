@@ -1,5 +1,5 @@
 /** The content of a member's disk: PostgreSQL's data folder, and Holdfast's own file beside it. */
-import type { Damage } from "../core/model/record.ts";
+import type { PageCorruption } from "../core/model/record.ts";
 import type { Timeline } from "./timeline.ts";
 
 export interface Disk {
@@ -20,7 +20,7 @@ export interface Disk {
   frozen: boolean;
   acknowledgements: number;
   standbys: readonly string[];
-  damage: Damage | null;
+  damage: PageCorruption | null;
   /** End of the WAL that it received by itself, before it took over that of the WAL copy; null: all of it. */
   ownEnd: number | null;
   /** Where the WAL begins that it has: more than 0 only for the copy of the WAL. */

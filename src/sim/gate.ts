@@ -2,12 +2,12 @@
 import {
   applyCommand,
   closedGate,
+  type ForwardingMode,
+  forwardingModeAt,
   type GateCommand,
   type GateState,
-  type GateVerdict,
   observeEpoch,
   startDrain,
-  verdictAt,
 } from "../core/sql/gate.ts";
 import type { Host } from "./host.ts";
 import { type Kernel, millis } from "./kernel.ts";
@@ -43,10 +43,10 @@ export class Gate {
     this.#cut();
   }
 
-  verdict(): GateVerdict {
+  verdict(): ForwardingMode {
     if (this.disabled)
       return this.state.mode === "open" ? "pass" : this.state.mode === "closed" ? "cut" : "hold";
-    return verdictAt(this.state, this.#host.monotonicMs());
+    return forwardingModeAt(this.state, this.#host.monotonicMs());
   }
 
   order(command: GateCommand): void {
@@ -56,7 +56,7 @@ export class Gate {
       return;
     }
     this.state = outcome.state;
-    if (outcome.cutSessions) this.#cut();
+    if (outcome.closesSessions) this.#cut();
     this.#release();
   }
 

@@ -7,7 +7,7 @@ import type { Agent } from "../../src/agent/agent.ts";
 import { createOperatorOrders } from "../../src/agent/api/operator-orders.ts";
 import { createHandlers } from "../../src/agent/handlers.ts";
 import type { AgentParts } from "../../src/agent/parts.ts";
-import type { SeenLease } from "../../src/core/lease/lease.ts";
+import type { ObservedLease } from "../../src/core/lease/lease.ts";
 import { initialState } from "../../src/core/machine/state.ts";
 import type { RequestRecord } from "../../src/core/model/record.ts";
 import type { RequestBody } from "../../src/core/model/status.ts";
@@ -29,7 +29,7 @@ const wish: RequestBody = {
 function handlersWith(
   lost: number,
   requests: Readonly<Record<string, RequestRecord>> = {},
-  lease: SeenLease | null = null,
+  lease: ObservedLease | null = null,
 ) {
   const writes: string[] = [];
   let current: StoredRecord | null = null;

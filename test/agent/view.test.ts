@@ -10,7 +10,7 @@ import {
   type AgentState,
   type DataStoreState,
   initialState,
-  type SeenAgent,
+  type ObservedAgent,
 } from "../../src/core/machine/state.ts";
 import { livenessOf } from "../../src/core/model/liveness.ts";
 import { type LeaseRecord, type MemberReport, recordKeys } from "../../src/core/model/record.ts";
@@ -597,7 +597,7 @@ const acts: readonly (readonly [
       const walCopy = { name: "wal-east", region: "east", host: "east", folder: "/wal" };
       const durable = { ...committedLease.durable, standbys: [{ member: "wal-east", incarnation: "e#9" }] };
       const lease = { revision: 9, seenAt: 1000, record: { ...committedLease, durable } };
-      const east = state.agents.east as SeenAgent;
+      const east = state.agents.east as ObservedAgent;
       const members = { ...east.record.members, "wal-east": reportOn("e#9") };
       return {
         ...state,
@@ -692,7 +692,7 @@ test("nobody is said to take over while the control store would lose its majorit
 test("a region that people are told is lost is not said to take over, or to vote", () => {
   const state = stateWith({}, committedLease);
   const at = 1010 + 3000;
-  const west = { ...(state.agents.west as SeenAgent), seenAt: at };
+  const west = { ...(state.agents.west as ObservedAgent), seenAt: at };
   const shown = (silentMs: number) =>
     shownStatus({ ...state, storeSeenAt: at, agents: { ...state.agents, west } }, {
       clock: { now: () => at },
@@ -733,7 +733,7 @@ test("an agent whose copy does not run says what another one asks of a person", 
   const state = stateWith({}, committedLease);
   const at = 1010 + 2 * state.topology.profile.leaseMs;
   const asks = { kind: "loss", awaits: ["west"] } as const;
-  const seen = state.agents.central as SeenAgent;
+  const seen = state.agents.central as ObservedAgent;
   const record = { ...seen.record, holding: { [storeName]: "it lacks writes" }, asks: { [storeName]: asks } };
   const agents = { ...state.agents, central: { ...seen, seenAt: at, record } };
   const shown = (own: "absent" | "standby") => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { planUpgrade } from "../../src/cli/upgrade/upgrade-plan.ts";
-import { maintenanceOf, shutdownBlockers } from "../../src/core/model/needed.ts";
+import { maintenanceOf, shutdownBlockers } from "../../src/core/model/shutdown-blockers.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { maintenanceSteps } from "../../src/features/plans/decisions/maintenance.ts";
 import { whyNotDone } from "../../src/features/plans/decisions/measure.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { suite, test } from "node:test";
 import type { RoutingTable, SignedTable } from "../../src/core/model/routing.ts";
-import { capabilityNames } from "../../src/core/model/traffic/plane.ts";
+import { capabilityNames } from "../../src/core/model/traffic/data-plane.ts";
 import { signTable } from "../../src/edge/table/signature.ts";
 import type { Router } from "../../src/ports/router.ts";
 import { until } from "../edge/parts/edges.ts";

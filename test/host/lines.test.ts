@@ -15,10 +15,10 @@ test("a reader that stands still costs lines, which are counted, and never the w
     chunks.push(chunk);
     release = done;
   });
-  for (let n = 0; n < 1500; n += 1) lines.say(() => `line ${n}`);
+  for (let n = 0; n < 1500; n += 1) lines.writeLine(() => `line ${n}`);
   assert.deepEqual(chunks, ["line 0\n"]);
   release();
-  lines.say((dropped) => `${dropped} dropped`);
+  lines.writeLine((dropped) => `${dropped} dropped`);
   const flushed = lines.flush(60_000);
   release();
   release();
@@ -34,8 +34,8 @@ function startTalker(flushMs: number) {
     import { linesTo, toStderr } from ${JSON.stringify(file)};
     const [one, other] = [linesTo(toStderr), linesTo(toStderr)];
     for (let n = 0; n < 500; n += 1) {
-      one.say(() => "1".repeat(2000));
-      other.say(() => "2".repeat(2000));
+      one.writeLine(() => "1".repeat(2000));
+      other.writeLine(() => "2".repeat(2000));
     }
     await Promise.all([one.flush(${flushMs}), other.flush(${flushMs})]);
     process.exit(3);`;

@@ -59,7 +59,7 @@ export const hostMutants = [
   },
   {
     name: "hosts: the RPO position is not enforced",
-    file: "machine/guards.ts",
+    file: "machine/fencing.ts",
     find: "one?.record.durable.rpo ?? []",
     replace: "[]",
   },

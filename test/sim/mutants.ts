@@ -25,10 +25,10 @@ export const mutants: readonly Mutant[] = [
     trap: 1,
     file: "machine/rpo.ts",
     find: `if (holdAt <= context.at) freeze(context, draft, "rpo");`,
-    replace: "if (holdAt <= context.at) wakeBy(draft, context.at + 1000);",
+    replace: "if (holdAt <= context.at) scheduleWakeUp(draft, context.at + 1000);",
     also: [
       {
-        file: "machine/guards.ts",
+        file: "machine/fencing.ts",
         find: "return (oldestUnreplicated?.[0] ?? walSampledAt(holderState)) + bound.maxMs / 2;",
         replace: "return Number.POSITIVE_INFINITY;",
       },
@@ -131,7 +131,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "the fencer's deadline is later than the lease allows",
     trap: 0,
-    file: "machine/guards.ts",
+    file: "machine/fencing.ts",
     find: "const deadline = holderDeadlines(confirmedAt(holderState), profileOf(context, draft)).stopAt;",
     replace:
       "const deadline = holderDeadlines(confirmedAt(holderState), profileOf(context, draft)).stopAt + context.state.topology.profile.leaseMs;",
@@ -139,12 +139,12 @@ export const mutants: readonly Mutant[] = [
   {
     name: "the gate is told to pass for longer than the lease",
     trap: 0,
-    file: "machine/guards.ts",
+    file: "machine/fencing.ts",
     find: "const holdAt = Math.min(freezeAt, rpoHoldAt(draft));",
     replace: "const holdAt = Math.min(freezeAt + context.state.topology.profile.leaseMs, rpoHoldAt(draft));",
     also: [
       {
-        file: "machine/guards.ts",
+        file: "machine/fencing.ts",
         find: `cutAt: wanted === "closed" ? context.at : stopAt,`,
         replace: `cutAt: wanted === "closed" ? context.at : stopAt + context.state.topology.profile.leaseMs,`,
       },
@@ -153,14 +153,14 @@ export const mutants: readonly Mutant[] = [
   {
     name: "the gate holds no earlier than it cuts",
     trap: 0,
-    file: "machine/guards.ts",
+    file: "machine/fencing.ts",
     find: "const holdAt = Math.min(freezeAt, rpoHoldAt(draft));",
     replace: "const holdAt = Math.min(stopAt, rpoHoldAt(draft));",
   },
   {
     name: "a standby's fencer is never disarmed",
     trap: 0,
-    file: "machine/guards.ts",
+    file: "machine/fencing.ts",
     find: `  context.commands.push({ kind: "disarm", member, epoch });\n`,
     replace: "",
   },
@@ -183,7 +183,7 @@ export const mutants: readonly Mutant[] = [
     name: "an observer waits half a lease",
     trap: 0,
     file: "lease/lease.ts",
-    find: "return (seen.sentBy ?? seen.seenAt) + observedMs(seen.record, inForce(seen.record, profile));",
+    find: "return (seen.sentBy ?? seen.seenAt) + observedLeaseMs(seen.record, effectiveProfile(seen.record, profile));",
     replace: "return seen.seenAt + profile.leaseMs * 0.5;",
   },
   {
@@ -250,8 +250,8 @@ export const mutants: readonly Mutant[] = [
     name: "a claim counts votes by the file of who claims",
     trap: 0,
     file: "model/voters.ts",
-    find: "return voters ? electorateFrom(voters) : electorateOf(topology);",
-    replace: "return electorateOf(topology);",
+    find: "return voters ? groupVotersByRegion(voters) : votersByRegionOf(topology);",
+    replace: "return votersByRegionOf(topology);",
     plan: "voter2-two-files.json",
   },
   {
@@ -569,9 +569,9 @@ export const mutants: readonly Mutant[] = [
   {
     name: "the gate opens before the epoch is committed",
     trap: 0,
-    file: "machine/guards.ts",
-    find: 'if (!holderState || isGivingUp(holderState) || draft.lease?.record.phase !== "committed") return;',
-    replace: "if (!holderState || isGivingUp(holderState)) return;",
+    file: "machine/fencing.ts",
+    find: 'if (!holderState || isGivingUpLease(holderState) || draft.lease?.record.phase !== "committed") return;',
+    replace: "if (!holderState || isGivingUpLease(holderState)) return;",
     also: [
       {
         file: "machine/holder.ts",
@@ -599,7 +599,7 @@ export const mutants: readonly Mutant[] = [
     name: "a primary that is hung is waited for, for ever",
     trap: 0,
     file: "machine/holder.ts",
-    find: "    if (context.at < until) return wakeBy(draft, until);\n    return giveUpLease(draft, ",
+    find: "    if (context.at < until) return scheduleWakeUp(draft, until);\n    return giveUpLease(draft, ",
     replace: "    if (context.at < since + 3_600_000) return;\n    return giveUpLease(draft, ",
     also: [
       {

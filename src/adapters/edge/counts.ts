@@ -1,5 +1,5 @@
 /** Reads from the metrics of an edge what it has answered, and from where. */
-import type { TrafficCounts, VersionCounts } from "../../core/model/traffic/plane.ts";
+import type { TrafficCounts, VersionCounts } from "../../core/model/traffic/data-plane.ts";
 
 /** Service and region cannot contain a quote (`id.ts`). */
 const request = /^holdfast_edge_requests_total\{(.*)\} (\d+)$/;

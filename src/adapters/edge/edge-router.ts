@@ -7,10 +7,10 @@ import type { SignedTrust } from "../../core/model/secrets.ts";
 import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type {
   Capabilities,
-  PlaneInspection,
+  DataPlaneInspection,
   TableIdentity,
   TrafficCounts,
-} from "../../core/model/traffic/plane.ts";
+} from "../../core/model/traffic/data-plane.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { firstVersion, type VersionInfo } from "../../core/model/version.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
@@ -60,7 +60,7 @@ export class EdgeRouter implements Router {
   }
 
   /** There is no drift: an edge always applies its table, and only a new table changes its routes. */
-  async look(signal: AbortSignal): Promise<PlaneInspection> {
+  async look(signal: AbortSignal): Promise<DataPlaneInspection> {
     const { body } = await this.#client.call("GET", "/v1/state", undefined, signal);
     const {
       table,

@@ -1,5 +1,5 @@
 /** What HAProxy, with the configuration from `layout.ts`, can do of a routing table, and what happens instead of the rest. */
-import type { Capabilities } from "../../core/model/traffic/plane.ts";
+import type { Capabilities } from "../../core/model/traffic/data-plane.ts";
 
 const yes = (how: string) => ({ can: "yes", how }) as const;
 const partly = (how: string) => ({ can: "partly", how }) as const;

@@ -16,7 +16,7 @@ import dns from "node:dns";
 import { join } from "node:path";
 import { urlOf } from "../../core/model/address.ts";
 import type { RoutingTable, SignedTable } from "../../core/model/routing.ts";
-import type { Capabilities, PlaneInspection } from "../../core/model/traffic/plane.ts";
+import type { Capabilities, DataPlaneInspection } from "../../core/model/traffic/data-plane.ts";
 import { loadFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
 import { Discovery } from "../../host/instances/discovery.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
@@ -90,7 +90,7 @@ export class HaproxyRouter implements Router {
   }
 
   /** HAPROXY-2, without a correction. */
-  async look(signal: AbortSignal): Promise<PlaneInspection> {
+  async look(signal: AbortSignal): Promise<DataPlaneInspection> {
     const kept = await this.#kept();
     // Without a table, this still checks that HAProxy answers.
     if (!kept) await this.#socket.ask("show info", signal);

@@ -7,7 +7,7 @@ import { describeNetworkError } from "../../host/network/failure.ts";
 import { Agent } from "../../host/network/undici.ts";
 import type { Connector } from "../../host/trust/connector.ts";
 import type { PeerRequest, PeerResponse, Peers, SealNotice, WalRequest } from "../../ports/peers.ts";
-import type { WalPiece } from "../../ports/wal-tail.ts";
+import type { WalChunk } from "../../ports/wal-tail.ts";
 import { connectWithinMs, request } from "./request.ts";
 
 export interface PeersClientOptions {
@@ -90,8 +90,8 @@ export class PeersClient implements Peers {
     );
   }
 
-  readWal(region: RegionName, question: WalRequest, signal: AbortSignal): Promise<WalPiece> {
-    return this.#read(region, "wal", question, signal) as Promise<WalPiece>;
+  readWal(region: RegionName, question: WalRequest, signal: AbortSignal): Promise<WalChunk> {
+    return this.#read(region, "wal", question, signal) as Promise<WalChunk>;
   }
 
   async readUpgradePiece(region: RegionName, piece: object, signal: AbortSignal): Promise<Buffer> {

@@ -4,7 +4,7 @@
  */
 import { networkInterfaces, hostname as ownName } from "node:os";
 import type { NotificationMessage } from "../../core/model/notification.ts";
-import { trustOfThisHost, whyNotReached } from "../../host/network/certificate-authorities.ts";
+import { systemTrustStore, whyNotReached } from "../../host/network/certificate-authorities.ts";
 import type { Messenger } from "../../ports/messenger.ts";
 import { escapeMarkup } from "./escape-markup.ts";
 import { readSecret } from "./secret.ts";
@@ -48,7 +48,7 @@ export function openMail(options: MailOptions): Messenger {
         greetingTimeout: timeoutMs,
         socketTimeout: timeoutMs,
         // The relay of a host has often signed its certificate itself. It would take the mail without TLS too, but no password.
-        tls: { secureContext: trustOfThisHost(), rejectUnauthorized: isSecure || user !== undefined },
+        tls: { secureContext: systemTrustStore(), rejectUnauthorized: isSecure || user !== undefined },
         ...(user !== undefined && password && { auth: { user, pass: password.text } }),
       });
       const has = taken.id === notice.id ? taken.by : new Set<string>();

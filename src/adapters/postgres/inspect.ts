@@ -36,7 +36,7 @@ import { PostmasterWatch, rotateLogIfLarge } from "./server/process/postmaster.t
 import { isStopped } from "./server/process/process-tree.ts";
 import { statusOf } from "./server/process/starting.ts";
 import type { Server } from "./server/server.ts";
-import type { Prepared } from "./server/session.ts";
+import type { PreparedQuery } from "./server/session.ts";
 import { blockAllCommitsNames, standbyName } from "./server/settings/settings.ts";
 import { isPending, readAdoption } from "./server/storage/adoption.ts";
 import { CorruptionWatch } from "./server/storage/corruption.ts";
@@ -69,7 +69,7 @@ const isHeard = `(select last_msg_send_time <> last_msg_receipt_time or last_msg
   from pg_stat_wal_receiver)`;
 
 // CASE is evaluated lazily: half of these functions fail in the other role. `pg_stat_file` is there to fail (`isDataDirectoryDenied`).
-const look: Prepared = {
+const look: PreparedQuery = {
   name: "inspect",
   text: `
   select r.standby, current_user, (pg_stat_file('global/pg_control', true)).size,

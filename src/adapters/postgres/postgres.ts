@@ -20,6 +20,7 @@ import { activateStagedRestore, returnRetainedData } from "./archive/restored.ts
 import { WalShipper } from "./archive/ship.ts";
 import { retainWalFrom } from "./archive/slot.ts";
 import { markPrimary } from "./archive/wal-bytes.ts";
+import { fetchMissingWal, readSealedWal } from "./changes/fetch-wal.ts";
 import { followPromoted } from "./changes/follow.ts";
 import { promoteMember } from "./changes/promote.ts";
 import { followIfHistoryMatches, rejoinMember, type SeedingArchive } from "./changes/rejoin.ts";
@@ -27,7 +28,6 @@ import { restartPrimary, restartStandby } from "./changes/restart.ts";
 import { detachFromUpstream, sealStandby, startSealedMember } from "./changes/sealed.ts";
 import { SeedBackoff } from "./changes/seed-backoff.ts";
 import { prepareStop, stopCleanly } from "./changes/stop.ts";
-import { fetchMissingWal, readSealedWal } from "./changes/take-wal.ts";
 import { DatabaseError } from "./database-error.ts";
 import { Housekeeping } from "./housekeeping.ts";
 import { Inspector } from "./inspect.ts";

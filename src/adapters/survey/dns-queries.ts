@@ -6,7 +6,7 @@ import { formatName, parseName } from "../../core/dns/name.ts";
 import { formatData, readU16, types } from "../../core/dns/record.ts";
 import { type Reply, readReply } from "../../core/dns/reply.ts";
 import { delegationData, keyTagOf } from "../../core/dns/sign.ts";
-import { parseMark, type TableMark } from "../../core/dns/update.ts";
+import { parseMark, type TableVersionMarker } from "../../core/dns/update.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { queryOverTcp } from "../../host/network/dns-stream.ts";
 import { describeNetworkError } from "../../host/network/failure.ts";
@@ -128,7 +128,9 @@ function dsOfKey(domain: string, key: string): string {
 export async function queryTableMark(
   server: Address,
   domain: string,
-): Promise<{ readonly kind: "mark"; readonly mark: TableMark | null } | (DnsResult & { kind: "silent" })> {
+): Promise<
+  { readonly kind: "mark"; readonly mark: TableVersionMarker | null } | (DnsResult & { kind: "silent" })
+> {
   const told = await queryDnsServer({ server, name: `_holdfast.${domain}`, type: "TXT" });
   if (told.kind === "silent") return told;
   const texts = told.answers.filter(({ type }) => type === "TXT").map(({ data }) => parseMark(data.slice(1)));

@@ -1,7 +1,7 @@
 /** What edges would change at a DNS provider. Only reads there. */
 import { diffRecords, providerApi } from "../../core/dns/provider-records.ts";
 import { compileZone, plainView, serviceNamesOf, type ZonePlan } from "../../core/dns/service-zone.ts";
-import type { TableMark } from "../../core/dns/update.ts";
+import type { TableVersionMarker } from "../../core/dns/update.ts";
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { DnsProvider } from "../../core/model/topology.ts";
 import { runExchange } from "../../host/network/dns-provider.ts";
@@ -10,7 +10,7 @@ export type ProviderSurvey = { readonly title: string } & (
   | {
       readonly kind: "found";
       /** The table that the names come from; null: no edge has written there yet. */
-      readonly writtenBy: TableMark | null;
+      readonly writtenBy: TableVersionMarker | null;
       /** One sentence a name and family. */
       readonly changes: readonly string[];
     }

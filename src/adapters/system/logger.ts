@@ -29,7 +29,7 @@ export function createLogger(options: LoggerOptions): Logger {
   const make = (given: Readonly<Record<string, unknown>>): Logger => ({
     log(level, text, details = {}) {
       if (ranks[level] < ranks[options.level]) return;
-      lines.say((dropped) => {
+      lines.writeLine((dropped) => {
         const all = { ...given, ...details, ...(dropped > 0 && { dropped }) };
         return options.pretty
           ? prettyLine(level, text, all)

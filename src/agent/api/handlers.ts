@@ -14,16 +14,16 @@ import type { RunView } from "../../core/model/run.ts";
 import type { SecretsBody, SecretsView } from "../../core/model/secrets.ts";
 import type { MemberSessions } from "../../core/model/session.ts";
 import type { DrainBody, LevelBody, RequestBody, StatusView } from "../../core/model/status.ts";
+import type { RoutersView } from "../../core/model/traffic/data-plane.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../../core/model/traffic/drain.ts";
-import type { RoutersView } from "../../core/model/traffic/plane.ts";
 import type { Alerting } from "../../features/alerts/controller.ts";
 import type { FaultOutcome } from "../../features/drills/live-drills.ts";
 import type { MajorUpgrades } from "../../features/major-upgrade/controller.ts";
 import type { RunRequests } from "../../features/plans/requests.ts";
 import type { SecretsOutcome } from "../../features/secrets/controller.ts";
 import type { PeerRequest, PeerResponse, SealNotice, WalRequest } from "../../ports/peers.ts";
-import type { WalPiece } from "../../ports/wal-tail.ts";
+import type { WalChunk } from "../../ports/wal-tail.ts";
 import type { Refused } from "../../runtime/problem.ts";
 
 /** Standby -> how far it is behind. Open to everybody: it names nobody. */
@@ -96,7 +96,7 @@ export interface ApiHandlers {
   peer(question: PeerRequest): Promise<PeerResponse>;
   seal(notice: SealNotice): void;
   /** null: there is no such copy here. */
-  wal(question: WalRequest, signal: AbortSignal): Promise<WalPiece | null>;
+  wal(question: WalRequest, signal: AbortSignal): Promise<WalChunk | null>;
   /** Looks at the data planes of this region now. */
   routers(): Promise<RoutersView>;
   /** Who is connected to the members of this region now. */

@@ -1,7 +1,7 @@
 /** Takes what people ask for, and what plans do in their name: checked against what is, and written to the control store. */
 
 import type { AgentState } from "../../core/machine/state.ts";
-import { everyAgentReads } from "../../core/model/formats.ts";
+import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { DrainBody, LevelBody, RequestBody } from "../../core/model/status.ts";
@@ -122,7 +122,7 @@ function whyRefused(state: AgentState, body: RequestBody) {
     const because = whyNoRestore(state, store);
     if (because !== "") return conflict(because);
   }
-  const outdated = body.kind === "restart" && !everyAgentReads(state, "restarts");
+  const outdated = body.kind === "restart" && !allAgentsSupport(state, "restarts");
   if (outdated)
     return conflict(
       'an agent does not respond, or its version cannot restart members: "holdfast status" shows which',

@@ -202,7 +202,7 @@ export const routes = {
     needs: ["process"],
     takes: walRequestSchema,
     answers: {
-      200: "a WalPiece",
+      200: "a WalChunk",
       404: "no WAL copy has this name",
       422: "the body is not a valid promise request",
     },

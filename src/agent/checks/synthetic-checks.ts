@@ -5,7 +5,7 @@
  */
 
 import type { RegionName } from "../../core/model/id.ts";
-import { httpEndpointOf, isReadOnlyCheck } from "../../core/model/journey.ts";
+import { httpEndpointOf, isReadOnlyCheck } from "../../core/model/synthetic-check.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { SyntheticCheck, Topology } from "../../core/model/topology.ts";
 import type { Prober } from "../../ports/prober.ts";

@@ -3,7 +3,7 @@
 import type { Command, MemberOp } from "../../core/machine/command.ts";
 import type { AgentEventBody, MemberOutcome } from "../../core/machine/event.ts";
 import type { MemberName, StoreName } from "../../core/model/id.ts";
-import { nearestHttpEndpoint } from "../../core/model/journey.ts";
+import { nearestHttpEndpoint } from "../../core/model/synthetic-check.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { Supervisor } from "../../features/singletons/supervisor.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";

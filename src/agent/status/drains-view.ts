@@ -3,11 +3,11 @@ import type { AgentState } from "../../core/machine/state.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { isHostScope, type Scope } from "../../core/model/scope.ts";
 import type { DrainView, RegionView } from "../../core/model/status.ts";
-import { type DrainRecord, isActiveOrder } from "../../core/model/traffic/drain.ts";
+import { type DrainRecord, isActiveDrain } from "../../core/model/traffic/drain.ts";
 
 export function viewDrains(state: AgentState, ...scopes: readonly Scope[]): Pick<RegionView, "drains"> {
   const drains = Object.values(state.drains ?? {})
-    .filter(({ record }) => scopes.includes(record.region) && isActiveOrder(record.order))
+    .filter(({ record }) => scopes.includes(record.region) && isActiveDrain(record.order))
     .map(({ record }) => viewDrain(state, record));
   return drains.length === 0 ? {} : { drains };
 }

@@ -1,7 +1,7 @@
 /** The first line of `holdfast status`: which region serves, and what happens if that region fails now. */
 
 import { drainedRegions } from "../../core/machine/drains.ts";
-import type { AgentState, DataStoreState, SeenAgent } from "../../core/machine/state.ts";
+import type { AgentState, DataStoreState, ObservedAgent } from "../../core/machine/state.ts";
 import type { Timing } from "../../core/machine/timing.ts";
 import { writersOf } from "../../core/model/database/active-active.ts";
 import { hostOf, hostOfMember } from "../../core/model/hosts.ts";
@@ -298,7 +298,7 @@ export function lastSeen(
 }
 
 /** An agent that has just started does not know how old the last word of another one is. */
-function atLeast(seen: SeenAgent | undefined): string {
+function atLeast(seen: ObservedAgent | undefined): string {
   return seen && !isKnownAlive(seen) ? "at least " : "";
 }
 
@@ -315,10 +315,10 @@ function isAwaited({ agents, startedAt, timing }: AgentState, host: HostName, no
 }
 
 /** Whoever has just started reads the last words of the dead too. Those of the living are followed by others within a beat. */
-export function silentAfterMs(seen: SeenAgent, { silentMs, beatMs }: Timing): SpanMs {
+export function silentAfterMs(seen: ObservedAgent, { silentMs, beatMs }: Timing): SpanMs {
   return isKnownAlive(seen) ? silentMs : 2 * beatMs;
 }
 
-export function isKnownAlive({ aliveSince, seenAt }: SeenAgent): boolean {
+export function isKnownAlive({ aliveSince, seenAt }: ObservedAgent): boolean {
   return aliveSince < seenAt;
 }

@@ -1,7 +1,7 @@
 /** What the loss of a primary's host, zone or region would cost now. */
 
 import { assumptionsFor, recoveryFrom } from "../../core/config/analysis/recovery.ts";
-import { inForce } from "../../core/lease/lease.ts";
+import { effectiveProfile } from "../../core/lease/lease.ts";
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
 import { failureScopes } from "../../core/model/hosts.ts";
 import type { HostName } from "../../core/model/id.ts";
@@ -26,7 +26,7 @@ export function viewSurvival(
   const scopes = failureScopes(topology, store.primary);
   const takeover = without(scopes[2].hosts);
   if (!hasMultiHostRegion(dataStore) || dataStore.shared) return { takeover };
-  const profile = inForce(lease?.record, topology.profile);
+  const profile = effectiveProfile(lease?.record, topology.profile);
   const { recoverMs } = recoveryFrom("silence", { ...topology, profile }, assumptionsFor(topology.store));
   const survival = scopes.map(({ scope, name, hosts }): SurvivalView => {
     const outcome = without(hosts);

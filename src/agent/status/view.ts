@@ -1,6 +1,6 @@
 /** The status of an agent, for people and scripts. */
 
-import { expiresAt, inForce, isExpired } from "../../core/lease/lease.ts";
+import { effectiveProfile, expiresAt, isExpired } from "../../core/lease/lease.ts";
 import { isInPlannedPause } from "../../core/machine/cutover.ts";
 import { localReport } from "../../core/machine/reports.ts";
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
@@ -13,8 +13,8 @@ import {
   type MemberDiagnostic,
   unresponsiveGateText,
 } from "../../core/model/member-diagnostic.ts";
-import { shutdownBlockers } from "../../core/model/needed.ts";
 import type { LeaseRecord, MemberReport } from "../../core/model/record.ts";
+import { shutdownBlockers } from "../../core/model/shutdown-blockers.ts";
 import {
   type DataStoreView,
   diskFullText,
@@ -154,7 +154,7 @@ function fittedText(
 ): Pick<DataStoreView, "fitted"> {
   if (profile.name !== "fitted") return {};
   const because = agents[host]?.record.fit ?? `the agent of ${host} has not reported a reason`;
-  return { fitted: { leaseMs: Math.round(inForce(record, profile).leaseMs), because } };
+  return { fitted: { leaseMs: Math.round(effectiveProfile(record, profile).leaseMs), because } };
 }
 
 /** Lists the first names, and the number of the others. */

@@ -3,7 +3,7 @@
 import type { Command } from "commander";
 import { prepareForeignRouter } from "../../adapters/adapters.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { PlaneView, RoutersView } from "../../core/model/traffic/plane.ts";
+import type { PlaneView, RoutersView } from "../../core/model/traffic/data-plane.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { exit, exitWith, reportError } from "../exit.ts";
 import { type Paint, paintFor } from "../output/paint.ts";

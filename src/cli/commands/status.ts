@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import { isUnserved } from "../../core/model/needed.ts";
+import { isUnserved } from "../../core/model/shutdown-blockers.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, exitWith, reportError } from "../exit.ts";

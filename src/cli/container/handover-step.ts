@@ -1,12 +1,13 @@
 /** What a container that was told to stop does next. Maintenance is the turn that hosts of all clusters take, one at a time. */
+
+import { isInScope, type Scope } from "../../core/model/scope.ts";
 import {
   maintenanceOf,
   primariesIn,
   quorumStandbysIn,
   scopesInMaintenance,
   shutdownBlockers,
-} from "../../core/model/needed.ts";
-import { isInScope, type Scope } from "../../core/model/scope.ts";
+} from "../../core/model/shutdown-blockers.ts";
 import type { DataStoreView, StatusView } from "../../core/model/status.ts";
 
 /** Tells a container's maintenance and requests from an operator's, since with accounts the author is the token's user. Never reword it. */

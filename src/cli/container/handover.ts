@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import { maintenanceOf, notReadyReason } from "../../core/model/needed.ts";
 import { hostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
+import { maintenanceOf, notReadyReason } from "../../core/model/shutdown-blockers.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import { type Connection, connect, orNotYet } from "../connect.ts";

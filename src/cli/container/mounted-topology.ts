@@ -8,7 +8,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { compileFor } from "../../agent/process/stored-topology.ts";
-import { scopesInMaintenance } from "../../core/model/needed.ts";
+import { scopesInMaintenance } from "../../core/model/shutdown-blockers.ts";
 import { digest } from "../../host/digest.ts";
 import { noInspector } from "../../host/exec.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";

@@ -4,12 +4,12 @@ import { existsSync, rmdirSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { terminateServer } from "../../adapters/adapters.ts";
 import { hasManagedEtcd } from "../../agent/process/local-etcd-member.ts";
-import { isAlive, primariesIn, shutdownBlockers } from "../../core/model/needed.ts";
 import { hostScope } from "../../core/model/scope.ts";
+import { isAlive, primariesIn, shutdownBlockers } from "../../core/model/shutdown-blockers.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { electorateOf, isVoteQuorum } from "../../core/model/voters.ts";
+import { isVoteQuorum, votersByRegionOf } from "../../core/model/voters.ts";
 import { findProgram } from "../../host/find-program.ts";
 import { connect } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
@@ -110,7 +110,7 @@ function whatIsLeft({ name, regions }: Topology, region: string, view: StatusVie
   const others = hostViews(view).filter((one) => one.name !== region && one.agentAlive);
   if (others.length === 0) return `This was the last host of ${name} that ran.`;
   const who = others.map((one) => one.name).join(" and ");
-  if (!isVoteQuorum(electorateOf({ regions }), (host) => others.some((one) => one.name === host)))
+  if (!isVoteQuorum(votersByRegionOf({ regions }), (host) => others.some((one) => one.name === host)))
     return `In ${name}, only ${who} ${others.length === 1 ? "is" : "are"} left, too few to agree on a primary or on a change. If the control store runs on its hosts, writes stop.`;
   return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. To remove it permanently, delete it from the topology and run "holdfast config apply" on a remaining host (a takeover needs three regions that vote). To replace it with another host, run "holdfast invite ${region}".`;
 }

@@ -1,7 +1,7 @@
 /** The data stores in `holdfast status`: a table of all members, and each data store's lease, losses and archives. */
 
 import { describeArchive } from "../../core/model/archive-text.ts";
-import { howToSettle } from "../../core/model/database/loss.ts";
+import { lostWritesAdvice } from "../../core/model/database/loss.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import { reportingRegions } from "../../core/model/liveness.ts";
 import { memberDiagnostics } from "../../core/model/member-diagnostic.ts";
@@ -118,7 +118,7 @@ export function dataStoreLines(view: StatusView, paint: Paint): readonly string[
       ...(store.survival ?? []).map((one) =>
         one.needs === "repair" ? paint("red", survivalText(one)) : survivalText(one),
       ),
-      ...losses.map((loss) => `${paint("red", loss.text)}; ${howToSettle(loss)}`),
+      ...losses.map((loss) => `${paint("red", loss.text)}; ${lostWritesAdvice(loss)}`),
       ...(early ? [paint("red", early)] : []),
       ...(passwords ? [paint("yellow", passwords)] : []),
       ...archives.flatMap((archive) => [

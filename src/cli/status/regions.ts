@@ -1,9 +1,9 @@
 /** The regions in `holdfast status`: their agents, drains, links and certificates. */
 
 import { livenessOf, liveRegions } from "../../core/model/liveness.ts";
-import { isInMaintenance } from "../../core/model/needed.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { scopeViews } from "../../core/model/scope.ts";
+import { isInMaintenance } from "../../core/model/shutdown-blockers.ts";
 import type { RegionView, StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import { describeRevocationList, revocationListAdvice } from "../../core/review/conditions/access.ts";

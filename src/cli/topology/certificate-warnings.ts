@@ -25,7 +25,7 @@ export function certificateWarnings(read: {
     const told = { file: read.file, path, related: [], ...place };
     try {
       const now = Date.now();
-      const doubts = key ? pairOf(cert, key).doubts(now) : warningsWithoutKey(cert, now);
+      const doubts = key ? pairOf(cert, key).warningsAt(now) : warningsWithoutKey(cert, now);
       return doubts.map((doubt): Problem => ({ severity: "warning", ...doubt, ...told }));
     } catch (error) {
       const message = `the edge cannot use the certificate ${certFile} with the key ${keyFile}`;

@@ -4,8 +4,9 @@
  * - UPGRADE-1. A host that is half upgraded comes first, then those that lead nothing, in the order of the topology, and the leading one last.
  * - UPGRADE-2. A host is restarted only while the others have every copy and every vote that they need.
  */
-import { isInMaintenance, primariesIn, shutdownBlockers } from "../../core/model/needed.ts";
+
 import { hostScope, type Scope } from "../../core/model/scope.ts";
+import { isInMaintenance, primariesIn, shutdownBlockers } from "../../core/model/shutdown-blockers.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import { firstVersion } from "../../core/model/version.ts";

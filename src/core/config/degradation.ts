@@ -1,6 +1,12 @@
 /** Converts classes and levels between their form in the file and their form in the model. */
 
-import type { Level, LevelMode, Levels, TrafficClass, Treatment } from "../model/traffic/degradation.ts";
+import type {
+  DegradationAction,
+  Level,
+  LevelMode,
+  Levels,
+  TrafficClass,
+} from "../model/traffic/degradation.ts";
 import type { SpecOf } from "./language.ts";
 
 type WrittenClass = SpecOf<"Service">["classes"][number];
@@ -30,7 +36,7 @@ export function levelsOf({ automatic, flags, page, steps }: WrittenLevels): { re
   let mode: LevelMode = "rw";
   let saves = 0;
   let features = flags;
-  let classes: Readonly<Record<string, Treatment>> = {};
+  let classes: Readonly<Record<string, DegradationAction>> = {};
   const whole = steps.map((step): Level => {
     mode = step.mode ?? mode;
     saves = step.saves ?? saves;

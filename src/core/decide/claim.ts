@@ -23,7 +23,7 @@ import { diskEpochOf, isSealedAt, type MemberReport } from "../model/record.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { type PolicyMode, whyNotPermitted } from "../model/topology.ts";
-import { countVotes, type Electorate, majorityOf } from "../model/voters.ts";
+import { countVotes, majorityOf, type VotersByRegion } from "../model/voters.ts";
 import {
   type FetchedWal,
   prove,
@@ -45,7 +45,7 @@ export interface ClaimFacts extends RpoFacts {
   /** Control store write latency by host, where known. */
   readonly storeMs: ReadonlyMap<HostName, SpanMs>;
   /** Hosts that vote on this lease (VOTER-2). */
-  readonly voters: Electorate;
+  readonly voters: VotersByRegion;
   /** Voters that saw the lease expire at `revision`. */
   readonly votes: ReadonlySet<HostName>;
   /** Hosts without a recent heartbeat. Their members cannot take over. */

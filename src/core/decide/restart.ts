@@ -18,7 +18,7 @@ import { updateStateOf } from "../model/package-update.ts";
 import type { LeaseRecord, MemberReport, MemberRestart, RestartProgress } from "../model/record.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
 import { type DataStore, membersAndWalCopy } from "../model/topology.ts";
-import { findSettingShortfall } from "./coupled.ts";
+import { findSettingShortfall } from "./hot-standby-settings.ts";
 
 export interface RestartFacts {
   readonly dataStore: DataStore;

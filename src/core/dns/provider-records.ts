@@ -12,7 +12,14 @@ import { formatName, type WireName } from "./name.ts";
 import type { AddressSet, ProviderApi, ProviderExchange, ProviderRecord, SetChange } from "./provider-api.ts";
 import { formatData, types } from "./record.ts";
 import { route53 } from "./route53.ts";
-import { compareMarks, markNameOf, markText, markTtlSeconds, parseMark, type TableMark } from "./update.ts";
+import {
+  compareVersionMarkers,
+  markText,
+  markTtlSeconds,
+  parseMark,
+  type TableVersionMarker,
+  versionMarkerNameOf,
+} from "./update.ts";
 import type { Zone } from "./zone.ts";
 
 const apis = { route53, cloudflare } as const;
@@ -33,7 +40,7 @@ export type ProviderDiff =
       /** Usually one. */
       readonly marks: readonly ProviderRecord[];
       /** null: no edge has written there yet. */
-      readonly newest: TableMark | null;
+      readonly newest: TableVersionMarker | null;
       /** What is not as it is to be. */
       readonly changes: readonly SetChange[];
     }
@@ -45,7 +52,7 @@ export function* diffRecords(api: ProviderApi, wanted: DesiredRecords): Provider
   const listing = yield* api.list(textOf(origin));
   if (listing.kind === "failed") return listing;
   const { records } = listing;
-  const markName = textOf(markNameOf(origin));
+  const markName = textOf(versionMarkerNameOf(origin));
   const marks = records.filter(({ name, type }) => name === markName && type === "TXT");
   const tables = marks
     .map(({ text }) => parseMark(text.replace(/^"(.*)"$/, "$1")))
@@ -63,7 +70,7 @@ export function* diffRecords(api: ProviderApi, wanted: DesiredRecords): Provider
     const because = `${special.name} ${special.type} is an alias or has a routing policy: remove it, so that edges can write addresses there`;
     return { kind: "failed", because };
   }
-  return { kind: "found", marks, newest: tables.toSorted(compareMarks).at(-1) ?? null, changes };
+  return { kind: "found", marks, newest: tables.toSorted(compareVersionMarkers).at(-1) ?? null, changes };
 }
 
 /** Other edges write the same names. The one that comes second looks again. */
@@ -73,7 +80,7 @@ const roundsMax = 8;
 export function* syncRecords(
   api: ProviderApi,
   wanted: DesiredRecords,
-  mark: TableMark,
+  mark: TableVersionMarker,
 ): ProviderExchange<string> {
   let refusal = "";
   let refusedAt: string | null = null;
@@ -82,12 +89,12 @@ export function* syncRecords(
     const look = yield* diffRecords(api, wanted);
     if (look.kind === "failed") return look.because;
     const { marks, newest, changes } = look;
-    const ahead = newest === null ? -1 : compareMarks(newest, mark);
+    const ahead = newest === null ? -1 : compareVersionMarkers(newest, mark);
     if (0 < ahead || (ahead === 0 && !newest?.isUnfinished && marks.length === 1)) return "";
     const seen = marks.map(({ id, text }) => `${id} ${text}`).join();
     // Refused although no other edge has written: the reason is another one.
     if (refusedAt === seen) return `the change is refused: ${refusal}`;
-    const name = textOf(markNameOf(wanted.from.origin));
+    const name = textOf(versionMarkerNameOf(wanted.from.origin));
     const part = fitting(api, changes);
     const isUnfinished = part.length < changes.length;
     const text = `"${markText({ ...mark, isUnfinished })}"`;

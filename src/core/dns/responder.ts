@@ -31,7 +31,7 @@ export interface ResponderOptions {
   /** Of UDP to one network without a cookie; 0: no limit. */
   readonly answersPerSecond: number;
   /** A question that is signed: judges it, and signs what `answer` tells. */
-  readonly answerSigned: (
+  readonly respondToSignedQuery: (
     message: string,
     query: Query,
     nowSeconds: number,
@@ -104,7 +104,9 @@ export class Responder {
     }
     const { query } = reading;
     const answer = () => this.#answerQuery(message, query, source);
-    return query.tsig ? this.#options.answerSigned(message, query, source.nowSeconds, answer) : answer();
+    return query.tsig
+      ? this.#options.respondToSignedQuery(message, query, source.nowSeconds, answer)
+      : answer();
   }
 
   #answerQuery(message: string, query: Query, source: QuerySource): string | null {

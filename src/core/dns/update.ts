@@ -14,7 +14,7 @@ import type { WireName } from "./name.ts";
 import { types, u8, u16, u32 } from "./record.ts";
 import type { Zone } from "./zone.ts";
 
-export interface TableMark extends Pick<RoutingTable, "epoch" | "generation"> {
+export interface TableVersionMarker extends Pick<RoutingTable, "epoch" | "generation"> {
   /** UPDATE-4. Absent: all names are as in the table. */
   readonly isUnfinished?: boolean;
 }
@@ -27,28 +27,28 @@ export const markTtlSeconds = 60;
 
 export const updateCodes = { ok: 0, exists: 7, absent: 8 } as const;
 
-export function markNameOf(origin: WireName): WireName {
+export function versionMarkerNameOf(origin: WireName): WireName {
   return markLabel + origin;
 }
 
 /** null: nobody of ours was there yet, or what stands there is not ours. */
-export function readMark(answers: readonly Resource[]): TableMark | null {
+export function readVersionMarker(answers: readonly Resource[]): TableVersionMarker | null {
   return parseMark(answers.find(({ type }) => type === types.TXT)?.data.slice(1) ?? "");
 }
 
 /** null: not a mark of ours. */
-export function parseMark(text: string): TableMark | null {
+export function parseMark(text: string): TableVersionMarker | null {
   const found = /^epoch=(\d{1,15}) generation=(\d{1,15})( unfinished)?$/.exec(text);
   if (found === null) return null;
   const mark = { epoch: Number(found[1]), generation: Number(found[2]) };
   return found[3] === undefined ? mark : { ...mark, isUnfinished: true };
 }
 
-export function markText({ epoch, generation, isUnfinished = false }: TableMark): string {
+export function markText({ epoch, generation, isUnfinished = false }: TableVersionMarker): string {
   return `epoch=${epoch} generation=${generation}${isUnfinished ? " unfinished" : ""}`;
 }
 
-function markData(mark: TableMark): string {
+function markData(mark: TableVersionMarker): string {
   const text = markText(mark);
   return u8(text.length) + text;
 }
@@ -60,9 +60,9 @@ export interface Update {
   /** Names and their records, as they are to be from now on. */
   readonly names: readonly WireName[];
   readonly from: Zone;
-  readonly mark: TableMark;
+  readonly mark: TableVersionMarker;
   /** What stands there now; null: nothing. */
-  readonly before: TableMark | null;
+  readonly before: TableVersionMarker | null;
 }
 
 /** The longest message over TCP, with room for a signature. */
@@ -79,7 +79,7 @@ export function writeUpdates(update: Update): readonly Update[] {
 }
 
 export function writeUpdate({ id, zone, names, from, mark, before }: Update): string {
-  const markName = markNameOf(from.origin);
+  const markName = versionMarkerNameOf(from.origin);
   const prerequisite =
     before === null
       ? record(markName, types.TXT, classes.none, 0, "")
@@ -106,6 +106,6 @@ function record(name: WireName, type: number, ofClass: number, ttl: number, data
 }
 
 /** Negative: `one` is older. */
-export function compareMarks(one: TableMark, other: TableMark): number {
+export function compareVersionMarkers(one: TableVersionMarker, other: TableVersionMarker): number {
   return one.epoch - other.epoch || one.generation - other.generation;
 }

@@ -11,7 +11,7 @@ import type { RegionName } from "../model/id.ts";
 import { majorityOf } from "../model/voters.ts";
 import type { Observation } from "../observe/window.ts";
 
-export interface Vantage {
+export interface VantagePoint {
   readonly region: RegionName;
   /** Heard from within the time that a living agent beats in. */
   readonly fresh: boolean;
@@ -21,27 +21,31 @@ export interface Vantage {
   readonly unlisted?: "up";
 }
 
-export interface Verdict {
+export interface CombinedHealth {
   readonly kind: "up" | "suspected" | "down" | "unknown";
   readonly because: string;
 }
 
-export function judge(target: string, vantages: readonly Vantage[]): Verdict {
-  return judgeBy(target, credibleVantages(vantages), vantages.length);
+export function judge(target: string, vantages: readonly VantagePoint[]): CombinedHealth {
+  return combineObservations(target, credibleVantagePoints(vantages), vantages.length);
 }
 
 /** Those of `vantages` that can be believed at all: for who judges many targets, and finds them once. */
-export function credibleVantages(vantages: readonly Vantage[]): readonly Vantage[] {
+export function credibleVantagePoints(vantages: readonly VantagePoint[]): readonly VantagePoint[] {
   return vantages.filter((vantage) => vantage.fresh && !isCutOff(vantage));
 }
 
 /** `existing`: how many vantage points there are, believed or not. */
-export function judgeBy(target: string, trusted: readonly Vantage[], existing: number): Verdict {
+export function combineObservations(
+  target: string,
+  trusted: readonly VantagePoint[],
+  existing: number,
+): CombinedHealth {
   const credible = trusted.filter(({ sees, unlisted }) => (sees[target] ?? unlisted) !== undefined);
   const accusers = credible.filter((vantage) => vantage.sees[target] === "down");
   const doubters = credible.filter((vantage) => vantage.sees[target] === "suspected");
   const needed = Math.max(majorityOf(credible), Math.min(2, existing));
-  const names = (list: readonly Vantage[]) => list.map((vantage) => vantage.region).join(", ");
+  const names = (list: readonly VantagePoint[]) => list.map((vantage) => vantage.region).join(", ");
   if (credible.length === 0) return { kind: "unknown", because: `no trusted region has checked ${target}` };
   if (accusers.length >= needed)
     return {
@@ -57,7 +61,7 @@ export function judgeBy(target: string, trusted: readonly Vantage[], existing: n
 }
 
 /** VERDICT-2: with one target only, that one counts as everything; a single failing target is then believed. */
-function isCutOff({ sees, unlisted }: Vantage): boolean {
+function isCutOff({ sees, unlisted }: VantagePoint): boolean {
   if (unlisted !== undefined) return false;
   const sights = Object.values(sees);
   return sights.length > 1 && sights.every((sight) => sight === "down");

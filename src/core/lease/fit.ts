@@ -8,10 +8,10 @@
  *     days old.
  * FIT-3. Without ten minutes of measurements the lease is as long as that of `balanced`, and it is never longer. For the rest of the
  *     first hour it is at least `shortestEarlyMs`.
- * FIT-4. It is never shorter than `shortestFittedMs`, however punctual the host was: a first long stall shows itself by nothing.
+ * FIT-4. It is never shorter than `fittedLeaseMinMs`, however punctual the host was: a first long stall shows itself by nothing.
  */
 import { describeSpan } from "../model/primitives/describe.ts";
-import { leaseProfiles, profileForLease, shortestFittedMs } from "../model/profile.ts";
+import { fittedLeaseMinMs, leaseProfiles, profileForLease } from "../model/profile.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
 /** What an agent was late by. Hours count while it runs, so no wall clock is needed. */
@@ -29,7 +29,7 @@ export interface StoredDelays extends Omit<Delays, "since"> {
   readonly ranMs: SpanMs;
 }
 
-export interface Fit {
+export interface FittedLeaseDuration {
   readonly leaseMs: SpanMs;
   readonly because: string;
 }
@@ -60,7 +60,7 @@ export function withDelay(delays: Delays, at: InstantMs, delayMs: SpanMs): Delay
   return delays.longestMs < delayMs ? { ...delays, longestMs: delayMs } : delays;
 }
 
-export function fit({ hours, longestMs, since }: Delays, at: InstantMs): Fit {
+export function fitLeaseDuration({ hours, longestMs, since }: Delays, at: InstantMs): FittedLeaseDuration {
   const { fast, balanced, fitted } = leaseProfiles;
   if (hours.length === 0 && at < since + warmUpMs)
     return { leaseMs: fitted.leaseMs, because: "the agent has not measured delays for ten minutes yet" };
@@ -80,7 +80,7 @@ export function fit({ hours, longestMs, since }: Delays, at: InstantMs): Fit {
   const isLately = margin * worstMs < marginLately * latelyMs;
   const ran = isLately ? Math.min(hours.length, 2) : hours.length;
   return {
-    leaseMs: Math.max(shortestFittedMs, Math.ceil(leaseMs)),
+    leaseMs: Math.max(fittedLeaseMinMs, Math.ceil(leaseMs)),
     because: `no renewal was late by more than ${describeSpan(Math.ceil(isLately ? latelyMs : worstMs))} in the last ${ran < 24 ? `${ran} h` : `${Math.floor(ran / 24)} d`}`,
   };
 }

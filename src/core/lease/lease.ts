@@ -28,7 +28,7 @@ import type { LeaseRecord } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
 /** A lease record as one agent knows it. */
-export interface SeenLease {
+export interface ObservedLease {
   readonly record: LeaseRecord;
   readonly revision: Revision;
   /** When this agent received the revision, by its monotonic clock (LEASE-1). */
@@ -38,24 +38,28 @@ export interface SeenLease {
 }
 
 /** The instant after which an observer may consider the lease expired. */
-export function expiresAt(seen: SeenLease, profile: LeaseProfile): InstantMs {
-  return (seen.sentBy ?? seen.seenAt) + observedMs(seen.record, inForce(seen.record, profile));
+export function expiresAt(seen: ObservedLease, profile: LeaseProfile): InstantMs {
+  return (seen.sentBy ?? seen.seenAt) + observedLeaseMs(seen.record, effectiveProfile(seen.record, profile));
 }
 
 /** The uptime is not a field of its own, because an older version would copy that into its writes. */
-export function stampOf(boot: string, write: number, uptimeMs: SpanMs | null): string {
+export function writeStampOf(boot: string, write: number, uptimeMs: SpanMs | null): string {
   return uptimeMs === null ? `${boot}/${write}` : `${boot}/${write}/${Math.floor(uptimeMs)}`;
 }
 
 /** LEASE-10. `seen`, with what the previous revision says about when it was sent. */
-export function withSendTime(seen: SeenLease, before: SeenLease | null, profile: LeaseProfile): SeenLease {
+export function withSendTime(
+  seen: ObservedLease,
+  before: ObservedLease | null,
+  profile: LeaseProfile,
+): ObservedLease {
   if (!before) return seen;
   const [boot, , uptimeMs] = seen.record.stamp.split("/");
   const [bootBefore, , uptimeBeforeMs] = before.record.stamp.split("/");
   const laterMs = boot === bootBefore ? Number(uptimeMs) - Number(uptimeBeforeMs) : Number.NaN;
   // Bounds add up only within a short backlog. Otherwise one jump of the writer's clock would shorten all later leases.
   const bound = before.sentBy ?? before.seenAt;
-  const isShort = seen.seenAt - bound < 2 * inForce(before.record, profile).leaseMs;
+  const isShort = seen.seenAt - bound < 2 * effectiveProfile(before.record, profile).leaseMs;
   const from = isShort && seen.seenAt - before.seenAt < laterMs / 2 ? bound : before.seenAt;
   // Rounding may hide a millisecond.
   const sentBy = from + (laterMs + 1) * (1 + profile.maxClockDriftRatio);
@@ -63,7 +67,7 @@ export function withSendTime(seen: SeenLease, before: SeenLease | null, profile:
 }
 
 /** The profile by which this lease is held and observed: a fitted one follows the length that the record names. */
-export function inForce(
+export function effectiveProfile(
   record: Pick<LeaseRecord, "leaseMs"> | undefined,
   profile: LeaseProfile,
 ): LeaseProfile {
@@ -76,7 +80,10 @@ export function inForce(
  * How long an observer waits after a renewal, with an allowance for clocks that run apart (LEASE-1, LEASE-8). With the profile of the topology
  * and not the one in force: for any length that a fitted lease may have had.
  */
-export function observedMs({ leaseMs = 0 }: Pick<LeaseRecord, "leaseMs">, profile: LeaseProfile): SpanMs {
+export function observedLeaseMs(
+  { leaseMs = 0 }: Pick<LeaseRecord, "leaseMs">,
+  profile: LeaseProfile,
+): SpanMs {
   return Math.max(profile.leaseMs, leaseMs) * (1 + profile.maxClockDriftRatio);
 }
 
@@ -115,7 +122,7 @@ export function fittedLeaseMsToWrite(
  * LEASE-1, strict. A vacant lease does not expire: it is over already. One in a phase of a newer version may follow other rules (FORMAT-2
  * in `model/formats.ts`).
  */
-export function isExpired(seen: SeenLease, profile: LeaseProfile, now: InstantMs): boolean {
+export function isExpired(seen: ObservedLease, profile: LeaseProfile, now: InstantMs): boolean {
   const { phase } = seen.record;
   return (phase === "claimed" || phase === "committed") && now > expiresAt(seen, profile);
 }
@@ -133,12 +140,12 @@ export function holderDeadlines(
  * A claim carries it on, so that seals made for the dead primary stay valid from one claimer to the next,
  * and any renewal of the primary makes them void.
  */
-export function basisOf(record: LeaseRecord, revision: Revision): Revision {
+export function sealRevisionOfLease(record: LeaseRecord, revision: Revision): Revision {
   return record.basis === 0 ? revision : record.basis;
 }
 
 /** The record that renews `record`; its position only rises within an epoch (TRAP-5). */
-export function renewed(record: LeaseRecord, position: number): LeaseRecord {
+export function renewedLease(record: LeaseRecord, position: number): LeaseRecord {
   const durable = position > record.durable.position ? { ...record.durable, position } : record.durable;
   return { ...record, renewal: record.renewal + 1, durable };
 }

@@ -1,6 +1,6 @@
 /** PROOF-9 in the lease record: a standby can replace a primary that was lost before any standby streamed from it. */
 import type { Lsn } from "../model/database/lsn.ts";
-import { everyAgentReads, type Readers } from "../model/formats.ts";
+import { allAgentsSupport, type Readers } from "../model/formats.ts";
 import type { Epoch } from "../model/id.ts";
 import type { DurableSet, LeaseRecord, TimelineFork } from "../model/record.ts";
 
@@ -13,7 +13,7 @@ export function promotionOf(
   const followsCutover = cutover !== undefined && cutover.epoch === primary?.epoch && durable.final;
   if (followsCutover) return { promotion: { from: durable.position, to } };
   // FORMAT-3: 0.4.0 would claim by this range without ending the SQL sessions of the lost timeline.
-  return fork && everyAgentReads(readers, "promotion-wal") ? { promotion: { from: fork.at, to } } : {};
+  return fork && allAgentsSupport(readers, "promotion-wal") ? { promotion: { from: fork.at, to } } : {};
 }
 
 /** Marks a claim by a member that lacks that WAL. Its timeline may get the lost primary's number, so no SQL session may continue across it. */

@@ -15,8 +15,8 @@ import type {
   HolderState,
   LeaseWrite,
   LocalMemberState,
+  ObservedRequest,
   RunningOp,
-  SeenRequest,
   WalSamples,
 } from "./state.ts";
 import type { Timing } from "./timing.ts";
@@ -109,7 +109,7 @@ export function lastStoreWriteAt(state: AgentState): InstantMs {
   return state.storeSeenAt;
 }
 
-export function pendingUpdateOf(request: SeenRequest): SeenRequest["answer"] {
+export function pendingUpdateOf(request: ObservedRequest): ObservedRequest["answer"] {
   return request.answer;
 }
 

@@ -1,6 +1,6 @@
 /** Supports adaptive leases (the profile `fitted`): measures this agent's delays, and adapts its timing to the shortest current lease. */
 import { withDelay } from "../lease/fit.ts";
-import { inForce } from "../lease/lease.ts";
+import { effectiveProfile } from "../lease/lease.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { heartbeatOf, holderStateOf, unconfirmedWritesOf } from "./accessors.ts";
 import type { TransitionContext } from "./context.ts";
@@ -28,7 +28,7 @@ export function adaptTiming(context: TransitionContext, before: AgentState): voi
   let { leaseMs } = topology.profile;
   for (const { lease } of Object.values(dataStores))
     leaseMs = Math.min(leaseMs, lease?.record.leaseMs ?? leaseMs);
-  const { leaseMs: shortestMs, renewMs: beatMs } = inForce({ leaseMs }, topology.profile);
+  const { leaseMs: shortestMs, renewMs: beatMs } = effectiveProfile({ leaseMs }, topology.profile);
   if (timing.beatMs !== beatMs) context.state.timing = fittedTiming(topology.profile, shortestMs);
 }
 

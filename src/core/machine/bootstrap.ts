@@ -14,7 +14,7 @@
  *   empty.
  */
 
-import type { SeenLease } from "../lease/lease.ts";
+import type { ObservedLease } from "../lease/lease.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
@@ -62,7 +62,7 @@ export function bootstrap(context: TransitionContext, draft: DataStoreDraft): vo
 }
 
 /** Claims a released data store for the local cluster (ADOPT-4). Returns false if the local member has no cluster to adopt. */
-export function adoptAgain(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): boolean {
+export function adoptAgain(context: TransitionContext, draft: DataStoreDraft, lease: ObservedLease): boolean {
   const { dataStore, member, local } = draft;
   const inspection = inspectionOf(local);
   if (!member || inspection?.adoptable !== true) return false;
@@ -195,7 +195,11 @@ function whyExternalPrimaryBlocks(context: TransitionContext, draft: DataStoreDr
 }
 
 /** Retries the bootstrap on the same member, after its claim ended without a commit. */
-export function retryBootstrap(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): void {
+export function retryBootstrap(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  lease: ObservedLease,
+): void {
   const { dataStore, member, local } = draft;
   const inspection = inspectionOf(local);
   const first = firstMember(context, draft, lease.record.holder);

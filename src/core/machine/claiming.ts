@@ -2,7 +2,7 @@
 
 import { decideClaim } from "../decide/claim.ts";
 import { hasFinalPosition, prove, type SealedMember, trustedMembers } from "../decide/proof.ts";
-import { basisOf, inForce, type SeenLease } from "../lease/lease.ts";
+import { effectiveProfile, type ObservedLease, sealRevisionOfLease } from "../lease/lease.ts";
 import { withoutPromotion } from "../lease/promotion-wal.ts";
 import { hostOfMember } from "../model/hosts.ts";
 import type { HostName, Revision } from "../model/id.ts";
@@ -29,13 +29,13 @@ import {
   note,
   patchLocal,
   runOp,
+  scheduleWakeUp,
   type TransitionContext,
-  wakeBy,
 } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
+import { disarm } from "./fencing.ts";
 import { killIfHung } from "./follow-primary.ts";
 import { caughtUpBytes } from "./followers.ts";
-import { disarm } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
 import { reportsOf } from "./reports.ts";
 import { approvalFor } from "./requests.ts";
@@ -44,12 +44,12 @@ import { isRestoring } from "./restore.ts";
 export function sealLocalMember(
   context: TransitionContext,
   draft: DataStoreDraft,
-  lease: SeenLease,
+  lease: ObservedLease,
   inspection: MemberInspection,
-  sealRevision = basisOf(lease.record, lease.revision),
+  sealRevision = sealRevisionOfLease(lease.record, lease.revision),
 ): void {
   const { local } = draft;
-  if (context.at < local.retryAt) return wakeBy(draft, local.retryAt);
+  if (context.at < local.retryAt) return scheduleWakeUp(draft, local.retryAt);
   if (runningFencingOp(local) || inspection.adoptable) return;
   if (inspection.state === "hung") return killIfHung(context, draft, context.state.timing.hungMs);
   // The timer restarts when there is a primary to stream from.
@@ -66,7 +66,7 @@ export function sealLocalMember(
       inspectionStartedAt(local) < lease.seenAt &&
       context.at < inspectedBy
     )
-      return wakeBy(draft, inspectedBy);
+      return scheduleWakeUp(draft, inspectedBy);
     disarm(context, draft, lease.record.epoch);
     return runOp(context, draft, { kind: "seal", basis: sealRevision }, context.state.timing.endWithinMs);
   }
@@ -76,7 +76,7 @@ export function sealLocalMember(
   const at =
     (leaseEndedAt(draft) ?? context.at) +
     (isNeeded(context, draft, lease.record) ? 0 : context.state.timing.startStoppedAfterMs);
-  if (context.at < at) return wakeBy(draft, at);
+  if (context.at < at) return scheduleWakeUp(draft, at);
   disarm(context, draft, lease.record.epoch);
   runOp(
     context,
@@ -99,8 +99,8 @@ function isNeeded(
   const sealable = others.filter(({ member }) => reports.get(member)?.state === "standby").length;
   const isPublished = others.length < durable.standbys.length;
   // One standby is enough after a clean shutdown (PROOF-4). Otherwise the proof needs a quorum (PROOF-1).
-  const enough = durable.final ? 1 : sealsNeeded(durable);
-  return (wasPrimary || isPublished) && sealable < enough;
+  const requiredSeals = durable.final ? 1 : sealsNeeded(durable);
+  return (wasPrimary || isPublished) && sealable < requiredSeals;
 }
 
 /**
@@ -110,7 +110,7 @@ function isNeeded(
 function fetchMissingWal(
   context: TransitionContext,
   draft: DataStoreDraft,
-  { record }: SeenLease,
+  { record }: ObservedLease,
   sealRevision: Revision,
 ): boolean {
   const { dataStore, member, local } = draft;
@@ -130,7 +130,7 @@ function fetchMissingWal(
     trusted.find((sealed) => sealed.member === walCopy?.name);
   if (!source || prove(record, trusted, member).kind === "proven") return false;
   if (context.at < local.retryAt) {
-    wakeBy(draft, local.retryAt);
+    scheduleWakeUp(draft, local.retryAt);
     return false;
   }
   const region = hostOfMember(dataStore, source.member) ?? "";
@@ -176,7 +176,11 @@ function unsuitedFailoverRegions(
   return unsuitedRegions(state, dataStore, regionOf(dataStore, primary?.member ?? ""));
 }
 
-export function claimIfEligible(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): void {
+export function claimIfEligible(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  lease: ObservedLease,
+): void {
   const { member, local } = draft;
   const inspection = inspectionOf(local);
   if (
@@ -194,7 +198,7 @@ export function claimIfEligible(context: TransitionContext, draft: DataStoreDraf
   const votes = votesFor(context, draft, lease);
   const approval = approvalFor(context, draft, lease.record);
   const reports = reportsOf(context, draft);
-  const sealRevision = basisOf(lease.record, lease.revision);
+  const sealRevision = sealRevisionOfLease(lease.record, lease.revision);
   if (fetchMissingWal(context, draft, lease, sealRevision)) return;
   const count = votes.size + trustedMembers(lease.record, sealRevision, reports).length;
   if (draft.evidence?.revision !== lease.revision || draft.evidence.count < count)
@@ -229,7 +233,7 @@ export function claimIfEligible(context: TransitionContext, draft: DataStoreDraf
       note(context, "info", draft.dataStore.name, `not taking over yet: ${decision.because}`);
     setWaitReason(draft, decision.because);
     setPendingDecision(draft, decision.because, decision.pendingDecision);
-    if (decision.until !== null) wakeBy(draft, decision.until);
+    if (decision.until !== null) scheduleWakeUp(draft, decision.until);
     return;
   }
   setWaitReason(draft, "");
@@ -259,11 +263,11 @@ export function claimIfEligible(context: TransitionContext, draft: DataStoreDraf
 }
 
 /** SURVIVE-4. Missing heartbeats count only for periods in which this agent could write to the control store itself. */
-function overdueHosts({ at, state }: TransitionContext, draft: DataStoreDraft, { record }: SeenLease) {
+function overdueHosts({ at, state }: TransitionContext, draft: DataStoreDraft, { record }: ObservedLease) {
   const { agents, self, topology } = state;
   const heartbeat = heartbeatOf(state);
   // Heartbeats are rarer during a planned change.
-  const { leaseMs } = record.handover ? topology.profile : inForce(record, topology.profile);
+  const { leaseMs } = record.handover ? topology.profile : effectiveProfile(record, topology.profile);
   const lastHeartbeatAt = agents[self]?.seenAt ?? Number.NEGATIVE_INFINITY;
   // After an etcd leader election, this agent's heartbeat may be the first to get through.
   const othersDueAt = (heartbeat.slowAt ?? state.startedAt) + 2 * state.timing.beatMs;
@@ -279,7 +283,11 @@ function overdueHosts({ at, state }: TransitionContext, draft: DataStoreDraft, {
  * Hosts that vote on the lease (VOTER-2) and saw it expire at exactly this revision. The vote of this agent counts before the store
  * returns it.
  */
-export function votesFor(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): Set<HostName> {
+export function votesFor(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  lease: ObservedLease,
+): Set<HostName> {
   const { agents, self, topology } = context.state;
   const hasVoted = (host: HostName) =>
     (host === self && draft.voted === lease.revision) ||

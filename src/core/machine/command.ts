@@ -10,7 +10,7 @@ import type { RoutingTable, SignedTable } from "../model/routing.ts";
 import type { NextPrimary } from "../model/session.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import type { Address } from "../model/topology.ts";
-import type { GateMode } from "../model/traffic/plane.ts";
+import type { GateMode } from "../model/traffic/data-plane.ts";
 import type { IncidentRecord } from "../review/incident.ts";
 
 export type Command =

@@ -31,11 +31,11 @@ export function nextId(context: TransitionContext): number {
  * Wakes the machine at `at`, or earlier if another step needs that. The caller must then compare the time with the same `at`. To compare
  * an age with a span would round differently, and wake the machine too early again and again.
  */
-export function wakeBy(draft: DataStoreDraft, at: InstantMs): void {
+export function scheduleWakeUp(draft: DataStoreDraft, at: InstantMs): void {
   if (at < draft.wakeAt) draft.wakeAt = at;
 }
 
-export function resetWake(draft: DataStoreDraft): void {
+export function clearWakeUp(draft: DataStoreDraft): void {
   draft.wakeAt = NEVER;
 }
 
@@ -48,7 +48,7 @@ export function giveUpLease(draft: DataStoreDraft, reason: string): void {
   patchHolderState(draft, givingUp(reason));
 }
 
-export function isGivingUp(holderState: HolderState | null): boolean {
+export function isGivingUpLease(holderState: HolderState | null): boolean {
   return giveUpReasonOf(holderState) !== "";
 }
 

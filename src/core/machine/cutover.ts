@@ -11,14 +11,21 @@
  */
 
 import { hasFinalPosition } from "../decide/proof.ts";
-import { basisOf, type SeenLease } from "../lease/lease.ts";
+import { type ObservedLease, sealRevisionOfLease } from "../lease/lease.ts";
 import type { CutoverRequest } from "../model/database/cutover.ts";
 import { hostOf } from "../model/hosts.ts";
 import { type Cutover, diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { inspectionOf, markLeaseEnded, runningFencingOp, setWaitReason } from "./accessors.ts";
-import { type DataStoreDraft, isAlive, note, runOp, type TransitionContext, wakeBy } from "./context.ts";
-import { disarm } from "./guards.ts";
+import {
+  type DataStoreDraft,
+  isAlive,
+  note,
+  runOp,
+  scheduleWakeUp,
+  type TransitionContext,
+} from "./context.ts";
+import { disarm } from "./fencing.ts";
 import { writeLease } from "./lease-write.ts";
 import { reportsOf } from "./reports.ts";
 import type { DataStoreState } from "./state.ts";
@@ -65,7 +72,11 @@ export function pendingSwitch(state: DataStoreState): Cutover["members"][string]
 }
 
 /** Returns true if the agent must not follow, seal or claim now. */
-export function advanceCutover(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): boolean {
+export function advanceCutover(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  lease: ObservedLease,
+): boolean {
   const { record } = lease;
   const { local, cutover: request } = draft;
   const inspection = inspectionOf(local);
@@ -80,7 +91,7 @@ export function advanceCutover(context: TransitionContext, draft: DataStoreDraft
       ? awaitMembers(context, draft, lease, record.cutover)
       : request?.stopEpoch === record.epoch && awaitTarget(context, draft, lease, request);
   if (!change && !isWaiting) return false;
-  if (context.at < local.retryAt) wakeBy(draft, local.retryAt);
+  if (context.at < local.retryAt) scheduleWakeUp(draft, local.retryAt);
   // The incident starts here. Other members count from the end of the wait, so the former primary claims first.
   if (isWaiting && draft.member === record.holder) markLeaseEnded(draft, context.at);
   setWaitReason(draft, `${draft.dataStore.name} is changing its PostgreSQL version`);
@@ -90,7 +101,12 @@ export function advanceCutover(context: TransitionContext, draft: DataStoreDraft
     if (change)
       runOp(context, draft, { kind: "switch-data", to: change.to }, context.state.timing.seedWithinMs);
     else
-      runOp(context, draft, { kind: "start-sealed", basis: basisOf(record, lease.revision) }, startWithinMs);
+      runOp(
+        context,
+        draft,
+        { kind: "start-sealed", basis: sealRevisionOfLease(record, lease.revision) },
+        startWithinMs,
+      );
   }
   return true;
 }
@@ -102,12 +118,12 @@ export function advanceCutover(context: TransitionContext, draft: DataStoreDraft
 function awaitTarget(
   context: TransitionContext,
   draft: DataStoreDraft,
-  { record, seenAt }: SeenLease,
+  { record, seenAt }: ObservedLease,
   { id, pauseMaxMs, target }: CutoverRequest,
 ): boolean {
   const { primary, durable, epoch } = record;
   if (!primary || !isStoppedFor(record, id) || seenAt + pauseMaxMs <= context.at) return false;
-  wakeBy(draft, seenAt + pauseMaxMs);
+  scheduleWakeUp(draft, seenAt + pauseMaxMs);
   const incarnation = target?.incarnations[primary.member];
   if (!target || !incarnation || draft.member !== primary.member || draft.write) return true;
   const reports = reportsOf(context, draft);
@@ -147,7 +163,7 @@ function awaitTarget(
 function awaitMembers(
   context: TransitionContext,
   draft: DataStoreDraft,
-  { record, seenAt }: SeenLease,
+  { record, seenAt }: ObservedLease,
   cutover: Cutover,
 ): boolean {
   if (cutover.before && cutover.epoch < record.epoch)
@@ -160,7 +176,7 @@ function awaitMembers(
     return report && report.incarnation === cutover.members[name]?.to && hasFinalPosition(record, report);
   });
   if (ready.length < alive.length && context.at < seenAt + startWithinMs) {
-    wakeBy(draft, seenAt + startWithinMs);
+    scheduleWakeUp(draft, seenAt + startWithinMs);
     return true;
   }
   if (ready.length === members.length) return false;

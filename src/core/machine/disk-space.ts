@@ -16,8 +16,8 @@ import {
   giveUpLease,
   isAlive,
   note,
+  scheduleWakeUp,
   type TransitionContext,
-  wakeBy,
 } from "./context.ts";
 import { reportsOf } from "./reports.ts";
 
@@ -65,7 +65,7 @@ export function watchDiskAndGate(
   const since = holderState.fullSince ?? context.at;
   if (holderState.fullSince === null) patchHolderState(draft, { fullSince: since });
   const until = since + context.state.timing.hungMs;
-  if (context.at < until) return wakeBy(draft, until);
+  if (context.at < until) return scheduleWakeUp(draft, until);
   const reports = reportsOf(context, draft);
   const areStandbysHealthy = durable.standbys.every((standby) => {
     const host = hostOfMember(draft.dataStore, standby.member);

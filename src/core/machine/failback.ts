@@ -10,7 +10,7 @@
  *   finds in the store at startup count from that moment.
  */
 
-import { everyAgentReads } from "../model/formats.ts";
+import { allAgentsSupport } from "../model/formats.ts";
 import { hostOf } from "../model/hosts.ts";
 import { hasUnresponsiveGate, unresponsiveGateText } from "../model/member-diagnostic.ts";
 import { isChosenByOperator, type LeaseRecord, type RequestRecord } from "../model/record.ts";
@@ -19,10 +19,10 @@ import { failbackWaitText } from "../model/status.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
 import { regionOf } from "../model/topology.ts";
-import { orderedLevel } from "../model/traffic/degradation.ts";
+import { requestedLevel } from "../model/traffic/degradation.ts";
 import { votersOf } from "../model/voters.ts";
 import { healthySinceOf, holderStateOf, setHealthySince, setWaitReason } from "./accessors.ts";
-import { type DataStoreDraft, isAlive, type TransitionContext, wakeBy } from "./context.ts";
+import { type DataStoreDraft, isAlive, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
 import { reportsOf } from "./reports.ts";
 import type { DataStoreState } from "./state.ts";
@@ -61,7 +61,7 @@ export function dueFailback(
   const dueAt = healthySince + failback.stableForMs;
   if (context.at < dueAt) {
     setWaitReason(draft, `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s`);
-    wakeBy(draft, dueAt);
+    scheduleWakeUp(draft, dueAt);
     return null;
   }
   const failbackCount = countRecentFailbacks(context, dataStore.name);
@@ -106,7 +106,7 @@ function whyDegraded(
 ): string {
   const { dataStores, levels, routing, topology } = context.state;
   // 0.1.0 drops the field that FAILBACK-1 needs when it renews a lease.
-  if (!everyAgentReads(context.state, "open-records")) return "not every agent runs this version";
+  if (!allAgentsSupport(context.state, "open-records")) return "not every agent runs this version";
   if (isInAnyScope(drainedRegions(context.state), preferred)) return `${hostOf(preferred)} is drained`;
   const silent = votersOf(topology).find((region) => !isAlive(context, region));
   if (silent !== undefined) return `the agent of ${silent} is silent`;
@@ -130,10 +130,11 @@ function whyDegraded(
   for (const { name, dataStores, endpoints } of topology.services) {
     if (!dataStores.includes(draft.dataStore.name)) continue;
     const level = levels[name];
-    if (level && orderedLevel(level.record) > 0) return `${name} is at level ${orderedLevel(level.record)}`;
-    const runsThere = endpoints.some(({ region }) => region === preferred.region);
+    if (level && requestedLevel(level.record) > 0)
+      return `${name} is at level ${requestedLevel(level.record)}`;
+    const runsInPreferredRegion = endpoints.some(({ region }) => region === preferred.region);
     const targets = routing.signed?.table.services[name]?.targets ?? [];
-    if (runsThere && !targets.some(({ region }) => region === preferred.region))
+    if (runsInPreferredRegion && !targets.some(({ region }) => region === preferred.region))
       return `${name} does not answer in ${preferred.region}`;
   }
   return "";

@@ -1,7 +1,7 @@
 /** Keeps the local member streaming from the committed primary, by repointing, rewinding or reseeding it. */
 
-import { minimumSettingsFor } from "../decide/coupled.ts";
-import type { SeenLease } from "../lease/lease.ts";
+import { minimumSettingsFor } from "../decide/hot-standby-settings.ts";
+import type { ObservedLease } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
@@ -19,15 +19,15 @@ import {
   note,
   patchLocal,
   runOp,
+  scheduleWakeUp,
   type TransitionContext,
-  wakeBy,
 } from "./context.ts";
-import { disarm } from "./guards.ts";
+import { disarm } from "./fencing.ts";
 import { reachableReports, reportOf, reportsOf } from "./reports.ts";
 import { acceptReseed } from "./reseed.ts";
 import { dueStandbyRestart } from "./restart.ts";
 
-export function followPrimary(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): void {
+export function followPrimary(context: TransitionContext, draft: DataStoreDraft, lease: ObservedLease): void {
   const { local, member } = draft;
   const inspection = inspectionOf(local);
   const { record } = lease;
@@ -72,7 +72,7 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
   const upstream = upstreamOf(context, draft, record);
   if (!upstream) return;
   if (context.at < local.retryAt && !isNeededForCommits(context, draft, record))
-    return wakeBy(draft, local.retryAt);
+    return scheduleWakeUp(draft, local.retryAt);
   if (reseed !== null) return rejoin(context, draft, upstream, reseed);
   const { timing } = context.state;
 
@@ -100,7 +100,7 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
       const since = local.notStreamingSince ?? context.at;
       if (local.notStreamingSince === null) patchLocal(draft, { notStreamingSince: since });
       const until = since + timing.rejoinAfterMs;
-      if (context.at < until) return wakeBy(draft, until);
+      if (context.at < until) return scheduleWakeUp(draft, until);
       return rejoin(context, draft, upstream);
     }
     case "rejoining":
@@ -116,7 +116,7 @@ export function killIfHung(context: TransitionContext, draft: DataStoreDraft, af
   const since = draft.local.notStreamingSince ?? context.at;
   const until = since + afterMs;
   patchLocal(draft, { notStreamingSince: context.at < until ? since : null });
-  if (context.at < until) return wakeBy(draft, until);
+  if (context.at < until) return scheduleWakeUp(draft, until);
   runOp(context, draft, { kind: "end" }, context.state.timing.endWithinMs);
 }
 
@@ -152,7 +152,7 @@ function isNeededForCommits(
  * published by the old primary, ends no later than the claimant did, and was never promoted since. Its WAL cannot have grown,
  * because it was sealed against the same revision, or the old primary shut down cleanly.
  */
-function knownPrefix(draft: DataStoreDraft, lease: SeenLease, inspection: MemberInspection): Lsn | null {
+function knownPrefix(draft: DataStoreDraft, lease: ObservedLease, inspection: MemberInspection): Lsn | null {
   const { claim } = draft;
   if (!claim || claim.epoch !== lease.record.epoch || claim.position === null) return null;
   // Restored data may have a different history (RESTORE-5).
@@ -220,7 +220,7 @@ function seedSourceOf(
 }
 
 /** Following the claimant now would break FOLLOWER-2, but the member can prepare for it. */
-export function expectPrimary(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): void {
+export function expectPrimary(context: TransitionContext, draft: DataStoreDraft, lease: ObservedLease): void {
   const upstream = upstreamOf(context, draft, lease.record);
   const inspection = inspectionOf(draft.local);
   if (!draft.member || !upstream || inspection?.state !== "standby") return;

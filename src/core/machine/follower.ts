@@ -14,7 +14,7 @@
  *   epoch do not matter; a write by a restarted agent invalidates the notification.
  */
 
-import { expiresAt, isExpired, type SeenLease } from "../lease/lease.ts";
+import { expiresAt, isExpired, type ObservedLease } from "../lease/lease.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { Revision } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
@@ -41,8 +41,8 @@ import {
   note,
   requestHeartbeat,
   runOp,
+  scheduleWakeUp,
   type TransitionContext,
-  wakeBy,
 } from "./context.ts";
 import { advanceCutover } from "./cutover.ts";
 import { expectPrimary, followPrimary } from "./follow-primary.ts";
@@ -64,7 +64,7 @@ export function advanceFollower(context: TransitionContext, draft: DataStoreDraf
     lease.record.phase === "vacant" || isExpired(lease, context.state.topology.profile, context.at);
   if (!hasLeaseEnded) {
     // Expiry is strict (LEASE-1), so wake a microsecond after the last valid instant.
-    wakeBy(draft, expiresAt(lease, context.state.topology.profile) + 0.001);
+    scheduleWakeUp(draft, expiresAt(lease, context.state.topology.profile) + 0.001);
     clearLeaseEnded(draft);
     const previousWaitReason = waitReasonOf(draft);
     setWaitReason(draft, "");
@@ -109,7 +109,7 @@ export function advanceFollower(context: TransitionContext, draft: DataStoreDraf
  *   only if `holdfast release` fails to stop it. The agent also does not vote, seal or claim while the lease has a phase from
  *   a newer version. It cannot renew such a lease, so it kills a local primary (FOLLOWER-1), even the holder's.
  */
-function handleUnmanagedLease(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): void {
+function handleUnmanagedLease(context: TransitionContext, draft: DataStoreDraft, lease: ObservedLease): void {
   const { record } = lease;
   const isReleased = record.phase === "released";
   if (isReleased) markLeaseEnded(draft, context.at);
@@ -124,7 +124,7 @@ function handleUnmanagedLease(context: TransitionContext, draft: DataStoreDraft,
   const inspection = inspectionOf(draft.local);
   const isLocalPrimary = isReleased && record.holder === draft.member && inspection?.state === "primary";
   const until = (leaseEndedAt(draft) ?? context.at) + context.state.timing.releaseWithinMs;
-  if (isLocalPrimary && context.at < until) return wakeBy(draft, until);
+  if (isLocalPrimary && context.at < until) return scheduleWakeUp(draft, until);
   if (!killIfPrimary(context, draft) && isReleased) adoptAgain(context, draft, lease);
 }
 
@@ -146,7 +146,7 @@ function withoutData(record: LeaseRecord): LeaseRecord {
 }
 
 /** The lease revision to seal against, if the holder has reported directly that its primary stopped (FOLLOWER-6). */
-function reportedSealRevision(draft: DataStoreDraft, { record }: SeenLease): Revision | null {
+function reportedSealRevision(draft: DataStoreDraft, { record }: ObservedLease): Revision | null {
   const stopReport = stopReportOf(draft);
   const matchesLease =
     stopReport !== null &&
@@ -157,11 +157,11 @@ function reportedSealRevision(draft: DataStoreDraft, { record }: SeenLease): Rev
 }
 
 /** Returns why this agent may not vote, seal or claim yet, or an empty string (FOLLOWER-4). */
-function whyCannotVote(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): string {
+function whyCannotVote(context: TransitionContext, draft: DataStoreDraft, lease: ObservedLease): string {
   // A vacant lease releases this agent from its promise, because the holder has given up.
   const isPromised = context.at < draft.promisedUntil && lease.record.phase !== "vacant";
   if (isPromised) {
-    wakeBy(draft, draft.promisedUntil);
+    scheduleWakeUp(draft, draft.promisedUntil);
     return `this agent granted ${lease.record.holder} a lease extension, and cannot vote for another ${Math.ceil(draft.promisedUntil - context.at)} ms`;
   }
   const storeSilenceMs = context.at - lastStoreResponseAt(context.state);
@@ -206,7 +206,7 @@ function killIfPrimary(context: TransitionContext, draft: DataStoreDraft): boole
   if (state !== "primary" && !promoting) return false;
   if (runningFencingOp(local)?.op.kind === "end") return true;
   if (context.at < nextFencingAttemptAt(local)) {
-    wakeBy(draft, nextFencingAttemptAt(local));
+    scheduleWakeUp(draft, nextFencingAttemptAt(local));
     return true;
   }
   runOp(context, draft, { kind: "end" }, context.state.timing.endWithinMs);

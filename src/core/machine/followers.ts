@@ -23,7 +23,7 @@ import {
 } from "./accessors.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import { note } from "./context.ts";
-import { rpoBoundOf, sendGateMode, suspendsQuorum } from "./guards.ts";
+import { rpoBoundOf, sendGateMode, suspendsQuorum } from "./fencing.ts";
 import { writeLease } from "./lease-write.ts";
 import { nextPublication } from "./publication.ts";
 import { enforceRpo, rpoDueAt } from "./rpo.ts";

@@ -1,7 +1,7 @@
 /** Writes the record of this agent: with each heartbeat, and at once after a change that other agents wait for. */
 
-import { fit } from "../lease/fit.ts";
-import { expiresAt, inForce } from "../lease/lease.ts";
+import { fitLeaseDuration } from "../lease/fit.ts";
+import { effectiveProfile, expiresAt } from "../lease/lease.ts";
 import { reportedVersions } from "../model/formats.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
 import type { PendingDecision } from "../model/pending-decision.ts";
@@ -73,7 +73,7 @@ function delayForExpiry(context: TransitionContext): InstantMs {
   for (const { lease, member } of Object.values(dataStores)) {
     if (!lease || lease.record.phase === "vacant" || lease.record.holder === member) continue;
     const expiry = expiresAt(lease, topology.profile);
-    const { leaseMs } = inForce(lease.record, topology.profile);
+    const { leaseMs } = effectiveProfile(lease.record, topology.profile);
     if (context.at <= expiry && expiry <= context.at + Math.min(spanMs, leaseMs / 2))
       until = Math.max(until, expiry + 0.001);
   }
@@ -192,7 +192,7 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
     topology: context.state.topology.digest,
     holding: waitReasons,
     ...(Object.keys(pendingDecisions).length > 0 && { asks: pendingDecisions }),
-    ...(context.state.delays && { fit: fit(context.state.delays, context.at).because }),
+    ...(context.state.delays && { fit: fitLeaseDuration(context.state.delays, context.at).because }),
   };
 }
 

@@ -11,7 +11,7 @@
  */
 
 import type { QuorumSet } from "../act/quorum.ts";
-import { holderDeadlines, observedMs, renewed } from "../lease/lease.ts";
+import { holderDeadlines, observedLeaseMs, renewedLease } from "../lease/lease.ts";
 import { promotionOf } from "../lease/promotion-wal.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { isChosenByOperator, type LeaseRecord, type MemberRef } from "../model/record.ts";
@@ -32,15 +32,15 @@ import { whyDataUnusable } from "./bootstrap.ts";
 import {
   type DataStoreDraft,
   giveUpLease,
-  isGivingUp,
+  isGivingUpLease,
   note,
   runOp,
+  scheduleWakeUp,
   type TransitionContext,
-  wakeBy,
 } from "./context.ts";
 import { watchDiskAndGate } from "./disk-space.ts";
+import { confirmedAt, freeze, gateModeOf, profileOf, sendGateMode, sendKeepalive } from "./fencing.ts";
 import { withFollowers } from "./followers.ts";
-import { confirmedAt, freeze, gateModeOf, profileOf, sendGateMode, sendKeepalive } from "./guards.ts";
 import { initialQuorum } from "./initial-quorum.ts";
 import { requestExtensionIfDue } from "./lease-extension.ts";
 import { nextRenewalAt, writeLease } from "./lease-write.ts";
@@ -110,7 +110,7 @@ export function advanceHolder(context: TransitionContext, draft: DataStoreDraft)
           ? context.at
           : Math.max(
               draft.promisedUntil,
-              context.state.startedAt + observedMs(record, context.state.topology.profile),
+              context.state.startedAt + observedLeaseMs(record, context.state.topology.profile),
             ),
     });
     invalidateRouting(context);
@@ -118,7 +118,7 @@ export function advanceHolder(context: TransitionContext, draft: DataStoreDraft)
 
   watchRole(context, draft);
   watchDeadlines(context, draft);
-  if (isGivingUp(holderStateOf(draft))) return relinquish(context, draft);
+  if (isGivingUpLease(holderStateOf(draft))) return relinquish(context, draft);
 
   if (lease.record.phase === "claimed") advancePromotion(context, draft, lease.record);
   else advancePrimary(context, draft, lease.record);
@@ -129,7 +129,7 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
   const { local } = draft;
   const holderState = holderStateOf(draft);
   const lease = draft.lease;
-  if (!holderState || isGivingUp(holderState) || !lease) return;
+  if (!holderState || isGivingUpLease(holderState) || !lease) return;
   if (local.firedEpoch >= holderState.epoch)
     return giveUpLease(draft, `the fencer killed ${draft.member} in epoch ${holderState.epoch}`);
   // The lease already records a failover because of stalled storage (STORAGE-6).
@@ -144,8 +144,8 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
         draft,
         `the WAL of ${draft.member} ends at ${inspection.position}, earlier than when it claimed the lease: its disk was rolled back`,
       );
-    const gone = inspection.state === "stopped" || inspection.state === "absent";
-    if (gone && !local.op)
+    const isDown = inspection.state === "stopped" || inspection.state === "absent";
+    if (isDown && !local.op)
       giveUpLease(
         draft,
         `${draft.member} is ${inspection.state} and cannot be promoted${inspection.problem ? ` (${inspection.problem})` : ""}`,
@@ -182,7 +182,7 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
       return;
     }
     const until = since + context.state.timing.hungMs;
-    if (context.at < until) return wakeBy(draft, until);
+    if (context.at < until) return scheduleWakeUp(draft, until);
     return giveUpLease(draft, `${draft.member} has not answered for ${Math.round(context.at - since)} ms`);
   }
   giveUpLease(
@@ -205,7 +205,7 @@ function provenPosition(draft: DataStoreDraft): Lsn {
 /** LEASE-5: freezes, then stops the member, by the holder's own clock. The gate and the fencer use their own clocks (LEASE-7). */
 function watchDeadlines(context: TransitionContext, draft: DataStoreDraft): void {
   const holderState = holderStateOf(draft);
-  if (!holderState || isGivingUp(holderState)) return;
+  if (!holderState || isGivingUpLease(holderState)) return;
   const confirmed = confirmedAt(holderState);
   if (confirmed === Number.NEGATIVE_INFINITY) return;
   const { freezeAt, stopAt } = holderDeadlines(confirmed, profileOf(context, draft));
@@ -214,8 +214,8 @@ function watchDeadlines(context: TransitionContext, draft: DataStoreDraft): void
       draft,
       `the lease of epoch ${holderState.epoch} was not renewed for ${Math.round(context.at - confirmed)} ms`,
     );
-  wakeBy(draft, stopAt);
-  if (context.at < freezeAt) return wakeBy(draft, freezeAt);
+  scheduleWakeUp(draft, stopAt);
+  if (context.at < freezeAt) return scheduleWakeUp(draft, freezeAt);
   freeze(context, draft, "lease");
 }
 
@@ -233,7 +233,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
     );
     return relinquish(context, draft);
   }
-  wakeBy(draft, giveUpAt);
+  scheduleWakeUp(draft, giveUpAt);
   const { local } = draft;
   const inspection = inspectionOf(local);
 
@@ -268,9 +268,9 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
   }
   renewIfDue(context, draft);
   if (holderState.renewedAt === Number.NEGATIVE_INFINITY) return;
-  if (context.at < holderState.promoteFrom) return wakeBy(draft, holderState.promoteFrom);
+  if (context.at < holderState.promoteFrom) return scheduleWakeUp(draft, holderState.promoteFrom);
   if (local.op || runningFencingOp(local) || !inspection || inspection.state === "unknown") return;
-  if (context.at < local.retryAt) return wakeBy(draft, local.retryAt);
+  if (context.at < local.retryAt) return scheduleWakeUp(draft, local.retryAt);
   sendKeepalive(context, draft);
   // The gate may still be open from an earlier epoch, which an agent forgets when it restarts. In this epoch it stays closed until
   // the commit.
@@ -351,7 +351,7 @@ function advanceInitialization(
     );
   else if (state === "primary" && epoch === holderState.epoch && incarnation) {
     patchHolderState(draft, { promoted: { position, incarnation } });
-    wakeBy(draft, context.at);
+    scheduleWakeUp(draft, context.at);
   }
   return false;
 }
@@ -377,9 +377,9 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
   const hasNeedlessFreeze = (holderState.frozen === "lease" || isStaleFreeze) && isLeaseFresh && !fencingOp;
   // If the RPO requires it too, writes stay on hold, now for that reason.
   if (hasNeedlessFreeze && rpoDueAt(draft) <= context.at) patchHolderState(draft, { frozen: "rpo" });
-  const mayThaw = hasNeedlessFreeze && holderStateOf(draft)?.frozen !== "rpo";
-  if (mayThaw && context.at < fencingRetryAt) wakeBy(draft, fencingRetryAt);
-  else if (mayThaw) {
+  const mayUnfreeze = hasNeedlessFreeze && holderStateOf(draft)?.frozen !== "rpo";
+  if (mayUnfreeze && context.at < fencingRetryAt) scheduleWakeUp(draft, fencingRetryAt);
+  else if (mayUnfreeze) {
     patchHolderState(draft, { frozen: "" });
     runOp(context, draft, { kind: "thaw" }, context.state.timing.endWithinMs);
     note(context, "info", draft.dataStore.name, "writes continue: the lease is renewed");
@@ -403,7 +403,7 @@ function renewIfDue(context: TransitionContext, draft: DataStoreDraft): void {
   const holderState = holderStateOf(draft);
   if (!holderState || !lease) return;
   if (draft.write) return;
-  if (context.at < holderState.nextRenewAt) return wakeBy(draft, holderState.nextRenewAt);
+  if (context.at < holderState.nextRenewAt) return scheduleWakeUp(draft, holderState.nextRenewAt);
   const nextRenewAt = nextRenewalAt(context, profileOf(context, draft).renewMs);
   patchHolderState(draft, { nextRenewAt });
   const { durable } = lease.record;
@@ -412,8 +412,8 @@ function renewIfDue(context: TransitionContext, draft: DataStoreDraft): void {
     ...movesToRecord(context, draft, lease.record),
     durable: withFollowers(context, draft, { ...durable, standbys: withFlushed(draft, durable.standbys) }),
   };
-  writeLease(context, draft, "renew", renewed(record, publishedPosition(draft)));
-  wakeBy(draft, nextRenewAt);
+  writeLease(context, draft, "renew", renewedLease(record, publishedPosition(draft)));
+  scheduleWakeUp(draft, nextRenewAt);
 }
 
 function names(standbys: readonly MemberRef[]): string[] {

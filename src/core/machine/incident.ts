@@ -6,7 +6,7 @@ import { recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { emptyTimeline, type IncidentRecord, type IncidentTimeline, withStep } from "../review/incident.ts";
 import { giveUpReasonOf, holderStateOf, inspectionOf, leaseEndedAt } from "./accessors.ts";
-import { type DataStoreDraft, nextId, note, type TransitionContext, wakeBy } from "./context.ts";
+import { type DataStoreDraft, nextId, note, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportsOf } from "./reports.ts";
 import { isRestoring } from "./restore.ts";
@@ -197,7 +197,7 @@ export function advanceIncident(context: TransitionContext, draft: DataStoreDraf
   )
     return;
   if (latestTimeline.t7Validated === null) {
-    if (context.at < incident.validateAt) return wakeBy(draft, incident.validateAt);
+    if (context.at < incident.validateAt) return scheduleWakeUp(draft, incident.validateAt);
     const id = nextId(context);
     const timeoutMs = Math.max(1000, context.state.topology.profile.leaseMs);
     patch(draft, { validating: id, validateAt: context.at + timeoutMs / 2 });
@@ -219,7 +219,7 @@ export function handleValidation(
   if (ok) mark(context, draft, { t7Validated: context.at - incident.startedAt }, "validate");
   else {
     markStep(context, draft, "validate", "failed", because);
-    wakeBy(draft, incident.validateAt);
+    scheduleWakeUp(draft, incident.validateAt);
   }
 }
 
@@ -236,7 +236,7 @@ export function handleIncidentOutcome(
       ? { revision: outcome.revision }
       : { dirty: incident.revision === 0 && outcome.kind === "unknown" }),
   });
-  if (outcome.kind !== "succeeded") wakeBy(draft, context.at + context.state.timing.retryMs);
+  if (outcome.kind !== "succeeded") scheduleWakeUp(draft, context.at + context.state.timing.retryMs);
 }
 
 function declareMitigated(context: TransitionContext, draft: DataStoreDraft): void {

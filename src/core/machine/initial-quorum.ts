@@ -1,7 +1,7 @@
 /** Chooses the synchronous standbys for a new primary's first commits. */
 
 import type { QuorumSet } from "../act/quorum.ts";
-import { basisOf } from "../lease/lease.ts";
+import { sealRevisionOfLease } from "../lease/lease.ts";
 import { hostOfMember } from "../model/hosts.ts";
 import { sealRevisionOf } from "../model/inspection.ts";
 import { diskEpochOf, isSealedAt, type LeaseRecord, type MemberRef } from "../model/record.ts";
@@ -40,7 +40,7 @@ function initialStandbys(
   const inspection = inspectionOf(local);
   if (!lease?.record.primary || isRestoring(lease.record)) return [];
   const { durable, primary } = lease.record;
-  const sealRevision = basisOf(lease.record, lease.revision);
+  const sealRevision = sealRevisionOfLease(lease.record, lease.revision);
   const sealedPosition = inspection && sealRevisionOf(inspection) !== 0 ? inspection.position : 0;
   const walEnd = durable.final ? durable.position : sealedPosition;
   const intact: MemberRef[] = [];

@@ -10,7 +10,7 @@
  *   is longer.
  */
 
-import { observedMs } from "../lease/lease.ts";
+import { observedLeaseMs } from "../lease/lease.ts";
 import type { HostName } from "../model/id.ts";
 import { isPromiseQuorum, votersOf, votersOn } from "../model/voters.ts";
 import {
@@ -22,8 +22,14 @@ import {
   setExtensionRequests,
   unconfirmedWritesOf,
 } from "./accessors.ts";
-import { type DataStoreDraft, isGivingUp, nextId, type TransitionContext, wakeBy } from "./context.ts";
-import { confirmedAt, extendFencingDeadlines } from "./guards.ts";
+import {
+  type DataStoreDraft,
+  isGivingUpLease,
+  nextId,
+  scheduleWakeUp,
+  type TransitionContext,
+} from "./context.ts";
+import { confirmedAt, extendFencingDeadlines } from "./fencing.ts";
 import { isDelayingHeartbeat } from "./heartbeat.ts";
 import type { HolderState } from "./state.ts";
 
@@ -33,7 +39,12 @@ const requestsMax = 32;
 export function requestExtensionIfDue(context: TransitionContext, draft: DataStoreDraft): void {
   const { lease } = draft;
   const holderState = holderStateOf(draft);
-  if (!holderState || !lease || isGivingUp(holderState) || holderState.renewedAt === Number.NEGATIVE_INFINITY)
+  if (
+    !holderState ||
+    !lease ||
+    isGivingUpLease(holderState) ||
+    holderState.renewedAt === Number.NEGATIVE_INFINITY
+  )
     return;
   const { timing } = context.state;
   const { firstAfterMs, intervalMs } = extensionScheduleOf(timing);
@@ -41,12 +52,12 @@ export function requestExtensionIfDue(context: TransitionContext, draft: DataSto
     holderState.renewedAt + firstAfterMs,
     (extensionRequestsOf(holderState).at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY) + intervalMs,
   );
-  if (context.at < requestAt) return wakeBy(draft, requestAt);
+  if (context.at < requestAt) return scheduleWakeUp(draft, requestAt);
   // An active-active primary that is its lease's only voter needs no other agent's promise (VOTER-4).
   if (draft.dataStore.shared && isMajority(context, draft, holderState, [context.state.self])) {
     patchHolderState(draft, { extendedAt: context.at });
     extendFencingDeadlines(context, draft);
-    return wakeBy(draft, context.at + intervalMs);
+    return scheduleWakeUp(draft, context.at + intervalMs);
   }
   const peers = votersOf(context.state.topology).filter((name) => name !== context.state.self);
   if (peers.length === 0) return;
@@ -64,7 +75,7 @@ export function requestExtensionIfDue(context: TransitionContext, draft: DataSto
     revision: lease.revision,
     timeoutMs: timing.storeTimeoutMs,
   });
-  wakeBy(draft, context.at + intervalMs);
+  scheduleWakeUp(draft, context.at + intervalMs);
 }
 
 export function handleExtensionResponse(
@@ -76,7 +87,13 @@ export function handleExtensionResponse(
 ): void {
   const holderState = holderStateOf(draft);
   const request = holderState && extensionRequestsOf(holderState).find((candidate) => candidate.id === id);
-  if (!holderState || isGivingUp(holderState) || !request || !promised || request.promised.includes(from))
+  if (
+    !holderState ||
+    isGivingUpLease(holderState) ||
+    !request ||
+    !promised ||
+    request.promised.includes(from)
+  )
     return;
   const granted = { ...request, promised: [...request.promised, from] };
   setExtensionRequests(
@@ -128,7 +145,7 @@ export function handleExtensionRequest(
     return void refuse(
       `this agent has already voted that the lease of epoch ${lease.record.epoch} has expired`,
     );
-  draft.promisedUntil = context.at + observedMs(lease.record, profile);
+  draft.promisedUntil = context.at + observedLeaseMs(lease.record, profile);
   context.commands.push({
     kind: "answer-peer",
     id: request.id,

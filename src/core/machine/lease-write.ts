@@ -3,15 +3,15 @@
  * outcome then does not matter: either it is applied first and overwritten, or it fails against an old revision.
  */
 
-import { fit } from "../lease/fit.ts";
-import { fittedLeaseMsToWrite, leaseMsToWrite, stampOf } from "../lease/lease.ts";
-import { everyAgentReads } from "../model/formats.ts";
+import { fitLeaseDuration } from "../lease/fit.ts";
+import { fittedLeaseMsToWrite, leaseMsToWrite, writeStampOf } from "../lease/lease.ts";
+import { allAgentsSupport } from "../model/formats.ts";
 import { hostsOf, listsHosts } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { loneVoterOf, votersNext } from "../model/voters.ts";
+import { soleVoterOf, votersNext } from "../model/voters.ts";
 import {
   holderStateOf,
   patchHolderState,
@@ -20,9 +20,9 @@ import {
   unconfirmedWritesOf,
   unknownOutcomeRevisionOf,
 } from "./accessors.ts";
-import { type DataStoreDraft, isAlive, nextId, type TransitionContext, wakeBy } from "./context.ts";
+import { type DataStoreDraft, isAlive, nextId, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
-import { confirmedAt } from "./guards.ts";
+import { confirmedAt } from "./fencing.ts";
 import type { LeaseWrite } from "./state.ts";
 
 /**
@@ -36,11 +36,11 @@ export function writeLease(
   unstamped: Omit<LeaseRecord, "stamp" | "voters" | "leaseMs">,
 ): void {
   const id = nextId(context);
-  const loneVoter = loneVoterOf(draft.dataStore, unstamped);
-  const voters = loneVoter === null ? votersFor(context, draft) : [loneVoter];
+  const soleVoter = soleVoterOf(draft.dataStore, unstamped);
+  const voters = soleVoter === null ? votersFor(context, draft) : [soleVoter];
   const leaseMs = leaseDurationFor(context, draft, unstamped.phase);
   const { boot, topology, startedAt, stampsUptime = listsHosts(topology) } = context.state;
-  const stamp = stampOf(boot, id, stampsUptime ? context.at - startedAt : null);
+  const stamp = writeStampOf(boot, id, stampsUptime ? context.at - startedAt : null);
   const record: LeaseRecord = { ...unstamped, voters, leaseMs, stamp };
   const superseded = draft.write?.record;
   draft.write = { id, sentAt: context.at, record, purpose };
@@ -71,7 +71,7 @@ function leaseDurationFor(
     before,
     phase,
     topology.profile,
-    fit(delays, context.at).leaseMs,
+    fitLeaseDuration(delays, context.at).leaseMs,
     context.at - since,
   );
 }
@@ -81,7 +81,7 @@ function votersFor(context: TransitionContext, { lease }: DataStoreDraft): reado
   const { agents, self, topology } = context.state;
   const others = hostsOf(topology).filter(({ name }) => name !== self && agents[name] !== undefined);
   // Version 0.1.0 ignores the lease's voters, and counts every region of its topology.
-  const currentLease = everyAgentReads({ topology: { regions: others }, agents }, "open-records")
+  const currentLease = allAgentsSupport({ topology: { regions: others }, agents }, "open-records")
     ? lease?.record
     : undefined;
   return votersNext(currentLease, topology, (host) => isConfirmedAlive(context, host));
@@ -124,7 +124,7 @@ export function handleLeaseOutcome(
     setUnknownOutcomeRevision(draft, draft.lease?.revision ?? 0);
     const holderState = holderStateOf(draft);
     if (holderState) setUnconfirmedWrites(draft, withoutOldest([...unconfirmedWritesOf(holderState), write]));
-    wakeBy(draft, context.at);
+    scheduleWakeUp(draft, context.at);
     return null;
   }
   if (outcome.kind === "conflict") return null;

@@ -11,7 +11,7 @@ import {
   type DataStoreDraft,
   giveUpLease,
   isAlive,
-  isGivingUp,
+  isGivingUpLease,
   note,
   patchLocal,
   requestHeartbeat,
@@ -76,7 +76,7 @@ function lastResponsiveOf(
 function haveSamePasswords(context: TransitionContext, draft: DataStoreDraft, passwords?: string): boolean {
   const { dataStore, member, lease } = draft;
   const holderState = holderStateOf(draft);
-  if (!holderState || isGivingUp(holderState) || lease?.record.phase !== "committed") return false;
+  if (!holderState || isGivingUpLease(holderState) || lease?.record.phase !== "committed") return false;
   return membersAndWalCopy(dataStore).every(({ name, ...location }) => {
     const reported = reportOf(context, hostOf(location), name)?.passwords;
     // A lost witness may be the reason for the change. A WAL copy that could not be opened has no report.
@@ -150,7 +150,8 @@ function applyOperation(
       if (!ok) return;
       patchInspection({ state: "stopped", streaming: false, replicas: [], waitsFor: null });
       // LEASE-4. A kill that was ordered under an earlier lease does not prove that the member is stopped now.
-      if (isGivingUp(holderStateOf(draft))) patchHolderState(draft, { ended: true, nextRenewAt: context.at });
+      if (isGivingUpLease(holderStateOf(draft)))
+        patchHolderState(draft, { ended: true, nextRenewAt: context.at });
       return;
     case "switch-data":
       // After a failure, only an inspection can determine which data the member has.

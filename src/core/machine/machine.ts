@@ -31,15 +31,15 @@ import {
 import { adaptTiming, measureLateness } from "./adaptive-timing.ts";
 import type { Command } from "./command.ts";
 import {
+  clearWakeUp,
   type DataStoreDraft,
   type Hasher,
   patchLocal,
-  resetWake,
   type TransitionContext,
 } from "./context.ts";
 import type { AgentEvent, WriteOutcome } from "./event.ts";
+import { extendFencingDeadlines } from "./fencing.ts";
 import { advanceFollower } from "./follower.ts";
-import { extendFencingDeadlines } from "./guards.ts";
 import { advanceHeartbeat, handleHeartbeatOutcome } from "./heartbeat.ts";
 import { advanceHolder, initHolderState } from "./holder.ts";
 import {
@@ -70,7 +70,7 @@ import {
   isBehind,
   nextTableAt,
 } from "./routing.ts";
-import type { AgentState, DataStoreState, LeaseWrite, SeenClaim } from "./state.ts";
+import type { AgentState, DataStoreState, LeaseWrite, ObservedClaim } from "./state.ts";
 import { handleStepOutcome } from "./switchover.ts";
 
 export interface Step {
@@ -289,7 +289,11 @@ function handleLeaseRecord(
   else if (record && confirmTimedOutWrite(draft, record)) extendFencingDeadlines(context, draft);
 }
 
-function summarizeClaim(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): SeenClaim {
+function summarizeClaim(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+): ObservedClaim {
   const host = hostOfMember(draft.dataStore, record.holder) ?? "";
   const report = reportOf(context, host, record.holder);
   const { final } = record.durable;
@@ -380,7 +384,7 @@ function applyConfirmedWrite(
 }
 
 function advance(context: TransitionContext, draft: DataStoreDraft): void {
-  resetWake(draft);
+  clearWakeUp(draft);
   if (!context.state.storeLoaded) return;
   const lease = draft.lease;
   savePublication(context, draft);

@@ -4,14 +4,14 @@
  * Nearly all targets are up, so an agent that has probed all of them reports only the exceptions. A routine heartbeat
  * therefore has the same size for one service as for thousands.
  */
-import type { Vantage } from "../judge/judge.ts";
-import { everyAgentReads } from "../model/formats.ts";
+import type { VantagePoint } from "../judge/judge.ts";
+import { allAgentsSupport } from "../model/formats.ts";
 import type { RegionName } from "../model/id.ts";
 import type { AgentRecord } from "../model/record.ts";
 import type { Topology } from "../model/topology.ts";
 import { votersOf } from "../model/voters.ts";
 import type { Observation } from "../observe/window.ts";
-import { countTargets, outgrowsFirstVersion } from "../traffic/size.ts";
+import { countTargets, exceedsLegacyTableSize } from "../traffic/size.ts";
 import { heartbeatOf, setHeartbeat } from "./accessors.ts";
 import { isAlive, type TransitionContext } from "./context.ts";
 import type { AgentState } from "./state.ts";
@@ -42,7 +42,7 @@ export function recordObservations(
   );
   if (defaultHealth !== undefined) state.unlisted = defaultHealth;
   // With thousands of services, changes wait for the next heartbeat. Otherwise each would cost a write that all agents read.
-  if (hasChanged && !outgrowsFirstVersion(state.topology))
+  if (hasChanged && !exceedsLegacyTableSize(state.topology))
     setHeartbeat(state, { ...heartbeatOf(state), dirty: true });
   return hasChanged;
 }
@@ -55,8 +55,8 @@ export function reportedObservations(context: TransitionContext): Observations {
   const { topology, agents } = context.state;
   const local = localObservations(context);
   const omitsHealthy =
-    outgrowsFirstVersion(topology) ||
-    (everyAgentReads(context.state, "unlisted-sights") &&
+    exceedsLegacyTableSize(topology) ||
+    (allAgentsSupport(context.state, "unlisted-sights") &&
       votersOf(topology).every((name) => agents[name]?.record.topology === topology.digest));
   return omitsHealthy ? local : { sees: allObservations(topology, local) };
 }
@@ -88,7 +88,7 @@ export function statusObservations(
   const reported =
     region === self ? { sees: healthByTarget, unlisted, topology: topology.digest } : agents[region]?.record;
   if (reported === undefined) return {};
-  const omitsHealthy = outgrowsFirstVersion(topology) || reported.topology !== topology.digest;
+  const omitsHealthy = exceedsLegacyTableSize(topology) || reported.topology !== topology.digest;
   return omitsHealthy ? reported.sees : allObservations(topology, reported);
 }
 
@@ -105,7 +105,7 @@ export function observationsDiffer(before: AgentRecord, now: AgentRecord): boole
  * Another agent's observations count only after two consecutive heartbeats, because the first record may be from an agent
  * that died long ago. This agent's own observations are always fresh.
  */
-export function vantageOf(context: TransitionContext, region: RegionName): Vantage {
+export function vantagePointOf(context: TransitionContext, region: RegionName): VantagePoint {
   const { self, topology, agents } = context.state;
   if (region === self) return { region, fresh: true, ...localObservations(context) };
   const agent = agents[region];

@@ -6,11 +6,11 @@ import type { RegionName } from "../model/id.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import { holderStateOf, inspectionOf, patchHolderState, setWaitReason } from "./accessors.ts";
-import { type DataStoreDraft, isAlive, type TransitionContext, wakeBy } from "./context.ts";
+import { type DataStoreDraft, isAlive, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import { drainedRegions, regionsInMaintenance } from "./drains.ts";
 import { confirmedReports, reachableReports } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
-import type { SeenRequest } from "./state.ts";
+import type { ObservedRequest } from "./state.ts";
 
 /** A standby receives this much WAL within a few milliseconds. */
 const lagMaxBytes = 16 * 1024 * 1024;
@@ -54,7 +54,7 @@ export function wantedRegion(
 export function awaitReadiness(
   context: TransitionContext,
   draft: DataStoreDraft,
-  { record: request, revision, seenAt = context.at }: SeenRequest,
+  { record: request, revision, seenAt = context.at }: ObservedRequest,
   { epoch }: LeaseRecord,
   because: string,
 ): boolean {
@@ -62,11 +62,11 @@ export function awaitReadiness(
   const until = Math.max(seenAt, since) + readyWithinMs;
   if (until <= context.at) return false;
   setWaitReason(draft, `the ${request.kind} waits: ${because}`);
-  wakeBy(draft, until);
+  scheduleWakeUp(draft, until);
   const detail = `waits: ${because}`;
   if (request.detail === detail) return true;
   if (context.at < reportedAt + reportEveryMs) {
-    wakeBy(draft, reportedAt + reportEveryMs);
+    scheduleWakeUp(draft, reportedAt + reportEveryMs);
     return true;
   }
   patchHolderState(draft, { saidAt: context.at });

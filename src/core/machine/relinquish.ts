@@ -6,7 +6,7 @@
  * HOLDER-8. An agent that has just started may be running on a clone of the primary's host. Until it has seen its own member
  *   as primary, it vacates the lease only after a full lease in which the store responded and no agent renewed it.
  */
-import { observedMs, type SeenLease } from "../lease/lease.ts";
+import { type ObservedLease, observedLeaseMs } from "../lease/lease.ts";
 import type { Revision } from "../model/id.ts";
 import {
   extensionScheduleOf,
@@ -17,8 +17,15 @@ import {
   runningFencingOp,
   setWaitReason,
 } from "./accessors.ts";
-import { type DataStoreDraft, note, patchLocal, runOp, type TransitionContext, wakeBy } from "./context.ts";
-import { sendGateMode } from "./guards.ts";
+import {
+  type DataStoreDraft,
+  note,
+  patchLocal,
+  runOp,
+  scheduleWakeUp,
+  type TransitionContext,
+} from "./context.ts";
+import { sendGateMode } from "./fencing.ts";
 import { writeLease } from "./lease-write.ts";
 import { notifyPeers } from "./reports.ts";
 import { claimRestored, isRestoring } from "./restore.ts";
@@ -32,7 +39,7 @@ export function relinquish(context: TransitionContext, draft: DataStoreDraft): v
   if (holderState.gateOpen) sendGateMode(context, draft, "closed");
   if (!holderState.ended) {
     if (runningFencingOp(local)?.op.kind === "end") return;
-    if (context.at < nextFencingAttemptAt(local)) return wakeBy(draft, nextFencingAttemptAt(local));
+    if (context.at < nextFencingAttemptAt(local)) return scheduleWakeUp(draft, nextFencingAttemptAt(local));
     note(
       context,
       "alarm",
@@ -45,7 +52,7 @@ export function relinquish(context: TransitionContext, draft: DataStoreDraft): v
   if (mayBePrimaryElsewhere(context, draft, holderState, lease)) return;
   // Retry immediately against a new revision, and after a pause against the same one.
   if (context.at < holderState.nextRenewAt && holderState.vacatedOn === lease.revision)
-    return wakeBy(draft, holderState.nextRenewAt);
+    return scheduleWakeUp(draft, holderState.nextRenewAt);
   patchHolderState(draft, {
     nextRenewAt: context.at + extensionScheduleOf(context.state.timing).intervalMs,
     vacatedOn: lease.revision,
@@ -77,7 +84,7 @@ function mayBePrimaryElsewhere(
   context: TransitionContext,
   draft: DataStoreDraft,
   { unseenSince: watchingSince, epoch }: HolderState,
-  { record, seenAt }: SeenLease,
+  { record, seenAt }: ObservedLease,
 ): boolean {
   if (watchingSince === undefined || epoch <= draft.local.firedEpoch) return false;
   const { storeHeardAt: storeRespondedAt, timing, topology } = context.state;
@@ -85,13 +92,13 @@ function mayBePrimaryElsewhere(
   const since =
     storeRespondedAt + timing.storeLostMs < context.at ? context.at : Math.max(watchingSince, seenAt);
   if (since !== watchingSince) patchHolderState(draft, { unseenSince: since });
-  const until = since + observedMs(record, topology.profile);
+  const until = since + observedLeaseMs(record, topology.profile);
   if (until <= context.at) return false;
   setWaitReason(
     draft,
     `${draft.member} is not running as primary on this host: waiting one lease duration to confirm that no other host renews the lease`,
   );
-  wakeBy(draft, until);
+  scheduleWakeUp(draft, until);
   return true;
 }
 

@@ -6,10 +6,10 @@
 
 import { nextQuorumStep, type QuorumSet, sameSet } from "../act/quorum.ts";
 import { delaysCommits } from "../decide/storage.ts";
-import { inForce } from "../lease/lease.ts";
+import { effectiveProfile } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { storagePolicyOf } from "../model/database/storage.ts";
-import { everyAgentReads } from "../model/formats.ts";
+import { allAgentsSupport } from "../model/formats.ts";
 import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
 import type { LeaseRecord, MemberRef } from "../model/record.ts";
@@ -30,15 +30,15 @@ import {
 import {
   type DataStoreDraft,
   isAlive,
-  isGivingUp,
+  isGivingUpLease,
   note,
   runOp,
+  scheduleWakeUp,
   type TransitionContext,
-  wakeBy,
 } from "./context.ts";
 import { regionsExcludedFromQuorum, regionsInMaintenance } from "./drains.ts";
+import { suspendsQuorum } from "./fencing.ts";
 import { advanceRemoteRpo, withFollowers } from "./followers.ts";
-import { suspendsQuorum } from "./guards.ts";
 import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
 import { isOutdated, nextPublication } from "./publication.ts";
 import { isReseedRequested } from "./reseed.ts";
@@ -48,7 +48,7 @@ export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft,
   const { local } = draft;
   const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
-  if (!holderState || isGivingUp(holderState) || inspection?.state !== "primary") return;
+  if (!holderState || isGivingUpLease(holderState) || inspection?.state !== "primary") return;
   if (draft.dataStore.replication === "asynchronous") return advanceAsynchronous(context, draft, record);
   advanceRemoteRpo(context, draft, record);
   if (suspendsQuorum(holderState) || holderState.frozen || runningFencingOp(draft.local) || inspection.frozen)
@@ -65,10 +65,10 @@ export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft,
   if (next.kind === "done") {
     // After a restart of this agent, or a manual change, PostgreSQL may wait for other standbys than the state says.
     const expected = holderState.configured.standbys.map((standby) => standby.member);
-    const isInForce = inspectionStartedAt(local) > holderState.configuredAt;
+    const isApplied = inspectionStartedAt(local) > holderState.configuredAt;
     const hasOthers = !actual.standbys.every((name) => expected.includes(name));
     const differs =
-      isInForce &&
+      isApplied &&
       (actual.acknowledgements !== holderState.configured.acknowledgements ||
         actual.standbys.length !== expected.length ||
         hasOthers);
@@ -82,19 +82,19 @@ export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft,
           `synchronous_standby_names was changed outside Holdfast: commits waited for ${actual.acknowledgements} standby(s)${hasOthers ? ` (${actual.standbys.join(", ")})` : ""}, and wait for ${holderState.configured.acknowledgements} again`,
         );
       setUnderReplicatedUpTo(draft, Number.POSITIVE_INFINITY);
-    } else if (isInForce && underReplicatedUpTo(holderState) === Number.POSITIVE_INFINITY)
+    } else if (isApplied && underReplicatedUpTo(holderState) === Number.POSITIVE_INFINITY)
       setUnderReplicatedUpTo(draft, inspection.inserted);
     // An unconfirmed lease write may publish a stronger set, so wait for its outcome (TRAP-8).
     if (differs && !local.op && !hasUnconfirmedWrite(draft) && context.at >= local.retryAt)
       configure(context, draft, holderState.configured);
     // Publish a later position, so that a standby without the under-replicated writes is not trusted (PROOF-3).
     const hasUnderReplicatedWrites =
-      isInForce && record.durable.position < underReplicatedUpTo(holderStateOf(draft));
+      isApplied && record.durable.position < underReplicatedUpTo(holderStateOf(draft));
     if (differs || !(hasUnderReplicatedWrites || isOutdated(context, draft, record))) return;
   } else if (next.kind === "configure") {
     // TRAP-8: an unconfirmed publication may promise more than the lease that this agent has seen.
     if (local.op || hasUnconfirmedWrite(draft)) return;
-    if (context.at < local.retryAt) return wakeBy(draft, local.retryAt);
+    if (context.at < local.retryAt) return scheduleWakeUp(draft, local.retryAt);
     return configure(context, draft, next.set);
   }
   if (draft.write) return;
@@ -181,7 +181,7 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     const role = standbyRole(context.state.topology, dataStore, draft.member, member.name);
     if (role === "follows") continue;
     const isWalCopy = member === dataStore.walCopy;
-    if (isWalCopy && !everyAgentReads(context.state, "wal-copies")) continue;
+    if (isWalCopy && !allAgentsSupport(context.state, "wal-copies")) continue;
     const streaming =
       inspection?.replicas.some((replica) => replica.member === member.name && replica.streaming) ?? false;
     const report = context.state.agents[hostOf(member)]?.record.members[member.name];
@@ -206,10 +206,10 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     if (isAttached && report.incarnation) {
       tier.attached++;
       tier.standbys.push({ member: member.name, incarnation: report.incarnation });
-      if (!isManaged && !isPastGrace) wakeBy(draft, until);
+      if (!isManaged && !isPastGrace) scheduleWakeUp(draft, until);
     } else if (published && !isPastGrace) {
       tier.standbys.push(published);
-      wakeBy(draft, until);
+      scheduleWakeUp(draft, until);
     }
   }
   patchHolderState(draft, { detachedSince });
@@ -246,7 +246,7 @@ function onLostHosts(
       return [member, before?.flushed === flushed ? before : { flushed, since: context.at }] as const;
     });
   patchHolderState(draft, { behind: Object.fromEntries(behind) });
-  const { leaseMs } = inForce(record, context.state.topology.profile);
+  const { leaseMs } = effectiveProfile(record, context.state.topology.profile);
   return behind.flatMap(([member, { since }]) => {
     const heartbeatAt = context.state.agents[hostOfMember(dataStore, member) ?? ""]?.seenAt ?? since;
     return Math.max(since, heartbeatAt) + leaseMs < inspectionStartedAt(draft.local) ? [member] : [];

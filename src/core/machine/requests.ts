@@ -13,7 +13,7 @@ import { NEVER } from "../model/time.ts";
 import { pendingUpdateOf } from "./accessors.ts";
 import { type DataStoreDraft, nextId, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
-import type { SeenRequest } from "./state.ts";
+import type { ObservedRequest } from "./state.ts";
 
 export function writeRequest(
   context: TransitionContext,
@@ -31,7 +31,7 @@ export function createRequest(context: TransitionContext, record: RequestRecord)
   send(context, { record, revision: 0 });
 }
 
-function send(context: TransitionContext, { record, revision }: SeenRequest): void {
+function send(context: TransitionContext, { record, revision }: ObservedRequest): void {
   const id = nextId(context);
   context.commands.push({
     kind: "write",
@@ -67,11 +67,11 @@ export function nextRequestRetryAt({ requests }: TransitionContext["state"]): In
   return Math.min(NEVER, ...Object.values(requests).map(updateRetryAt));
 }
 
-function updateRetryAt(request: SeenRequest): InstantMs {
+function updateRetryAt(request: ObservedRequest): InstantMs {
   return pendingUpdateOf(request)?.retryAt ?? NEVER;
 }
 
-function cacheRequest(context: TransitionContext, cached: SeenRequest): void {
+function cacheRequest(context: TransitionContext, cached: ObservedRequest): void {
   const { id } = cached.record;
   const seenAt = context.state.requests[id]?.seenAt ?? context.at;
   context.state.requests = { ...context.state.requests, [id]: { ...cached, seenAt } };

@@ -4,20 +4,20 @@ import type { MemberName } from "../model/id.ts";
 import type { LeaseRecord, MemberRestart, RestartProgress } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { holderStateOf, patchHolderState, setWaitReason } from "./accessors.ts";
-import { type DataStoreDraft, type TransitionContext, wakeBy } from "./context.ts";
+import { type DataStoreDraft, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import { writeRequest } from "./requests.ts";
-import type { SeenRequest } from "./state.ts";
+import type { ObservedRequest } from "./state.ts";
 
 /** Shorter waits are normal, and appear only in the status of the primary's agent. */
 const reportAfterMs: SpanMs = 10_000;
 
 /** The running restart request, or else the next pending one. All agents must choose the same. */
-export function restartOf(context: TransitionContext, draft: DataStoreDraft): SeenRequest | undefined {
+export function restartOf(context: TransitionContext, draft: DataStoreDraft): ObservedRequest | undefined {
   const open = openRestarts(context, draft);
   return open.find(({ record }) => record.status === "running") ?? open[0];
 }
 
-function openRestarts(context: TransitionContext, { dataStore }: DataStoreDraft): readonly SeenRequest[] {
+function openRestarts(context: TransitionContext, { dataStore }: DataStoreDraft): readonly ObservedRequest[] {
   return Object.values(context.state.requests)
     .filter(
       ({ record }) =>
@@ -44,7 +44,7 @@ export function refuseOthers(context: TransitionContext, draft: DataStoreDraft, 
 /** Records which member restarts next. For the primary, `ifEpoch` stores its epoch: a later epoch shows that it has restarted. */
 export function assignMemberRestart(
   context: TransitionContext,
-  { record, revision }: SeenRequest,
+  { record, revision }: ObservedRequest,
   progress: RestartProgress,
   current: MemberRestart,
   { epoch }: LeaseRecord,
@@ -55,7 +55,7 @@ export function assignMemberRestart(
 
 export function finishMemberRestart(
   context: TransitionContext,
-  cached: SeenRequest,
+  cached: ObservedRequest,
   progress: RestartProgress,
   member: MemberName,
 ): void {
@@ -66,7 +66,7 @@ export function finishMemberRestart(
 /** Cancels the current member's restart, so that the next member is chosen again. */
 export function cancelMemberRestart(
   context: TransitionContext,
-  cached: SeenRequest,
+  cached: ObservedRequest,
   progress: RestartProgress,
   why: string,
 ): void {
@@ -75,7 +75,7 @@ export function cancelMemberRestart(
 
 function write(
   context: TransitionContext,
-  { record, revision }: SeenRequest,
+  { record, revision }: ObservedRequest,
   restart: RestartProgress,
   why = "",
 ): void {
@@ -91,7 +91,7 @@ function describeProgress({ members, done, turn: current }: RestartProgress, why
 export function stepSince(
   context: TransitionContext,
   draft: DataStoreDraft,
-  { record }: SeenRequest,
+  { record }: ObservedRequest,
 ): InstantMs {
   // The key omits `detail`, because a new reason for waiting is not a new step.
   const step = `${record.id} ${JSON.stringify(record.restart ?? null)}`;
@@ -109,27 +109,31 @@ export function stepSince(
 export function waitFor(
   context: TransitionContext,
   draft: DataStoreDraft,
-  cached: SeenRequest,
+  cached: ObservedRequest,
   because: string,
   withinMs: SpanMs,
 ): boolean {
   const since = stepSince(context, draft, cached);
   const until = since + withinMs;
   if (until <= context.at) return false;
-  wakeBy(draft, until);
+  scheduleWakeUp(draft, until);
   setWaitReason(draft, `the rolling restart waits: ${because}`);
   const { record, revision } = cached;
   const { restart = null } = record;
   if (restart?.turn?.how === "start") return true;
   const why = `waits: ${because}`;
   const detail = restart === null ? why : describeProgress(restart, why);
-  if (context.at < since + reportAfterMs) wakeBy(draft, since + reportAfterMs);
+  if (context.at < since + reportAfterMs) scheduleWakeUp(draft, since + reportAfterMs);
   else if (record.detail !== detail) writeRequest(context, record, revision, record.status, detail);
   return true;
 }
 
 /** Fails the request. Members that have not restarted get their new settings at their next start. */
-export function fail(context: TransitionContext, { record, revision }: SeenRequest, because: string): void {
+export function fail(
+  context: TransitionContext,
+  { record, revision }: ObservedRequest,
+  because: string,
+): void {
   const { members = [], done = [] } = record.restart ?? {};
   const remaining = [...new Set(members)].filter((name) => !done.includes(name));
   const remainingText =

@@ -11,7 +11,7 @@ import { isUpdateRestart } from "../model/package-update.ts";
 import type { LeaseRecord, MemberRestart, RequestRecord, RestartProgress } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import { holderStateOf, leaseEndedAt, pendingUpdateOf, setWaitReason } from "./accessors.ts";
-import { type DataStoreDraft, note, type TransitionContext, wakeBy } from "./context.ts";
+import { type DataStoreDraft, note, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import type { MemberOutcome } from "./event.ts";
 import { evaluateSwitchover } from "./planned-change.ts";
 import { isSpare } from "./replication-quorum.ts";
@@ -27,7 +27,7 @@ import {
   stepSince,
   waitFor,
 } from "./restart-request.ts";
-import type { SeenRequest } from "./state.ts";
+import type { ObservedRequest } from "./state.ts";
 
 /**
  * Enough for a standby to raise its settings or follow a new primary. A request does not wait for a reseed, because the
@@ -110,7 +110,7 @@ export function recordRestartOutcome(
 function begin(
   context: TransitionContext,
   draft: DataStoreDraft,
-  cached: SeenRequest,
+  cached: ObservedRequest,
   lease: LeaseRecord,
 ): void {
   const { record: request, revision } = cached;
@@ -148,7 +148,7 @@ function begin(
 function continueRestart(
   context: TransitionContext,
   draft: DataStoreDraft,
-  cached: SeenRequest,
+  cached: ObservedRequest,
   lease: LeaseRecord,
   progress: RestartProgress,
 ): void {
@@ -183,9 +183,9 @@ function continueRestart(
  * Whether the last restarted standby has warmed up. With cold caches a switchover takes up to 2.3 times as long; after 5 s it
  * takes the usual time.
  */
-function isWarmedUp(context: TransitionContext, draft: DataStoreDraft, cached: SeenRequest): boolean {
+function isWarmedUp(context: TransitionContext, draft: DataStoreDraft, cached: ObservedRequest): boolean {
   const at = stepSince(context, draft, cached) + context.state.timing.settledAfterMs;
-  if (context.at < at) wakeBy(draft, at);
+  if (context.at < at) scheduleWakeUp(draft, at);
   return at <= context.at;
 }
 
@@ -193,7 +193,7 @@ function isWarmedUp(context: TransitionContext, draft: DataStoreDraft, cached: S
 function awaitReturn(
   context: TransitionContext,
   draft: DataStoreDraft,
-  cached: SeenRequest,
+  cached: ObservedRequest,
   lease: LeaseRecord,
   progress: RestartProgress,
   { member, how }: MemberRestart,
@@ -212,7 +212,7 @@ function awaitReturn(
 function handOver(
   context: TransitionContext,
   draft: DataStoreDraft,
-  cached: SeenRequest,
+  cached: ObservedRequest,
   lease: LeaseRecord,
   progress: RestartProgress,
 ): void {
@@ -260,7 +260,7 @@ function canHandOver(
 function waitOrFail(
   context: TransitionContext,
   draft: DataStoreDraft,
-  cached: SeenRequest,
+  cached: ObservedRequest,
   because: string,
 ): void {
   if (!waitFor(context, draft, cached, because, context.state.timing.restartWithinMs))

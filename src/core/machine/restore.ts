@@ -9,7 +9,7 @@
  * RESTORE-5. No standby is assumed to share the restored timeline. Each compares histories first, and commits wait for it
  *   only after it has rejoined.
  */
-import { basisOf, type SeenLease } from "../lease/lease.ts";
+import { type ObservedLease, sealRevisionOfLease } from "../lease/lease.ts";
 import { diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import { inspectionOf } from "./accessors.ts";
 import { type DataStoreDraft, patchLocal, type TransitionContext } from "./context.ts";
@@ -42,7 +42,7 @@ export function isRestored({ phase, restored }: LeaseRecord, request: string): b
 export function claimRestored(
   context: TransitionContext,
   draft: DataStoreDraft,
-  lease: SeenLease,
+  lease: ObservedLease,
   record: LeaseRecord,
   request: string,
 ): void {
@@ -55,7 +55,7 @@ export function claimRestored(
     epoch,
     phase: "claimed",
     renewal: 0,
-    basis: basisOf(lease.record, lease.revision),
+    basis: sealRevisionOfLease(lease.record, lease.revision),
     restored: { at: epoch, request },
     because: `${draft.dataStore.name} begins again with ${inspectionOf(draft.local)?.restored?.what ?? "restored data"}`,
   });

@@ -1,27 +1,27 @@
 /** Compiles and publishes the routing table, and delivers it to the local data planes. */
 
-import { credibleVantages, judgeBy } from "../judge/judge.ts";
-import { everyAgentReads } from "../model/formats.ts";
+import { combineObservations, credibleVantagePoints } from "../judge/judge.ts";
+import { allAgentsSupport } from "../model/formats.ts";
 import { hostsIn } from "../model/hosts.ts";
 import type { Generation, RegionName, ServiceName } from "../model/id.ts";
 import type { AgentRecord, LeaseRecord } from "../model/record.ts";
 import type { RoutingTable, SignedTable } from "../model/routing.ts";
 import { type InstantMs, NEVER } from "../model/time.ts";
 import type { Topology } from "../model/topology.ts";
-import { type LevelRecord, orderedLevel } from "../model/traffic/degradation.ts";
+import { type LevelRecord, requestedLevel } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
-import { electorateOf, votersOf } from "../model/voters.ts";
+import { votersByRegionOf, votersOf } from "../model/voters.ts";
 import type { Digest } from "../traffic/accept.ts";
 import { isSameJson } from "../traffic/canonical.ts";
 import { compileTable, type RoutingFacts, type StoreFact } from "../traffic/compile.ts";
 import { roundTripsIn } from "../traffic/distance/round-trips.ts";
-import { outgrowsFirstVersion } from "../traffic/size.ts";
+import { exceedsLegacyTableSize } from "../traffic/size.ts";
 import { heartbeatOf, holderStateOf, setHeartbeat } from "./accessors.ts";
-import { isAlive, isGivingUp, nextId, type TransitionContext } from "./context.ts";
+import { isAlive, isGivingUpLease, nextId, type TransitionContext } from "./context.ts";
 import { extraHoldMs } from "./cutover.ts";
 import { canariesOf, drainsOf } from "./drains.ts";
 import type { WriteOutcome } from "./event.ts";
-import { vantageOf } from "./observations.ts";
+import { vantagePointOf } from "./observations.ts";
 import type { DataStoreState, Routing } from "./state.ts";
 
 export function handleTable(context: TransitionContext, revision: number, signed: SignedTable | null): void {
@@ -146,7 +146,7 @@ const largePauseMs = 2500;
 function deliverTable(context: TransitionContext): void {
   const { routing, topology } = context.state;
   if (context.at < routing.applyAt || routing.signed === null) return;
-  const pauseMs = outgrowsFirstVersion(topology) ? largePauseMs : 0;
+  const pauseMs = exceedsLegacyTableSize(topology) ? largePauseMs : 0;
   context.state.routing = { ...routing, applyAt: context.at + Math.max(topology.profile.renewMs, pauseMs) };
   context.commands.push({ kind: "apply-table", table: routing.signed });
 }
@@ -161,7 +161,7 @@ function publishIfDue(context: TransitionContext): void {
   )
     return;
   if (context.at < (routing.restUntil ?? context.at)) return;
-  const isLarge = outgrowsFirstVersion(context.state.topology);
+  const isLarge = exceedsLegacyTableSize(context.state.topology);
   // Commands for the lease or a member go first. The table follows at once, with the next event.
   if (isLarge && context.commands.some(({ kind }) => kind === "write" || kind === "member")) return;
   if (!isPublisher(context)) {
@@ -210,7 +210,7 @@ function isPublisher(context: TransitionContext): boolean {
     return (
       record.holder === current?.member &&
       holderStateOf(current) !== null &&
-      !isGivingUp(holderStateOf(current))
+      !isGivingUpLease(holderStateOf(current))
     );
   }
   if (topology.dataStores.length > 0) return false;
@@ -267,12 +267,12 @@ function factsOf(context: TransitionContext): RoutingFacts {
           holdMs,
         };
   }
-  const vantages = electorateOf(topology).flatMap((hosts) => {
+  const vantagePoints = votersByRegionOf(topology).flatMap((hosts) => {
     // One host reports for each region, so that a large region cannot outvote the others (VOTER-5).
-    const all = hosts.map((name) => vantageOf(context, name));
-    return credibleVantages(all)[0] ?? all.slice(0, 1);
+    const all = hosts.map((name) => vantagePointOf(context, name));
+    return credibleVantagePoints(all)[0] ?? all.slice(0, 1);
   });
-  const trusted = credibleVantages(vantages);
+  const trusted = credibleVantagePoints(vantagePoints);
   const suspected = new Set(
     trusted.flatMap(({ sees: healthByTarget }) =>
       Object.keys(healthByTarget).filter((target) => healthByTarget[target] !== "up"),
@@ -285,16 +285,16 @@ function factsOf(context: TransitionContext): RoutingFacts {
       const target = `${name}/${region}`;
       const isExcluded = listed !== undefined && !listed.some((other) => other.region === region);
       if (!isExcluded && !suspected.has(target)) continue;
-      const { kind } = judgeBy(target, trusted, vantages.length);
+      const { kind } = combineObservations(target, trusted, vantagePoints.length);
       if (kind === "down" || (kind === "unknown" && isExcluded))
         health[name] = { ...health[name], [region]: "down" };
     }
   }
   // A table includes canaries only if every agent reads that format (FORMAT-3).
-  const supportedCanaries = everyAgentReads(context.state, "versions") ? canariesOf(context.state) : [];
+  const supportedCanaries = allAgentsSupport(context.state, "versions") ? canariesOf(context.state) : [];
   const canaries = supportedCanaries.filter(({ percent }) => routing.isWhole === true || percent === 100);
   const levels = Object.fromEntries(
-    Object.entries(context.state.levels).map(([service, { record }]) => [service, orderedLevel(record)]),
+    Object.entries(context.state.levels).map(([service, { record }]) => [service, requestedLevel(record)]),
   );
   return {
     stores,
@@ -303,7 +303,7 @@ function factsOf(context: TransitionContext): RoutingFacts {
     modes: {},
     levels,
     drains: drainsOf(context.state),
-    trials: canaries,
+    canaries,
     roundTripOf: roundTripsIn(topology, context.state.agents),
   };
 }

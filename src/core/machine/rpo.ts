@@ -13,8 +13,14 @@ import {
   walSampledAt,
   walSamplesOf,
 } from "./accessors.ts";
-import { type DataStoreDraft, isGivingUp, runOp, type TransitionContext, wakeBy } from "./context.ts";
-import { freeze, gateModeOf, rpoBoundOf, sendGateMode, suspendsQuorum } from "./guards.ts";
+import {
+  type DataStoreDraft,
+  isGivingUpLease,
+  runOp,
+  scheduleWakeUp,
+  type TransitionContext,
+} from "./context.ts";
+import { freeze, gateModeOf, rpoBoundOf, sendGateMode, suspendsQuorum } from "./fencing.ts";
 import type { WalSamples } from "./state.ts";
 
 const samplesMax = 600;
@@ -24,7 +30,7 @@ export function trackUnreplicatedWrites(context: TransitionContext, draft: DataS
   const { local } = draft;
   const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
-  if (!holderState || isGivingUp(holderState) || inspection?.state !== "primary") return;
+  if (!holderState || isGivingUpLease(holderState) || inspection?.state !== "primary") return;
   const bound = rpoBoundOf(draft);
   if (!bound) return;
   // New writes count from the previous inspection, because they may have been acknowledged right after it (P3).
@@ -70,16 +76,16 @@ export function enforceRpo(context: TransitionContext, draft: DataStoreDraft, re
     bound !== null && holdAt - bound.maxMs / 4 <= context.at && replicated > bound.position;
   if (shouldPublish && context.at < holderState.nextRenewAt && !draft.write) {
     patchHolderState(draft, { nextRenewAt: context.at });
-    wakeBy(draft, context.at);
+    scheduleWakeUp(draft, context.at);
   }
   // A planned change holds writes itself. Until it does, only the gate enforces the RPO.
   if (suspendsQuorum(holderState)) return;
   if (holdAt <= context.at) freeze(context, draft, "rpo");
-  else wakeBy(draft, holdAt);
+  else scheduleWakeUp(draft, holdAt);
   const fencingOp = runningFencingOp(draft.local);
   const fencingRetryAt = nextFencingAttemptAt(draft.local);
   if (context.at < holdAt && holderState.frozen === "rpo" && !fencingOp) {
-    if (context.at < fencingRetryAt) return wakeBy(draft, fencingRetryAt);
+    if (context.at < fencingRetryAt) return scheduleWakeUp(draft, fencingRetryAt);
     patchHolderState(draft, { frozen: "" });
     runOp(context, draft, { kind: "thaw" }, context.state.timing.endWithinMs);
   }

@@ -8,7 +8,7 @@ import type { SagaEntry } from "../act/saga.ts";
 import type { FetchedWal } from "../decide/proof.ts";
 import type { StorageMoveBlocker } from "../decide/storage.ts";
 import { type Delays, delaysFrom, type StoredDelays } from "../lease/fit.ts";
-import type { SeenLease } from "../lease/lease.ts";
+import type { ObservedLease } from "../lease/lease.ts";
 import type { CutoverRequest } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { StorageMove } from "../model/database/storage.ts";
@@ -82,16 +82,16 @@ export interface AgentState {
   readonly storeHeardAt: InstantMs;
   /** Why the store rejected the last write, if the cause needs an operator. */
   readonly storeRefusal?: string | undefined;
-  readonly agents: Readonly<Record<HostName, SeenAgent>>;
+  readonly agents: Readonly<Record<HostName, ObservedAgent>>;
   /** Absent until an agent has stored it. */
   readonly featureLevel?: Readers["featureLevel"];
   /** Direct reports of other agents about their sealed members (REPORT-1). */
   readonly told: Readonly<Record<MemberName, DirectReport>>;
-  readonly requests: Readonly<Record<string, SeenRequest>>;
+  readonly requests: Readonly<Record<string, ObservedRequest>>;
   /** Degradation levels that operators have set. Only the routing table uses them. */
-  readonly levels: Readonly<Record<ServiceName, SeenLevel>>;
+  readonly levels: Readonly<Record<ServiceName, ObservedLevel>>;
   /** Drain orders, by the name in `recordKeys.drain`. */
-  readonly drains?: Readonly<Record<string, SeenDrain>>;
+  readonly drains?: Readonly<Record<string, ObservedDrain>>;
   /** Health check samples from `probed` events, by target. */
   readonly windows: Readonly<Record<string, Window>>;
   /** Service health as this agent observes it, by target. The object is replaced only when an observation changes. */
@@ -107,7 +107,7 @@ export interface AgentState {
   readonly dataStores: Readonly<Record<StoreName, DataStoreState>>;
 }
 
-export interface SeenAgent {
+export interface ObservedAgent {
   readonly record: AgentRecord;
   readonly revision: Revision;
   readonly seenAt: InstantMs;
@@ -115,7 +115,7 @@ export interface SeenAgent {
   readonly aliveSince: InstantMs;
 }
 
-export interface SeenRequest {
+export interface ObservedRequest {
   readonly record: RequestRecord;
   readonly revision: Revision;
   /** This agent's unconfirmed update of the request: in flight, or to be retried at `retryAt` (REQUEST-1). */
@@ -124,12 +124,12 @@ export interface SeenRequest {
   readonly seenAt?: InstantMs;
 }
 
-export interface SeenLevel {
+export interface ObservedLevel {
   readonly record: LevelRecord;
   readonly revision: Revision;
 }
 
-export interface SeenDrain {
+export interface ObservedDrain {
   readonly record: DrainRecord;
   readonly revision: Revision;
 }
@@ -176,11 +176,11 @@ export interface DataStoreState {
   readonly dataStore: DataStore;
   /** The local member or WAL copy. Null on a host that only votes. */
   readonly member: MemberName | null;
-  readonly lease: SeenLease | null;
+  readonly lease: ObservedLease | null;
   /** Highest known revision of the lease's key, including its deletion (TRAP-9). */
   readonly leaseRevision: Revision;
   /** The last claim that this agent saw, with the claimant's position at that time. */
-  readonly claim: SeenClaim | null;
+  readonly claim: ObservedClaim | null;
   /** The cutover that a feature has requested, if any. */
   readonly cutover?: CutoverRequest | null;
   /** The last direct report that a primary has stopped (FOLLOWER-6), with the `boot` of its agent. */
@@ -215,7 +215,7 @@ export interface DataStoreState {
   readonly incident: OpenIncident | null;
 }
 
-export interface SeenClaim {
+export interface ObservedClaim {
   readonly epoch: Epoch;
   readonly basis: Revision;
   /** The epoch of the last committed primary. */

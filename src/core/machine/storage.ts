@@ -23,7 +23,13 @@ import {
   setPendingDecision,
   setWaitReason,
 } from "./accessors.ts";
-import { type DataStoreDraft, isGivingUp, note, type TransitionContext, wakeBy } from "./context.ts";
+import {
+  type DataStoreDraft,
+  isGivingUpLease,
+  note,
+  scheduleWakeUp,
+  type TransitionContext,
+} from "./context.ts";
 import { drainedRegions } from "./drains.ts";
 import { automaticRequester } from "./failback.ts";
 import { reportsOf } from "./reports.ts";
@@ -36,7 +42,7 @@ const blockingMs: SpanMs = 200;
 /** Reacts to the committed primary's storage condition. Slow storage causes a switchover instead: see `dueStorageSwitchover`. */
 export function watchStorage(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
   const holderState = holderStateOf(draft);
-  if (!holderState || isGivingUp(holderState)) return;
+  if (!holderState || isGivingUpLease(holderState)) return;
   const isStalled = draft.local.storage?.report.condition === "stalled";
   // A switchover in progress must not be reported as prevented by its own hold-down.
   if (holderState.change && !isStalled) return;
@@ -46,7 +52,7 @@ export function watchStorage(context: TransitionContext, draft: DataStoreDraft, 
   if (isNew) patchHolderState(draft, { storageDecision: code });
   if (decision?.kind === "fail-over" && isNew) {
     patchHolderState(draft, { nextRenewAt: context.at });
-    wakeBy(draft, context.at);
+    scheduleWakeUp(draft, context.at);
   }
   if (decision?.kind !== "hold") return;
   const { because } = decision;
@@ -123,7 +129,7 @@ export function movesToRecord(
 ): Pick<LeaseRecord, "storageMoves"> {
   const moves = [...recentMoves(draft, context.at)];
   const decision = decide(context, draft, record);
-  if (decision?.kind === "fail-over" && !isGivingUp(holderStateOf(draft))) {
+  if (decision?.kind === "fail-over" && !isGivingUpLease(holderStateOf(draft))) {
     const stalledMs = draft.local.storage?.report.waitingMs ?? 0;
     moves.push({ epoch: record.epoch, cause: "stalled", ageMs: 0, stalledMs, because: decision.because });
   }

@@ -21,16 +21,16 @@ import {
   type DataStoreDraft,
   giveUpLease,
   isAlive,
-  isGivingUp,
+  isGivingUpLease,
   nextId,
   note,
   runOp,
+  scheduleWakeUp,
   type TransitionContext,
-  wakeBy,
 } from "./context.ts";
 import type { MemberOutcome } from "./event.ts";
 import { dueFailback } from "./failback.ts";
-import { awaitsCheckpoint, isPreparing, sendGateMode } from "./guards.ts";
+import { awaitsCheckpoint, isPreparing, sendGateMode } from "./fencing.ts";
 import { writeLease } from "./lease-write.ts";
 import { awaitReadiness, evaluateSwitchover, wantedRegion } from "./planned-change.ts";
 import { refuseStaleApprovals, writeRequest } from "./requests.ts";
@@ -50,7 +50,7 @@ const steps: readonly SagaStep[] = [
 
 export function advanceChange(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
   const holderState = holderStateOf(draft);
-  if (!holderState || isGivingUp(holderState) || holderState.frozen === "lease") return;
+  if (!holderState || isGivingUpLease(holderState) || holderState.frozen === "lease") return;
   if (!holderState.change) return startNextChange(context, draft, record);
 
   if (awaitsCheckpoint(holderState.change))
@@ -82,8 +82,8 @@ export function advanceChange(context: TransitionContext, draft: DataStoreDraft,
           isUndone ? "failed" : "unknown",
           isUndone ? `${next.because}; nothing was changed` : next.because,
         );
-      const what = inPlace ? `the ${inPlace} of ${draft.member}` : "the planned change of primary";
-      note(context, "warning", draft.dataStore.name, `${what} was cancelled: ${next.because}`);
+      const changeText = inPlace ? `the ${inPlace} of ${draft.member}` : "the planned change of primary";
+      note(context, "warning", draft.dataStore.name, `${changeText} was cancelled: ${next.because}`);
       patchHolderState(draft, { change: null });
       return;
     }
@@ -205,7 +205,7 @@ function beginChange(
   change: Pick<PlannedChange, "request" | "to" | "inPlace">,
 ): void {
   patchHolderState(draft, { change: { ...change, log: [] } });
-  wakeBy(draft, context.at);
+  scheduleWakeUp(draft, context.at);
 }
 
 function runStep(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord, step: string): void {
@@ -216,7 +216,7 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
   const unavailableReason = isFirst ? whyTargetUnavailable(context, draft, change) : "";
   if (unavailableReason !== "") {
     logStep(context, draft, step, "failed", unavailableReason);
-    return wakeBy(draft, context.at);
+    return scheduleWakeUp(draft, context.at);
   }
   const { timing } = context.state;
   switch (step) {
@@ -242,7 +242,7 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
       });
     case "hold":
       logStep(context, draft, step, "started");
-      return wakeBy(draft, context.at);
+      return scheduleWakeUp(draft, context.at);
     case "drain":
       if (draft.local.op) return;
       logStep(context, draft, step, "started");
@@ -307,7 +307,7 @@ function pollStep(
     isAppliedByAll(context, table?.generation ?? 0);
   const until = startedAt + context.state.timing.holdWithinMs;
   // An unresponsive edge does not block the change. At worst it fails a request that is not idempotent.
-  if (!areEdgesHolding && context.at < until) return wakeBy(draft, until);
+  if (!areEdgesHolding && context.at < until) return scheduleWakeUp(draft, until);
   logStep(
     context,
     draft,
@@ -315,7 +315,7 @@ function pollStep(
     "succeeded",
     areEdgesHolding ? "all edges hold requests" : "not all edges answered in time",
   );
-  wakeBy(draft, context.at);
+  scheduleWakeUp(draft, context.at);
 }
 
 function undoStep(
@@ -329,7 +329,7 @@ function undoStep(
       logStep(context, draft, step, "undo-started");
       sendGateMode(context, draft, "open");
       logStep(context, draft, step, "undo-succeeded");
-      return wakeBy(draft, context.at);
+      return scheduleWakeUp(draft, context.at);
     case "announce":
       if (draft.write) return;
       logStep(context, draft, step, "undo-started");
@@ -343,7 +343,7 @@ export function repeatPreparation(context: TransitionContext, draft: DataStoreDr
   if (!change || !isPreparing(change)) return;
   patchHolderState(draft, { change: { ...change, log: [] } });
   logStep(context, draft, "prepare", "unknown");
-  wakeBy(draft, context.at);
+  scheduleWakeUp(draft, context.at);
 }
 
 /** Records the reply of an operation or a write as the result of its step. */
@@ -361,7 +361,7 @@ export function handleStepOutcome(
     if (step === "stop" && event === "succeeded") logStepDurations(context, draft);
   } else if (last?.event === "undo-started")
     logStep(context, draft, step, event === "succeeded" ? "undo-succeeded" : "undo-failed", because);
-  wakeBy(draft, context.at);
+  scheduleWakeUp(draft, context.at);
 }
 
 /** Handles the result of an in-place restart. If the member may have stopped, the agent gives up the lease. */
@@ -383,9 +383,9 @@ export function handlePrimaryRestart(
 function logStepDurations(context: TransitionContext, draft: DataStoreDraft): void {
   const log = holderStateOf(draft)?.change?.log ?? [];
   const durations = log.flatMap(({ step, event, at, because }) => {
-    const begun = log.findLast((entry) => entry.step === step && entry.event === "started");
-    if (event !== "succeeded" || !begun) return [];
-    return [`${step} ${Math.round(at - begun.at)} ms${because && ` (${because})`}`];
+    const startEntry = log.findLast((entry) => entry.step === step && entry.event === "started");
+    if (event !== "succeeded" || !startEntry) return [];
+    return [`${step} ${Math.round(at - startEntry.at)} ms${because && ` (${because})`}`];
   });
   note(
     context,

@@ -3,7 +3,7 @@ import type { Revision } from "./id.ts";
 import type { InstantMs } from "./time.ts";
 
 /** A record of the control store, and when this agent first saw that revision. */
-export interface Seen<R> {
+export interface ObservedRecord<R> {
   readonly record: R;
   readonly revision: Revision;
   readonly seenAt: InstantMs;

@@ -4,7 +4,7 @@
  * FORMAT-1. An agent that rewrites a record preserves the fields that it does not know. Fields inside `primary`, a standby or `handover`
  *     are dropped with that object, and fields inside `durable` when another primary commits.
  * FORMAT-2. A reader decodes a value that it does not know as `unknown`, and does not act on it.
- * FORMAT-3. A new format is written only after every agent has reported that it reads it (`everyAgentReads`): 0.1.0 discards records
+ * FORMAT-3. A new format is written only after every agent has reported that it reads it (`allAgentsSupport`): 0.1.0 discards records
  *     with unknown values. Agents return to the old format while a host reports a version that cannot read the new one.
  * FORMAT-4. Missing information never disables a format of the stored feature level: not a host that has yet to join, nor an edge that
  *     does not respond, nor an agent that is starting.
@@ -94,7 +94,7 @@ export interface Readers {
 }
 
 /** FORMAT-3, FORMAT-4: whether `format` may be written. */
-export function everyAgentReads(readers: Readers, format: FormatName): boolean {
+export function allAgentsSupport(readers: Readers, format: FormatName): boolean {
   const since = readers.featureLevel?.record.formats[format];
   return votersOf(readers.topology).every((host) =>
     since === undefined ? listsFormat(readers, host, format) : !isTooOld(readers, host, format, since),
@@ -136,7 +136,7 @@ export function joinRefusal(level: FeatureLevel | undefined, version: string | u
  * empty.
  */
 export function isTlsRequired(readers: Readers, wasRequired: boolean): boolean {
-  if (everyAgentReads(readers, "encrypted")) return true;
+  if (allAgentsSupport(readers, "encrypted")) return true;
   return wasRequired && !readers.featureLevel?.record.withdrawn.includes("encrypted");
 }
 

@@ -28,11 +28,11 @@ const fast = { leaseMs: 1500, renewMs: 250, freezeMs: 1100, stopMs: 1400, maxClo
 const balanced = { leaseMs: 5000, renewMs: 1000, freezeMs: 3500, stopMs: 4800, maxClockDriftRatio };
 
 /** The longest fitted lease. It renews earlier than `balanced`, so that fewer leases expire while the store is slow. */
-const longestFitted = { ...balanced, renewMs: 700 };
+const longestFittedProfile = { ...balanced, renewMs: 700 };
 
 export const leaseProfiles: Readonly<Record<ProfileName, LeaseProfile>> = {
-  /** The actual length is between `shortestFittedMs` and this one (FIT-1 in `lease/fit.ts`). */
-  fitted: { name: "fitted", ...longestFitted },
+  /** The actual length is between `fittedLeaseMinMs` and this one (FIT-1 in `lease/fit.ts`). */
+  fitted: { name: "fitted", ...longestFittedProfile },
   fast: { name: "fast", ...fast },
   balanced: { name: "balanced", ...balanced },
   cautious: {
@@ -46,13 +46,16 @@ export const leaseProfiles: Readonly<Record<ProfileName, LeaseProfile>> = {
 };
 
 /** The minimum length of a fitted lease (FIT-4 in `lease/fit.ts`). The profile `fast` is shorter. */
-export const shortestFittedMs: SpanMs = 1900;
+export const fittedLeaseMinMs: SpanMs = 1900;
 
 /** The timing of a fitted lease of this length, interpolated between `fast` and the longest fitted lease. */
 export function profileForLease(leaseMs: SpanMs): LeaseProfile {
-  const share = Math.min(1, Math.max(0, (leaseMs - fast.leaseMs) / (longestFitted.leaseMs - fast.leaseMs)));
+  const share = Math.min(
+    1,
+    Math.max(0, (leaseMs - fast.leaseMs) / (longestFittedProfile.leaseMs - fast.leaseMs)),
+  );
   const between = (span: "leaseMs" | "renewMs" | "freezeMs" | "stopMs") =>
-    fast[span] + share * (longestFitted[span] - fast[span]);
+    fast[span] + share * (longestFittedProfile[span] - fast[span]);
   return {
     name: "fitted",
     leaseMs: between("leaseMs"),

@@ -52,7 +52,7 @@ export interface LeaseRecord {
   readonly stamp: string;
   /**
    * The revision at which the last committed primary last held the lease. Seals refer to it. It is 0 in a record that this
-   * primary wrote itself, and then means the record's own revision (`basisOf`). It is negative if that primary's stop was
+   * primary wrote itself, and then means the record's own revision (`sealRevisionOfLease`). It is negative if that primary's stop was
    * reported directly before this write (FOLLOWER-6).
    */
   readonly basis: Revision;
@@ -255,7 +255,7 @@ export interface MemberFacts {
   readonly leastFree?: string | undefined;
   readonly connections?: ConnectionCount | undefined;
   /** Checksum failures, reported until the member is reseeded. */
-  readonly damaged?: Damage | undefined;
+  readonly damaged?: PageCorruption | undefined;
   /**
    * The WAL that a standby has received but not replayed. The field is absent if there is no such WAL and nothing blocks
    * the replay.
@@ -348,7 +348,7 @@ export const lowFreePercent = 10;
 export const highConnectionShare = 0.9;
 
 /** Page corruption of a member, reported until it is reseeded. */
-export interface Damage {
+export interface PageCorruption {
   /** A lower bound on the number of checksum failures. */
   readonly failures: number;
   /** When it was first noticed. */

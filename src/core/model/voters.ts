@@ -60,40 +60,40 @@ function voterIdOf({ name, region }: Host): VoterId {
 const hostOfVoter = (voterId: VoterId): HostName => voterId.slice(voterId.indexOf("/") + 1);
 
 /** The voting hosts, grouped by region. */
-export type Electorate = readonly (readonly HostName[])[];
+export type VotersByRegion = readonly (readonly HostName[])[];
 
-function electorateFrom(voterIds: readonly VoterId[]): Electorate {
+function groupVotersByRegion(voterIds: readonly VoterId[]): VotersByRegion {
   return [...groupBy(voterIds, (voterId) => voterId.split("/")[0] ?? voterId).values()].map((group) =>
     group.map(hostOfVoter),
   );
 }
 
-export function electorateOf(topology: Regions): Electorate {
-  return electorateFrom(hostsOf(topology).map(voterIdOf));
+export function votersByRegionOf(topology: Regions): VotersByRegion {
+  return groupVotersByRegion(hostsOf(topology).map(voterIdOf));
 }
 
 /** VOTER-2. A lease written by 0.1.0 lists no voters, so all regions of this agent's topology vote. */
-export function votersOn({ voters }: Pick<LeaseRecord, "voters">, topology: Regions): Electorate {
-  return voters ? electorateFrom(voters) : electorateOf(topology);
+export function votersOn({ voters }: Pick<LeaseRecord, "voters">, topology: Regions): VotersByRegion {
+  return voters ? groupVotersByRegion(voters) : votersByRegionOf(topology);
 }
 
 /** VOTER-5: how many regions vote. */
-export function countVotes(voters: Electorate, votes: (host: HostName) => boolean): number {
+export function countVotes(voters: VotersByRegion, votes: (host: HostName) => boolean): number {
   return voters.filter((hosts) => hosts.length <= 2 * hosts.filter(votes).length).length;
 }
 
-export function isVoteQuorum(voters: Electorate, votes: (host: HostName) => boolean): boolean {
+export function isVoteQuorum(voters: VotersByRegion, votes: (host: HostName) => boolean): boolean {
   return majorityOf(voters) <= countVotes(voters, votes);
 }
 
 /** Whether a majority of regions promise, each with more than half of its hosts (VOTER-5). */
-export function isPromiseQuorum(voters: Electorate, promises: (host: HostName) => boolean): boolean {
+export function isPromiseQuorum(voters: VotersByRegion, promises: (host: HostName) => boolean): boolean {
   const regions = voters.filter((hosts) => majorityOf(hosts) <= hosts.filter(promises).length);
   return majorityOf(voters) <= regions.length;
 }
 
 /** Returns the only voter on the lease (VOTER-4), or null if the regions of the topology vote. */
-export function loneVoterOf(
+export function soleVoterOf(
   { shared, members }: Pick<DataStore, "shared" | "members">,
   { holder, durable }: Pick<LeaseRecord, "holder" | "durable">,
 ): HostName | null {
@@ -114,7 +114,8 @@ export function votersNext(
   const all = hostsOf(topology).map(voterIdOf);
   const listed = currentLease?.voters;
   if (listed === undefined || listed.join() === all.join()) return all;
-  if (!isVoteQuorum(electorateFrom(listed), (host) => hostNamed(topology, host) !== undefined)) return all;
+  if (!isVoteQuorum(groupVotersByRegion(listed), (host) => hostNamed(topology, host) !== undefined))
+    return all;
   return all.filter((voterId) => listed.includes(voterId) || isAlive(hostOfVoter(voterId)));
 }
 

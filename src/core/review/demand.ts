@@ -4,8 +4,8 @@ import type { RegionName, StoreName } from "../model/id.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
 import { percentile } from "../model/primitives/percentile.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
+import type { TrafficCounts } from "../model/traffic/data-plane.ts";
 import type { DemandDay, DemandHour, DemandRecord } from "../model/traffic/demand.ts";
-import type { TrafficCounts } from "../model/traffic/plane.ts";
 
 const hourMs: SpanMs = 3_600_000;
 const dayMs: SpanMs = 24 * hourMs;

@@ -1,6 +1,6 @@
 /** Totals of the requests that the edges of a region have counted. */
 import type { RequestCounts } from "../model/review/review.ts";
-import type { RoutersView } from "../model/traffic/plane.ts";
+import type { RoutersView } from "../model/traffic/data-plane.ts";
 
 export function countsOf({ planes: each }: RoutersView): RequestCounts {
   const rows = each.flatMap(({ counts }) => counts?.requests ?? []);

@@ -10,7 +10,7 @@
  */
 import type { Epoch } from "../model/id.ts";
 import type { InstantMs } from "../model/time.ts";
-import type { GateMode } from "../model/traffic/plane.ts";
+import type { GateMode } from "../model/traffic/data-plane.ts";
 
 export interface GateState {
   /** Highest epoch seen in an order or a table. */
@@ -30,14 +30,14 @@ export interface GateCommand {
 }
 
 /** What a gate forwards. `pass`: everything. `finish`: only work in progress (a drain). `hold`: nothing. `cut`: it closes all sessions. */
-export type GateVerdict = "pass" | "finish" | "hold" | "cut";
+export type ForwardingMode = "pass" | "finish" | "hold" | "cut";
 
 export const closedGate: GateState = { epoch: 0, mode: "closed", draining: false, holdAt: 0, cutAt: 0 };
 
 export type GateOutcome =
   | { readonly kind: "refused"; readonly because: string }
-  /** `cutSessions`: sessions of the lower epoch end now (SAFE-4). */
-  | { readonly kind: "obeyed"; readonly state: GateState; readonly cutSessions: boolean };
+  /** `closesSessions`: sessions of the lower epoch end now (SAFE-4). */
+  | { readonly kind: "obeyed"; readonly state: GateState; readonly closesSessions: boolean };
 
 export function applyCommand(state: GateState, command: GateCommand): GateOutcome {
   if (command.epoch < state.epoch)
@@ -48,7 +48,7 @@ export function applyCommand(state: GateState, command: GateCommand): GateOutcom
   const risen = state.epoch < command.epoch;
   return {
     kind: "obeyed",
-    cutSessions: risen || command.mode === "closed",
+    closesSessions: risen || command.mode === "closed",
     state: {
       epoch: command.epoch,
       mode: command.mode,
@@ -63,7 +63,7 @@ export function applyCommand(state: GateState, command: GateCommand): GateOutcom
 /** Whether the order only postpones the deadlines of an open gate, and so forbids nothing. */
 export function isRenewal(state: GateState, command: GateCommand, now: InstantMs): boolean {
   const staysOpen =
-    verdictAt(state, now) === "pass" && command.mode === "open" && command.epoch === state.epoch;
+    forwardingModeAt(state, now) === "pass" && command.mode === "open" && command.epoch === state.epoch;
   return staysOpen && state.holdAt <= command.holdAt && state.cutAt <= command.cutAt;
 }
 
@@ -82,7 +82,7 @@ export function mayLogIn(state: GateState, now: InstantMs): boolean {
   return (state.mode === "open" || state.mode === "login") && now < Math.min(state.holdAt, state.cutAt);
 }
 
-export function verdictAt(state: GateState, now: InstantMs): GateVerdict {
+export function forwardingModeAt(state: GateState, now: InstantMs): ForwardingMode {
   if (state.mode === "closed" || state.cutAt <= now) return "cut";
   if (state.holdAt <= now) return "hold";
   if (state.mode === "open") return "pass";

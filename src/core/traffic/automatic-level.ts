@@ -61,7 +61,7 @@ export interface LoadSample {
   /** Requests per second, including refused ones. */
   readonly offeredRps: number;
   /** Capacity of the remaining regions for this edge; null: not declared. */
-  readonly entitledRps: number | null;
+  readonly capacityShareRps: number | null;
   readonly requests: number;
   /** Requests rejected because no upstream had capacity. */
   readonly rejected: number;
@@ -109,11 +109,11 @@ function fitting(
   sample: LoadSample,
   share: number,
 ): number {
-  const { offeredRps, entitledRps } = sample;
-  if (entitledRps === null) return 0;
+  const { offeredRps, capacityShareRps } = sample;
+  if (capacityShareRps === null) return 0;
   for (let level = 0; level <= automatic; level++) {
     const saves = steps[level - 1]?.saves ?? 0;
-    if (offeredRps * (1 - saves) <= entitledRps * share) return level;
+    if (offeredRps * (1 - saves) <= capacityShareRps * share) return level;
   }
   return automatic;
 }

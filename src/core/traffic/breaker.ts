@@ -12,7 +12,7 @@ export interface Breaker {
   /** Ejected until a probe after this instant succeeds; null: closed. */
   readonly openUntil: InstantMs | null;
   /** When it was last ejected or readmitted. */
-  readonly turnedAt: InstantMs;
+  readonly stateChangedAt: InstantMs;
 }
 
 export interface BreakerLimits {
@@ -30,7 +30,7 @@ export interface BreakerLimits {
  */
 export const breakerLimits: BreakerLimits = { failuresMax: 3, baseEjectionMs: 500, maxEjectionMs: 10_000 };
 
-export const closedBreaker: Breaker = { failuresInRow: 0, ejections: 0, openUntil: null, turnedAt: 0 };
+export const closedBreaker: Breaker = { failuresInRow: 0, ejections: 0, openUntil: null, stateChangedAt: 0 };
 
 export function isOpen(breaker: Breaker): boolean {
   return breaker.openUntil !== null;
@@ -49,7 +49,8 @@ export function afterFailure(breaker: Breaker, now: InstantMs, limits: BreakerLi
  * slowly. Otherwise an upstream that answers probes but fails requests would return every half second.
  */
 export function afterSuccess(breaker: Breaker, now: InstantMs): Breaker {
-  if (breaker.openUntil !== null) return { ...breaker, failuresInRow: 0, openUntil: null, turnedAt: now };
+  if (breaker.openUntil !== null)
+    return { ...breaker, failuresInRow: 0, openUntil: null, stateChangedAt: now };
   return breaker.failuresInRow === 0 ? breaker : { ...breaker, failuresInRow: 0 };
 }
 
@@ -62,12 +63,12 @@ export function afterProbeFailure(breaker: Breaker, now: InstantMs, limits: Brea
 }
 
 function eject(breaker: Breaker, failuresInRow: number, now: InstantMs, limits: BreakerLimits): Breaker {
-  const calmMs = breaker.openUntil === null ? now - breaker.turnedAt : 0;
-  const forgotten = Math.floor(calmMs / limits.maxEjectionMs);
+  const healthyForMs = breaker.openUntil === null ? now - breaker.stateChangedAt : 0;
+  const forgotten = Math.floor(healthyForMs / limits.maxEjectionMs);
   const ejections = Math.max(0, breaker.ejections - forgotten) + 1;
   const lastsMs = Math.min(ejections * limits.baseEjectionMs, limits.maxEjectionMs);
-  const turnedAt = breaker.openUntil === null ? now : breaker.turnedAt;
-  return { failuresInRow, ejections, openUntil: now + lastsMs, turnedAt };
+  const stateChangedAt = breaker.openUntil === null ? now : breaker.stateChangedAt;
+  return { failuresInRow, ejections, openUntil: now + lastsMs, stateChangedAt };
 }
 
 /**

@@ -23,6 +23,7 @@ import { type CanaryRelease, type Drain, drainName, undrainedShare } from "../mo
 import { responseTimeoutOf } from "../model/traffic/rules.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
 import { type Digest, digestOf } from "./accept.ts";
+import { servesLess, tryVersions } from "./canary.ts";
 import { inCanonicalOrder, isSameJson } from "./canonical.ts";
 import { orderedStep, stricter } from "./degrade.ts";
 import { placeService } from "./distance/placement.ts";
@@ -32,8 +33,7 @@ import { type DrainFacts, drainRegions, drainTargets } from "./drain.ts";
 import { targetOf } from "./endpoints/instances.ts";
 import { explainChange, type TableContent } from "./explain.ts";
 import { capacityOf, type SharedCapacity, sharedCapacitiesOf } from "./share.ts";
-import { outgrowsFirstVersion } from "./size.ts";
-import { servesLess, tryVersions } from "./trial.ts";
+import { exceedsLegacyTableSize } from "./size.ts";
 
 export interface RoutingFacts {
   readonly stores: Readonly<Record<StoreName, StoreFact>>;
@@ -48,7 +48,7 @@ export interface RoutingFacts {
   /** Regions that people have drained. Absent: none. */
   readonly drains?: readonly Drain[];
   /** Versions of services that get a part of a region's requests. Absent: none. */
-  readonly trials?: readonly CanaryRelease[];
+  readonly canaries?: readonly CanaryRelease[];
   /** Absent: all regions are neighbours. */
   readonly roundTripOf?: RoundTripOf;
 }
@@ -98,7 +98,7 @@ export function compileTable(request: CompileArguments): RoutingTable {
     const { prefer: _, ...rest } = route;
     return rest;
   };
-  const isLarge = outgrowsFirstVersion(topology);
+  const isLarge = exceedsLegacyTableSize(topology);
   const hasLongHold = [stores, previous?.stores ?? {}].some((all) =>
     Object.values(all).some(({ holdMs }) => holdMs),
   );
@@ -119,7 +119,7 @@ export function compileTable(request: CompileArguments): RoutingTable {
       return [service.name, before && isSameJson(before, route) ? before : route];
     }),
   );
-  const followed = [...drained.drains, ...(facts.trials ?? [])];
+  const followed = [...drained.drains, ...(facts.canaries ?? [])];
   const orders = Object.fromEntries(followed.map((order) => [drainName(order), order.number]));
   const drains = followed.length === 0 ? undefined : orders;
   return issue(request, { regions, stores, services, drains, sites: sitesOf(topology) });
@@ -230,7 +230,7 @@ function isWellAsEver(
   facts: RoutingFacts,
   regions: Readonly<Record<RegionName, RegionState>>,
 ): boolean {
-  const { drains = [], trials = [] } = facts;
+  const { drains = [], canaries = [] } = facts;
   const isDrainedInPart =
     route.targets.some(({ keeps, version }) => keeps !== undefined || version !== undefined) ||
     endpoints.some(({ region }) => regions[region] !== "drained" && undrainedShare(drains, name, region) < 1);
@@ -239,7 +239,7 @@ function isWellAsEver(
   return (
     !isOrdered &&
     !isDrainedInPart &&
-    !trials.some((trial) => trial.service === name) &&
+    !canaries.some((trial) => trial.service === name) &&
     facts.health[name] === undefined &&
     route.mode === "rw" &&
     route.targets.length === endpoints.length
@@ -270,7 +270,7 @@ function serviceRoute(
   const targets = tryVersions(
     service,
     drainTargets(service, listed, drained, regions),
-    facts.trials ?? [],
+    facts.canaries ?? [],
     (name) => servesLess(regions[name], health[name], undrainedShare(drained.drains, service.name, name)),
   );
   const isReachable = (target: Target) => target.weight > 0 && regions[target.region] !== "drained";

@@ -1,7 +1,7 @@
 /** Computes what applies to a service at its level: mode, features, and the treatment of each class. */
 
 import type { ServiceMode, ServiceRoute } from "../model/routing.ts";
-import type { ClassName, Level, Treatment } from "../model/traffic/degradation.ts";
+import type { ClassName, DegradationAction, Level } from "../model/traffic/degradation.ts";
 
 /** The current level of a service, and its effects. */
 export interface LevelState {
@@ -9,7 +9,7 @@ export interface LevelState {
   /** Name of the level in the topology; empty: level 0. */
   readonly name: string;
   readonly mode: ServiceMode;
-  readonly classes: Readonly<Record<ClassName, Treatment>>;
+  readonly classes: Readonly<Record<ClassName, DegradationAction>>;
   /** A structured field (RFC 9651), such as `recommendations=?0, search=?1`; empty: the topology names no features. */
   readonly flags: string;
 }
@@ -30,8 +30,8 @@ export function levelStateAt(route: ServiceRoute, automatic: number): LevelState
   };
 }
 
-export function treatmentOf({ classes }: LevelState, name: ClassName): Treatment {
-  return Object.hasOwn(classes, name) ? (classes[name] as Treatment) : "serve";
+export function degradationActionOf({ classes }: LevelState, name: ClassName): DegradationAction {
+  return Object.hasOwn(classes, name) ? (classes[name] as DegradationAction) : "serve";
 }
 
 const strictness: Readonly<Record<ServiceMode, number>> = { rw: 0, ro: 1, static: 2, off: 3 };

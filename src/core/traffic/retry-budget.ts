@@ -34,7 +34,7 @@ const remembersMs = 10_000;
  * BUDGET-2, BUDGET-3: counts requests and repeats, and forgets both at the same rate. Each service has one object, which is changed in
  * place, since it counts every request.
  */
-export class RetryLedger {
+export class RetryCounter {
   #requests = 0;
   #resent = 0;
   #at: InstantMs = 0;

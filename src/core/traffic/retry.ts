@@ -3,7 +3,7 @@
 import type { SpanMs } from "../model/time.ts";
 
 /** How one try ended. */
-export type TryEnd =
+export type TryOutcome =
   /** Nothing was sent: refused, unreachable, or no connection in time. */
   | { readonly kind: "not-sent" }
   /** The request was sent, at least in part; then came a reset, or no head of a response in time. */
@@ -22,7 +22,7 @@ export type TryEnd =
 export type RetryHint = "none" | "retry-after" | "writer-changing" | "nothing-done";
 
 /** The request has reached its service, and the client cannot get an answer. */
-export type LostResponse = Exclude<TryEnd, { readonly kind: "not-sent" | "answered" }>;
+export type LostResponse = Exclude<TryOutcome, { readonly kind: "not-sent" | "answered" }>;
 
 export interface RetrySafety {
   /** GET, HEAD, OPTIONS, PUT, DELETE, or with an `Idempotency-Key`. */
@@ -52,7 +52,7 @@ export function isIdempotent(method: string, hasIdempotencyKey: boolean): boolea
   return hasIdempotencyKey || idempotentMethods.has(method);
 }
 
-export function afterTry(request: RetrySafety, end: TryEnd): RetryDecision {
+export function decideRetry(request: RetrySafety, end: TryOutcome): RetryDecision {
   switch (end.kind) {
     case "not-sent":
       return { kind: "repeat", because: "not connected" };

@@ -69,7 +69,7 @@ export function capacityOf(
  * Requests per second that one edge may send if only the regions `left` serve: their capacity, divided among the remaining edges. Edges of
  * lost regions count as lost. null: not declared.
  */
-export function entitledRps(
+export function capacityShareRps(
   capacity: readonly RegionCapacity[] | undefined,
   left: ReadonlySet<string>,
 ): number | null {

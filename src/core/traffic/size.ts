@@ -7,7 +7,7 @@ const serviceBytesMin = 160;
 const targetBytesMin = 60;
 
 /** Whether the routing table is too large for 0.1.0. Then no agent of that version serves this topology. */
-export function outgrowsFirstVersion(topology: Topology): boolean {
+export function exceedsLegacyTableSize(topology: Topology): boolean {
   const bytesMin = topology.services.length * serviceBytesMin + countTargets(topology) * targetBytesMin;
   return firstVersionBytesMax < bytesMin;
 }

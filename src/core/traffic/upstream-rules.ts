@@ -12,7 +12,7 @@ export interface UpstreamRules {
   readonly bulkhead: UpstreamBulkhead;
   readonly slowStartMs: SpanMs;
   /** Whether a service chooses by latency. */
-  readonly learnsLatency: boolean;
+  readonly tracksLatency: boolean;
 }
 
 export interface UpstreamBulkhead extends BulkheadRules {
@@ -35,7 +35,7 @@ export const defaultUpstreamRules: UpstreamRules = {
   checks: null,
   bulkhead: plainBulkhead,
   slowStartMs: 0,
-  learnsLatency: false,
+  tracksLatency: false,
 };
 
 export function mergeRules(asked: readonly (TrafficRules | undefined)[]): UpstreamRules {
@@ -59,7 +59,7 @@ function add(rules: UpstreamRules, { outliers, checks, bulkhead, slowStartMs, ba
       checks && (rules.checks === null || checks.everyMs < rules.checks.everyMs) ? checks : rules.checks,
     bulkhead: bulkhead ? narrower(rules.bulkhead, bulkhead) : rules.bulkhead,
     slowStartMs: Math.max(rules.slowStartMs, slowStartMs ?? 0),
-    learnsLatency: rules.learnsLatency || balance?.pick === "latency",
+    tracksLatency: rules.tracksLatency || balance?.pick === "latency",
   };
 }
 

@@ -50,13 +50,13 @@ export function afterPrimaryChanged(now: InstantMs): WriteRamp {
 }
 
 /** A write that has just ended. */
-export interface Write {
+export interface WriteSample {
   readonly now: InstantMs;
   readonly tookMs: SpanMs;
   /** How long a try may take. */
   readonly timeoutMs: SpanMs;
   /** Writes under way now. */
-  readonly underWay: number;
+  readonly inFlight: number;
 }
 
 /**
@@ -64,16 +64,16 @@ export interface Write {
  * write would time out, be executed all the same, and be sent again. Writes that were under way together halve it only once; then the result
  * is the same object.
  */
-export function afterPrimaryBusy(returning: WriteRamp, { now, tookMs, underWay }: Write): WriteRamp {
+export function afterPrimaryBusy(returning: WriteRamp, { now, tookMs, inFlight }: WriteSample): WriteRamp {
   if (now - tookMs < returning.halvedAt) return returning;
-  return { ...returning, limit: Math.max(few, Math.floor(underWay / 2)), halvedAt: now, isNew: false };
+  return { ...returning, limit: Math.max(few, Math.floor(inFlight / 2)), halvedAt: now, isNew: false };
 }
 
 /**
  * Detects a queue before it is too long: a write takes a large part of its time limit, although others were much faster. From a quarter of
  * that limit on, the allowed number grows only by one per round. From a half on, the primary counts as busy.
  */
-export function afterWriteSucceeded(returning: WriteRamp, write: Write): WriteRamp {
+export function afterWriteSucceeded(returning: WriteRamp, write: WriteSample): WriteRamp {
   const { limit } = returning;
   if (limit === Number.POSITIVE_INFINITY) return returning;
   const { tookMs, timeoutMs } = write;

@@ -1,6 +1,6 @@
 /** Adapts a cached response to a request: in full, as a byte range, or as a 304. */
 import { parseHttpDate } from "../../core/traffic/freshness.ts";
-import { valuesOf, without } from "../clients/fields.ts";
+import { valuesOf, withoutFields } from "../clients/fields.ts";
 
 export interface CacheHit {
   readonly status: number;
@@ -43,9 +43,9 @@ export function validatorsOf(headers: readonly string[]): readonly string[] {
 
 /** Updates cached header fields from a 304 (RFC 9111 section 3.2). */
 export function updateFields(cached: readonly string[], received: readonly string[]): readonly string[] {
-  const updated = without(received, ...bodyFields);
+  const updated = withoutFields(received, ...bodyFields);
   const names = updated.filter((_text, at) => at % 2 === 0).map((name) => name.toLowerCase());
-  return [...without(cached, ...names), ...updated];
+  return [...withoutFields(cached, ...names), ...updated];
 }
 
 /** Returns null if the request must go to the service. */
@@ -92,7 +92,7 @@ function byteRangeOf(hit: CacheHit, range: string, request: readonly string[]): 
   const from = first === "" ? Math.max(0, body.length - Number(last)) : Number(first);
   const to = first === "" || last === "" ? body.length - 1 : Math.min(Number(last), body.length - 1);
   if (to < from) return null;
-  const headers = without(hit.headers, "content-length");
+  const headers = withoutFields(hit.headers, "content-length");
   headers.push(
     "content-length",
     String(to - from + 1),

@@ -15,7 +15,7 @@ import {
   stalePolicyOf,
 } from "../../core/traffic/stale.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { copyStrings, listOf, valuesOf, without } from "../clients/fields.ts";
+import { copyStrings, listOf, valuesOf, withoutFields } from "../clients/fields.ts";
 import {
   applyConditions,
   type CacheHit,
@@ -154,7 +154,7 @@ export class ResponseCache {
     const stalePolicy = stalePolicyOf(facts, staleMaxMs);
     const freshness = this.#servesFresh ? freshnessOf(facts, Date.now(), staleMaxMs) : null;
     if (stalePolicy === null && freshness === null) return null;
-    const storedHeaders = copyStrings(without(headers, "age"));
+    const storedHeaders = copyStrings(withoutFields(headers, "age"));
     // A service may redirect http to https. Served to an https client, that response would cause a redirect loop.
     const names = [...vary, "x-forwarded-proto"];
     const values = copyStrings(names.map((name) => varyValue(request, name)));
@@ -226,7 +226,11 @@ export class ResponseCache {
     const updated = updateFields(entry.headers, headers);
     this.store(request, { status, headers: updated, body }, region, staleMaxMs);
     const timing = { ageMs: 0, ttlMs: entry.freshness?.freshForMs ?? 0 };
-    return this.#toHit({ ...entry, headers: without(updated, "age") }, timing, "fwd=stale; fwd-status=304");
+    return this.#toHit(
+      { ...entry, headers: withoutFields(updated, "age") },
+      timing,
+      "fwd=stale; fwd-status=304",
+    );
   }
 
   /** Returns false if a refresh of this response is already running. */

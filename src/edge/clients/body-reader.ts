@@ -1,7 +1,7 @@
 /** Separates the bodies of requests from the other bytes of an HTTP/1.1 connection (RFC 9112 section 6). */
 import { ChunkedReader } from "./chunked.ts";
 import type { RequestHead } from "./request-head.ts";
-import { copyIfShared } from "./slab.ts";
+import { copyIfShared } from "./shared-read-buffer.ts";
 
 export class BodyReader {
   #chunked: ChunkedReader | null = null;

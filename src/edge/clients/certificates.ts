@@ -34,7 +34,7 @@ export interface CertificateOptions {
   readonly reloadEveryMs: number;
 }
 
-interface LoadedCertificate extends Pick<CertificatePair, "cert" | "key" | "certificate" | "doubts"> {
+interface LoadedCertificate extends Pick<CertificatePair, "cert" | "key" | "certificate" | "warningsAt"> {
   readonly digest: string;
   readonly context: SecureContext;
 }
@@ -213,7 +213,7 @@ function loadCertificate(cert: Buffer, key: Buffer, minVersion: SecureVersion): 
 }
 
 /** Logs warnings about a certificate. The edge still uses it, because some clients accept it. */
-function logWarnings(certFile: string, { doubts: warningsAt }: LoadedCertificate): void {
+function logWarnings(certFile: string, { warningsAt }: LoadedCertificate): void {
   for (const { message, hint } of warningsAt(Date.now()))
     logError(`${code}: ${certFile}: ${message}; ${hint}`);
 }

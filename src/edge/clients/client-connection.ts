@@ -20,7 +20,7 @@ import { parseProxyHeader } from "./proxy-protocol.ts";
 import { hasBareLineFeed, parseRequestHead, type RequestHead } from "./request-head.ts";
 import { reset } from "./reset.ts";
 import type { RequestHandler, Responder, UpgradedClient } from "./responder.ts";
-import { acceptWithSharedBuffer, copyIfShared, writeDirect } from "./slab.ts";
+import { acceptWithSharedBuffer, copyIfShared, writeDirect } from "./shared-read-buffer.ts";
 import type { WebSocketPeer } from "./websocket.ts";
 import { flushSoon } from "./write-batch.ts";
 
@@ -64,7 +64,7 @@ export class ClientConnection implements Responder {
   /** Whether the next response closes the connection, so that the client opens another one, perhaps to another edge. */
   isDraining = false;
   #socket: Socket;
-  /** Whether to switch to the shared read buffer (`slab.ts`) once the client turns out to use HTTP/1. */
+  /** Whether to switch to the shared read buffer (`shared-read-buffer.ts`) once the client turns out to use HTTP/1. */
   #awaitsSharedBuffer: boolean;
   readonly #localAuthority = () => localAuthorityOf(this.#socket);
   readonly #owner: RequestOwner;

@@ -5,10 +5,10 @@
 import type { ServerHttp2Stream, ServerStreamResponseOptions } from "node:http2";
 import { PassThrough } from "node:stream";
 import { isGrpcType } from "../../core/traffic/endpoints/grpc.ts";
-import { type BodyBudget, CallBody } from "./call-body.ts";
 import { bufferedBodyMaxBytes, type ClientLimits } from "./client-limits.ts";
 import type { ClientPeer } from "./client-peer.ts";
 import { valuesOf } from "./fields.ts";
+import { type BodyBudget, GrpcRequestBody } from "./grpc-request-body.ts";
 import { fieldsOf, headTextOf } from "./http2-head.ts";
 import { parseRequestHead, type RequestHead } from "./request-head.ts";
 import type { RequestHandler, Responder } from "./responder.ts";
@@ -28,7 +28,7 @@ export class ClientStream implements Responder {
   deadline = Number.POSITIVE_INFINITY;
   readonly peer: ClientPeer;
   readonly protocol = "HTTP/2";
-  call: CallBody | null = null;
+  call: GrpcRequestBody | null = null;
   readonly #stream: ServerHttp2Stream;
   readonly #owner: StreamOwner;
   #chunks: Buffer[] = [];
@@ -114,7 +114,7 @@ export class ClientStream implements Responder {
 
   /** Reads a gRPC call. It may pause in either direction, so only the idle timeout limits it. */
   #readCall(head: RequestHead): void {
-    const call = new CallBody(this.#stream, this.#owner);
+    const call = new GrpcRequestBody(this.#stream, this.#owner);
     this.call = call;
     this.#isResponding = true;
     this.#resetIdleDeadline();

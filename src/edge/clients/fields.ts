@@ -28,7 +28,7 @@ export function listOf(values: readonly string[]): readonly string[] {
   return values.flatMap((value) => value.split(",").map((each) => each.trim().toLowerCase())).filter(Boolean);
 }
 
-export function without(headers: readonly string[], ...lowerNames: readonly string[]): string[] {
+export function withoutFields(headers: readonly string[], ...lowerNames: readonly string[]): string[] {
   const remaining: string[] = [];
   for (let at = 0; at < headers.length; at += 2)
     if (!lowerNames.includes((headers[at] as string).toLowerCase()))

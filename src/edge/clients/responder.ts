@@ -6,8 +6,8 @@
  */
 
 import type { Readable } from "node:stream";
-import type { CallBody } from "./call-body.ts";
 import type { ClientPeer } from "./client-peer.ts";
+import type { GrpcRequestBody } from "./grpc-request-body.ts";
 import type { RequestHead } from "./request-head.ts";
 import type { WebSocketPeer } from "./websocket.ts";
 
@@ -20,7 +20,7 @@ export interface Responder {
   readonly peer: ClientPeer;
   readonly protocol: "HTTP/1.1" | "HTTP/2";
   /** The messages of a gRPC call; absent or null for any other request. */
-  readonly call?: CallBody | null;
+  readonly call?: GrpcRequestBody | null;
   /** Called once if the client goes away before its response is complete. */
   onAbort: (() => void) | null;
   /** Called when the client has read enough after `chunk` returned false. */

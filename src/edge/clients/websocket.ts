@@ -5,7 +5,7 @@ import type { Socket } from "node:net";
 /** One end of a WebSocket: its socket, and the callback for what it reads. */
 export interface WebSocketPeer {
   readonly socket: Socket;
-  /** The bytes are valid only during the call (SLAB-1 of `slab.ts`). */
+  /** The bytes are valid only during the call (SLAB-1 of `shared-read-buffer.ts`). */
   onBytes: ((bytes: Buffer) => void) | null;
 }
 

@@ -33,7 +33,7 @@ const responder = new Responder({
   // The MAC of DNS server cookies (RFC 7873).
   seal: (text) =>
     createHmac("sha256", options.secret).update(text, "latin1").digest().toString("latin1", 0, 8),
-  answerSigned,
+  respondToSignedQuery,
 });
 let table: RoutingTable | null = null;
 let downRegions: ReadonlySet<RegionName> = new Set();
@@ -85,7 +85,7 @@ function handleMessage(message: ToDnsThread): void {
 }
 
 /** Verifies the TSIG signature of a query, and signs the response. */
-function answerSigned(
+function respondToSignedQuery(
   message: string,
   query: Query,
   nowSeconds: number,

@@ -1,6 +1,6 @@
 /**
  * Changes records on an external DNS server with dynamic updates (RFC 2136, `core/dns/update.ts`). A TXT record
- * on the server holds the version (`TableMark`) of the routing table that its records come from.
+ * on the server holds the version (`TableVersionMarker`) of the routing table that its records come from.
  */
 import { writeQuestion } from "../../core/dns/message.ts";
 import { formatName, type WireName } from "../../core/dns/name.ts";
@@ -8,11 +8,11 @@ import { types } from "../../core/dns/record.ts";
 import { type Reply, readReply } from "../../core/dns/reply.ts";
 import { hasValidSignature, signMessage, type TsigKey } from "../../core/dns/tsig.ts";
 import {
-  compareMarks,
-  markNameOf,
-  readMark,
-  type TableMark,
+  compareVersionMarkers,
+  readVersionMarker,
+  type TableVersionMarker,
   updateCodes,
+  versionMarkerNameOf,
   writeUpdate,
   writeUpdates,
 } from "../../core/dns/update.ts";
@@ -53,7 +53,7 @@ export class DynamicUpdates implements UpdateTarget {
     return `${host}:${port}`;
   }
 
-  async sync(from: Zone, version: TableMark): Promise<void> {
+  async sync(from: Zone, version: TableVersionMarker): Promise<void> {
     await this.#write(from, version, false);
     const cnames = await this.#findCnames();
     const wasCnameRemoved = this.#cnames.some((name) => !cnames.includes(name));
@@ -80,17 +80,17 @@ export class DynamicUpdates implements UpdateTarget {
   }
 
   /** `force`: write even if the server already has this table. */
-  async #write(from: Zone, version: TableMark, force: boolean): Promise<void> {
+  async #write(from: Zone, version: TableVersionMarker, force: boolean): Promise<void> {
     const { zone, names } = this.#options;
     for (let round = 0; round < roundsMax; round++) {
       // The reply is accepted without a signature, because Knot does not sign plain responses. A forged one could only cause another check:
       // the change itself is signed.
       const reply = await this.#exchange(
-        (id) => writeQuestion(id, markNameOf(from.origin), types.TXT),
+        (id) => writeQuestion(id, versionMarkerNameOf(from.origin), types.TXT),
         false,
       );
-      const serverVersion = readMark(reply.answers);
-      const comparison = serverVersion === null ? -1 : compareMarks(serverVersion, version);
+      const serverVersion = readVersionMarker(reply.answers);
+      const comparison = serverVersion === null ? -1 : compareVersionMarkers(serverVersion, version);
       if (0 < comparison || (comparison === 0 && !serverVersion?.isUnfinished && !force)) return;
       let code: number = updateCodes.ok;
       for (const part of writeUpdates({ id: 0, zone, names, from, mark: version, before: serverVersion }))

@@ -2,14 +2,14 @@
  * Keeps the records at an external DNS server or provider in sync with the newest table. Each update is retried until the
  * server has that table or a newer one.
  */
-import type { TableMark } from "../../core/dns/update.ts";
+import type { TableVersionMarker } from "../../core/dns/update.ts";
 import type { Zone } from "../../core/dns/zone.ts";
 
 export interface UpdateTarget {
   /** The server's display name. */
   readonly server: string;
   /** Resolves when the server has the records of the routing table that `version` identifies, or of a newer one. */
-  sync(zone: Zone, version: TableMark): Promise<void>;
+  sync(zone: Zone, version: TableVersionMarker): Promise<void>;
 }
 
 /** Backoff after a failure, and the check interval after a success: the server's zone may be restored from an old backup. */
@@ -19,7 +19,7 @@ const checkEveryMs = 30_000;
 
 export class Updater {
   readonly #target: UpdateTarget;
-  #desired: { readonly zone: Zone; readonly version: TableMark } | null = null;
+  #desired: { readonly zone: Zone; readonly version: TableVersionMarker } | null = null;
   #timer: NodeJS.Timeout | null = null;
   #isSyncing = false;
   #isClosed = false;
@@ -40,7 +40,7 @@ export class Updater {
     if (this.#timer) clearTimeout(this.#timer);
   }
 
-  setDesired(zone: Zone, version: TableMark): void {
+  setDesired(zone: Zone, version: TableVersionMarker): void {
     this.#desired = { zone, version };
     this.#failures = 0;
     this.#reconcile();

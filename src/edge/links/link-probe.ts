@@ -10,7 +10,7 @@ import type { Address } from "../../core/model/topology.ts";
 import {
   afterProbe,
   afterResponse,
-  cutAfterProbes,
+  disconnectAfterProbes,
   type PeerEdge,
   type PeerLink,
   unknownLink,
@@ -61,7 +61,7 @@ export class LinkProbe implements PeerLink {
     this.health = afterProbe(this.health);
     if (this.#socket === null) {
       if (this.#connectAt <= monotonicNow()) void this.#connect();
-    } else if (this.#sentAt.length < cutAfterProbes) {
+    } else if (this.#sentAt.length < disconnectAfterProbes) {
       this.#sentAt.push(monotonicNow());
       this.#socket.write("\n");
     } else {
@@ -116,7 +116,7 @@ export function respondToProbes(socket: Socket, reachableRegions: () => PeerLink
     .setTimeout(10_000, () => socket.destroy())
     .on("end", () => socket.destroy())
     .on("data", ({ length }: Buffer) => {
-      if (cutAfterProbes < length || socket.writableNeedDrain) socket.destroy();
+      if (disconnectAfterProbes < length || socket.writableNeedDrain) socket.destroy();
       else socket.write(`${JSON.stringify(reachableRegions())}\n`.repeat(length));
     });
 }

@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import { z } from "zod";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
-import { cutAfterProbes } from "../../core/traffic/distance/link-health.ts";
+import { disconnectAfterProbes } from "../../core/traffic/distance/link-health.ts";
 import {
   decideWithdrawal,
   hasLostMajority,
@@ -104,7 +104,7 @@ export class WithdrawalLoop {
   async #servedElsewhere(): Promise<ReadonlySet<string>> {
     const { monitor, client } = this.#options;
     const reports = monitor.links
-      .filter(({ health }) => health.roundTripsMs.length > 0 && health.unanswered < cutAfterProbes)
+      .filter(({ health }) => health.roundTripsMs.length > 0 && health.unanswered < disconnectAfterProbes)
       .map(async (edge) => {
         const body = await client.get(edge, "/v1/serving").catch(() => null);
         return servingSchema.safeParse(body).data?.services ?? [];

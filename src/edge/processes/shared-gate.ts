@@ -22,7 +22,7 @@ import type {
   GateControl,
   GateCounts,
   GateUpdate,
-  ReadersOrder,
+  ReadersCommand,
 } from "../sql/gate/gate-control.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { findSession } from "./session-search.ts";
@@ -89,7 +89,7 @@ export class SharedGate implements GateControl {
     return refusal;
   }
 
-  async orderReaders(order: ReadersOrder): Promise<string> {
+  async orderReaders(order: ReadersCommand): Promise<string> {
     const [refusal] = await Promise.all([
       this.#mirror.orderReaders(order),
       this.#callAndConfirm("orderReaders", [order]),

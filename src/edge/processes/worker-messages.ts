@@ -5,7 +5,7 @@ import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { WorkerShare } from "../../core/traffic/worker-share.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
 import type { EdgeConfig } from "../config.ts";
-import type { GateOrders } from "../sql/gate/gate.ts";
+import type { GateStates } from "../sql/gate/gate.ts";
 import type { GateConfig, GateUpdate } from "../sql/gate/gate-control.ts";
 import type { ExpectedPrimary } from "../sql/proxy/session-listener.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
@@ -72,7 +72,7 @@ export interface GateCall {
 
 /** A worker handles these at once: the renewal of a lease must not wait until a big table is read. */
 export type ToGates =
-  | { readonly kind: "gate-add"; readonly config: GateConfig; readonly orders: GateOrders }
+  | { readonly kind: "gate-add"; readonly config: GateConfig; readonly orders: GateStates }
   /** `id` identifies the result message; null if no result is needed. */
   | ({ readonly kind: "gate-call"; readonly id: number | null } & GateCall);
 

@@ -28,7 +28,7 @@ export function mayRetryNow(backend: ServiceBackend, isResend: boolean): boolean
 }
 
 export function mayResendNow(backend: ServiceBackend): boolean {
-  return backend.retryLedger.mayResend(budgetOf(backend), monotonicNow());
+  return backend.retryCounter.mayResend(budgetOf(backend), monotonicNow());
 }
 
 function budgetOf({ route }: ServiceBackend): RetryBudget {

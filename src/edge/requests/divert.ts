@@ -3,14 +3,14 @@ import type { TrafficClass } from "../../core/model/traffic/degradation.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 
 /** One set per class, because target pickers are cached by the identity of the set. */
-const sets = new WeakMap<TrafficClass, AllowedRegions>();
+const allowedRegionsByClass = new WeakMap<TrafficClass, AllowedRegions>();
 
 /** `allowed`: the regions that the sovereignty rules allow; null allows all. */
 export function divertRegions(trafficClass: TrafficClass, allowed: AllowedRegions | null): AllowedRegions {
-  let regions = sets.get(trafficClass);
+  let regions = allowedRegionsByClass.get(trafficClass);
   if (regions === undefined) {
     regions = new Set(trafficClass.divertTo);
-    sets.set(trafficClass, regions);
+    allowedRegionsByClass.set(trafficClass, regions);
   }
   return allowed === null ? regions : new Set([...regions].filter((region) => allowed.has(region)));
 }

@@ -17,13 +17,13 @@
  */
 
 import type { SpanMs } from "../../core/model/time.ts";
-import type { TrafficClass, Treatment } from "../../core/model/traffic/degradation.ts";
+import type { DegradationAction, TrafficClass } from "../../core/model/traffic/degradation.ts";
 import { classOf } from "../../core/traffic/classes.ts";
-import { treatmentOf } from "../../core/traffic/degrade.ts";
+import { degradationActionOf } from "../../core/traffic/degrade.ts";
 import { type GrpcOutcome, outcomeOf } from "../../core/traffic/endpoints/grpc.ts";
 import { admitByMode, holdForPrimary } from "../../core/traffic/mode.ts";
 import { requestKindOf } from "../../core/traffic/response-tracker.ts";
-import { afterTry, type RetryHint, type TryEnd } from "../../core/traffic/retry.ts";
+import { decideRetry, type RetryHint, type TryOutcome } from "../../core/traffic/retry.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { CacheHit } from "../cache/conditional-requests.ts";
@@ -120,7 +120,7 @@ export class Exchange implements AttemptListener {
     this.#measurement = new Measurement(scope);
     backend.active++;
     backend.requests++;
-    backend.retryLedger.request(this.#accounting.arrivedAt);
+    backend.retryCounter.request(this.#accounting.arrivedAt);
     responder.onAbort = () => this.#onClientAbort();
     request.call?.watch(() => this.#onGrpcDeadline());
   }
@@ -131,16 +131,16 @@ export class Exchange implements AttemptListener {
     this.#allowed = null;
     this.#picker = this.#backend.picker;
     if (this.#backend.rules !== defaultBackendRules && !this.#applyRules()) return;
-    const treatment = treatmentOf(this.#level.current, this.#class.name);
-    if (this.#admit(treatment)) this.#chooseTarget(treatment);
+    const degradationAction = degradationActionOf(this.#level.current, this.#class.name);
+    if (this.#admit(degradationAction)) this.#chooseTarget(degradationAction);
   }
 
   /** Whether the request may go to a service now. If not, this method has served, refused or held it. */
-  #admit(treatment: Treatment): boolean {
+  #admit(degradationAction: DegradationAction): boolean {
     const { route, table } = this.#backend;
     const { safe, idempotent } = this.#request;
     const { current: level } = this.#level;
-    if (treatment === "refuse") {
+    if (degradationAction === "refuse") {
       this.#fail(classDisabled(this.#class.name, level));
       return false;
     }
@@ -148,11 +148,11 @@ export class Exchange implements AttemptListener {
     if (admission.kind === "refuse") {
       const isStatic = level.mode === "static";
       if (isStatic && (this.#serveStale(admission.because) || this.#servePage())) return false;
-      if (treatment === "queue" && level.mode !== "off") this.#hold(admission.because);
+      if (degradationAction === "queue" && level.mode !== "off") this.#hold(admission.because);
       else this.#fail(unavailable(admission.code, admission.because));
       return false;
     }
-    if (treatment === "stale" && this.#serveStale(`level ${level.level}`)) return false;
+    if (degradationAction === "stale" && this.#serveStale(`level ${level.level}`)) return false;
     if (this.#serveFresh()) return false;
     const needsPrimary = !safe || 0 < this.#outageRetries;
     const primaryFailing = needsPrimary && waitsForPrimary(this.#scope);
@@ -169,8 +169,8 @@ export class Exchange implements AttemptListener {
   }
 
   /** Chooses a target with free capacity and starts a try there, or holds the request. */
-  #chooseTarget(treatment: Treatment): void {
-    if (treatment === "divert")
+  #chooseTarget(degradationAction: DegradationAction): void {
+    if (degradationAction === "divert")
       this.#picker = this.#backend.pickerWithin(divertRegions(this.#class, this.#allowed));
     if (!this.#request.safe) this.#picker = this.#picker.forWrites;
     const { affinity } = this.#backend.rules;
@@ -191,7 +191,7 @@ export class Exchange implements AttemptListener {
         ? preferred
         : this.#picker.chooseWithCapacity(this.#tries.tried, priority, key);
     if (!upstream) {
-      this.#handleOverload(treatment);
+      this.#handleOverload(degradationAction);
       return;
     }
     const action = checkResponsiveness(this.#scope, upstream, this.#accounting.arrivedAt);
@@ -226,11 +226,11 @@ export class Exchange implements AttemptListener {
   }
 
   /** Handles a request that finds all targets at capacity: sheds it if it is sheddable and not queued, otherwise holds it. */
-  #handleOverload(treatment: Treatment): void {
+  #handleOverload(degradationAction: DegradationAction): void {
     if (this.#overloadedAt === null) this.#level.countRejection();
     this.#overloadedAt ??= monotonicNow();
     const { priority, latencyTargetMs = Number.POSITIVE_INFINITY } = this.#class;
-    if (priority === "sheddable" && treatment !== "queue") {
+    if (priority === "sheddable" && degradationAction !== "queue") {
       this.#fail(atCapacity);
       return;
     }
@@ -255,7 +255,7 @@ export class Exchange implements AttemptListener {
   // --- AttemptListener ---
 
   shouldDiscard(status: number, hint: RetryHint, attempt: Attempt): boolean {
-    const next = afterTry(this.#tries.retrySafety, { kind: "answered", status, hint });
+    const next = decideRetry(this.#tries.retrySafety, { kind: "answered", status, hint });
     if (next.kind === "hold") return holdLeftMs(this.#backend, this.#accounting.arrivedAt) > 0;
     if (!this.#tries.isHedged && this.#mayRetryAfterOutage) {
       this.#isDiscardedForOutage = chargeRetryAfterOutage(this.#scope, this.#tries.of(attempt)?.since ?? 0);
@@ -267,12 +267,12 @@ export class Exchange implements AttemptListener {
     return hasOtherTarget && mayResendNow(this.#backend);
   }
 
-  timedOut(attempt: Attempt): SpanMs | TryEnd {
+  timedOut(attempt: Attempt): SpanMs | TryOutcome {
     this.#measurement.timedOut();
     return this.#tries.timedOut(attempt);
   }
 
-  ended(attempt: Attempt, end: TryEnd): void {
+  ended(attempt: Attempt, end: TryOutcome): void {
     const current = this.#tries.of(attempt);
     if (current === null) return;
     if (this.#isDiscardedForOutage) {
@@ -286,7 +286,7 @@ export class Exchange implements AttemptListener {
     this.#tries.release(current);
     this.#context.counters.attemptFailed(attempt.upstream.region, end);
     if (!isCausedByPrimary) this.#countForCanary(current, null);
-    const next = afterTry(this.#tries.retrySafety, end);
+    const next = decideRetry(this.#tries.retrySafety, end);
     this.#measurement.failed(end, isCausedByPrimary || attempt.isWaitingForClient || next.kind === "hold");
     // The service was waiting for its primary, so its targets may be tried again.
     if (isCausedByPrimary) this.#tries.clearTried();

@@ -6,8 +6,8 @@
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { formatTimeout, parseTimeout } from "../../core/traffic/endpoints/grpc.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import type { CallBody } from "../clients/call-body.ts";
-import { valuesOf, without } from "../clients/fields.ts";
+import { valuesOf, withoutFields } from "../clients/fields.ts";
+import type { GrpcRequestBody } from "../clients/grpc-request-body.ts";
 import type { UpstreamRequest } from "../upstreams/upstream-connection.ts";
 
 /** Node runs a longer timer at once. */
@@ -16,13 +16,13 @@ const timerMaxMs: SpanMs = 2 ** 31 - 1;
 const deadlineToleranceMs: SpanMs = 100;
 
 export class GrpcCall {
-  readonly body: CallBody;
+  readonly body: GrpcRequestBody;
   /** The call's timeout, or null if the client has set no deadline. */
   readonly timeoutMs: SpanMs | null;
   readonly #arrivedAt: InstantMs = monotonicNow();
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(body: CallBody, headers: readonly string[]) {
+  constructor(body: GrpcRequestBody, headers: readonly string[]) {
     this.body = body;
     this.timeoutMs = parseTimeout(valuesOf(headers, "grpc-timeout")[0]);
   }
@@ -37,7 +37,7 @@ export class GrpcCall {
   withTimeLeft(request: UpstreamRequest): UpstreamRequest {
     if (this.timeoutMs === null) return request;
     const headers = [
-      ...without(request.headers, "grpc-timeout"),
+      ...withoutFields(request.headers, "grpc-timeout"),
       "grpc-timeout",
       formatTimeout(this.#leftMs),
     ];

@@ -9,7 +9,7 @@ import type { OpenSample } from "../../core/traffic/failover/sampler.ts";
 import type { RequestOrigin } from "../../core/traffic/failover/suspicion.ts";
 import { hashOf } from "../../core/traffic/rendezvous.ts";
 import { requestKindOf } from "../../core/traffic/response-tracker.ts";
-import type { TryEnd } from "../../core/traffic/retry.ts";
+import type { TryOutcome } from "../../core/traffic/retry.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Forwarding } from "../upstreams/forwarding.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
@@ -70,7 +70,7 @@ export class Measurement {
     const placement = {
       region: chosen.region,
       alternative: alternative?.region ?? null,
-      isByChance: isSpreadOverRegions,
+      isRandomized: isSpreadOverRegions,
     };
     this.#sample = backend.sampler.place(this.#origin(), placement, this.#startedAt);
     this.#region = this.#sample?.region ?? chosen.region;
@@ -140,7 +140,7 @@ export class Measurement {
   }
 
   /** `isCausedByPrimary`: the primary caused the failure. Targets that accept no connection are left to the circuit breaker. */
-  failed(end: TryEnd, isCausedByPrimary: boolean): void {
+  failed(end: TryOutcome, isCausedByPrimary: boolean): void {
     // A request lost on the way to another region may be the fault of the link.
     const isCausedByRegion =
       end.kind === "answered" || this.#region === this.#scope.backend.sampler.ownRegion;

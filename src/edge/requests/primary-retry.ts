@@ -51,7 +51,7 @@ export function sessionsAwaitFailover(scope: ExchangeScope): boolean {
 /** Takes the retry from the budget if there was an outage during the try that began at `since`. */
 export function chargeRetryAfterOutage({ context, backend }: ExchangeScope, since: InstantMs): boolean {
   if (!context.outages.hadOutageSince(backend.route.dataStores, since)) return false;
-  backend.retryLedger.resent(monotonicNow());
+  backend.retryCounter.resent(monotonicNow());
   context.counters.retried("no primary");
   return true;
 }

@@ -5,7 +5,7 @@
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { formatRemaining, tryTimeoutWithin } from "../../core/traffic/deadline.ts";
 import { updatePercentile } from "../../core/traffic/percentile.ts";
-import { afterTry, type RetrySafety, type TryEnd } from "../../core/traffic/retry.ts";
+import { decideRetry, type RetrySafety, type TryOutcome } from "../../core/traffic/retry.ts";
 import { isOverdue, type WaitFacts } from "../../core/traffic/try-timeout.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Attempt, AttemptListener } from "../upstreams/attempt.ts";
@@ -127,7 +127,7 @@ export class Tries {
     const { context, backend, request, level } = this.#scope;
     const isFirst = ++this.#accounting.tries === 1;
     this.#tried.push(upstream);
-    if (isResend) backend.retryLedger.resent(monotonicNow());
+    if (isResend) backend.retryCounter.resent(monotonicNow());
     const { tryTimeoutMs } = backend.route.rules;
     const isWrite = !request.safe;
     let sent = this.#outgoing.forRegion(upstream.region, { backend, level: level.current, isFirst });
@@ -182,7 +182,7 @@ export class Tries {
   }
 
   /** Called when a try's timer fires. Returns its extra time, or its outcome (EXCHANGE-3, EXCHANGE-5, EXCHANGE-6). */
-  timedOut(attempt: Attempt): SpanMs | TryEnd {
+  timedOut(attempt: Attempt): SpanMs | TryOutcome {
     const current = this.of(attempt);
     const { context, backend } = this.#scope;
     const leftMs = timeLeftMs(backend, this.#accounting.arrivedAt);
@@ -273,7 +273,7 @@ export class Tries {
 
   /** Whether the request may be sent again after it may have reached a service. */
   get #mayRetry(): boolean {
-    return afterTry(this.retrySafety, { kind: "no-answer" }).kind === "repeat";
+    return decideRetry(this.retrySafety, { kind: "no-answer" }).kind === "repeat";
   }
 
   get retrySafety(): RetrySafety {

@@ -13,7 +13,7 @@ import type { Socket } from "node:net";
 import type { RegionState, RoutingTable } from "../../core/model/routing.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Responder } from "../clients/responder.ts";
-import { writeNow } from "../clients/slab.ts";
+import { writeNow } from "../clients/shared-read-buffer.ts";
 import type { WebSocketPeer } from "../clients/websocket.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import type { ServiceBackend } from "../upstreams/service-backend.ts";

@@ -20,7 +20,7 @@ import { KnownServers } from "../../host/trust/known-servers.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import type { ExpectedPeer } from "../../host/trust/peer.ts";
 import { reset } from "../clients/reset.ts";
-import { connectWithSharedBuffer, type OnBytes } from "../clients/slab.ts";
+import { connectWithSharedBuffer, type OnBytes } from "../clients/shared-read-buffer.ts";
 import type { Path, Paths } from "../links/paths.ts";
 import { logEvent } from "../telemetry/process-log.ts";
 import { LocalSocket } from "./local-socket.ts";

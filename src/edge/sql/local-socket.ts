@@ -7,7 +7,7 @@
  *   them.
  */
 import { Socket } from "node:net";
-import type { OnBytes } from "../clients/slab.ts";
+import type { OnBytes } from "../clients/shared-read-buffer.ts";
 
 interface Delivery {
   readonly to: LocalSocket;

@@ -1,11 +1,11 @@
 /** Writes the bytes of SQL sessions. A stream allocates a request and schedules a tick for each write, so it is used only when a write must wait. */
 import type { Socket } from "node:net";
-import { type Chunk, copyIfShared, writeToKernel } from "../clients/slab.ts";
+import { type Chunk, copyIfShared, writeToKernel } from "../clients/shared-read-buffer.ts";
 import { LocalSocket } from "./local-socket.ts";
 
 /**
  * Like `socket.write`. A string has one byte per character; a buffer must be valid only during the call if it is part of the shared
- * read buffer (`slab.ts`). `onWritten` might not be called if the write completes at once.
+ * read buffer (`shared-read-buffer.ts`). `onWritten` might not be called if the write completes at once.
  */
 export function send(socket: Socket, data: Chunk, onWritten?: () => void): boolean {
   const sent = socket.writableLength === 0 && socket.writable ? sendAtOnce(socket, data) : 0;

@@ -34,7 +34,7 @@ export interface ThreadOptions {
   readonly base: Uint8Array;
 }
 
-/** Message kinds and fields keep their released names: after a package upgrade, a new thread runs newer code. */
+/** The thread's file and messages keep their released names: after a package upgrade, a new thread runs newer code. */
 const getChanges = "tell";
 const setBaseline = "adopt";
 
@@ -74,7 +74,7 @@ interface ValidTable {
   readonly digest: string;
 }
 
-interface ReadingThread {
+interface ParserThread {
   readonly worker: Worker;
   isReady: boolean;
   /** The services of the thread's baseline. */
@@ -89,7 +89,7 @@ const threadMinBytes = 65_536;
 export class TableLoader {
   #keys: PublicKeys | null;
   readonly #reader = new TableReader();
-  #thread: ReadingThread | null = null;
+  #thread: ParserThread | null = null;
 
   /** `keys` is null if the caller has verified the tables already. */
   constructor(keys: PublicKeys | null) {
@@ -131,13 +131,13 @@ export class TableLoader {
     };
   }
 
-  /** Terminates the reading thread. Tables in progress and later ones are read on this thread. */
+  /** Terminates the parser thread. Tables in progress and later ones are read on this thread. */
   async close(): Promise<void> {
     await this.#thread?.worker.terminate();
   }
 
   /** Resolves with null if the thread has exited. */
-  async #readInThread(thread: ReadingThread, bytes: Uint8Array): Promise<LoadedTable | InvalidTable | null> {
+  async #readInThread(thread: ParserThread, bytes: Uint8Array): Promise<LoadedTable | InvalidTable | null> {
     const { worker } = thread;
     worker.ref();
     try {
@@ -157,7 +157,7 @@ export class TableLoader {
     }
   }
 
-  #start(base: Uint8Array, services: Services): ReadingThread {
+  #start(base: Uint8Array, services: Services): ParserThread {
     const options: ThreadOptions = { keys: this.#keys, base };
     const worker = new Worker(programFile("src/edge/table/reading-thread.ts"), {
       name: "holdfast-tables",
@@ -165,7 +165,7 @@ export class TableLoader {
       execArgv: [],
     });
     worker.unref();
-    const thread: ReadingThread = { worker, isReady: false, services, onResponse: null };
+    const thread: ParserThread = { worker, isReady: false, services, onResponse: null };
     const deliver = (response: ThreadResponse | null): void => {
       const { onResponse } = thread;
       thread.onResponse = null;
@@ -189,7 +189,7 @@ export class TableLoader {
 }
 
 /** Resolves with null if the thread has exited. */
-function request(thread: ReadingThread, message: ToThread): Promise<ThreadResponse | null> {
+function request(thread: ParserThread, message: ToThread): Promise<ThreadResponse | null> {
   return new Promise((resolve) => {
     thread.onResponse = resolve;
     thread.worker.postMessage(message);
@@ -211,7 +211,7 @@ function routeOf(
 }
 
 function assembleTable(
-  thread: ReadingThread,
+  thread: ParserThread,
   response: ValidTable,
   changed: ReadonlyMap<string, ServiceRoute>,
 ): LoadedTable {

@@ -21,11 +21,11 @@ export function writeLogTo(forEvents: Send, forErrors: Send): void {
 }
 
 export function logEvent(event: { readonly event: string } & Readonly<Record<string, unknown>>): void {
-  events.say(() => JSON.stringify({ ...event, at: new Date().toISOString(), ...resource }));
+  events.writeLine(() => JSON.stringify({ ...event, at: new Date().toISOString(), ...resource }));
 }
 
 export function logError(text: string): void {
-  errors.say(() =>
+  errors.writeLine(() =>
     isJson ? JSON.stringify({ at: new Date().toISOString(), level: "error", text, ...resource }) : text,
   );
 }

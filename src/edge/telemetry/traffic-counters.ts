@@ -7,7 +7,7 @@
  * - COUNTER-2. Input from clients never becomes a label, and the number of series is limited: classes beyond the limit count as
  *   `beyond`.
  */
-import type { TryEnd } from "../../core/traffic/retry.ts";
+import type { TryOutcome } from "../../core/traffic/retry.ts";
 import type { Counter, Histogram, Metrics } from "./metrics.ts";
 
 /** Two routing table generations are enough to see the effect of a new table. */
@@ -135,7 +135,7 @@ export class TrafficCounters {
   }
 
   /** Counts a try whose result did not go to the client. */
-  attemptFailed(region: string, end: TryEnd): void {
+  attemptFailed(region: string, end: TryOutcome): void {
     const outcome = end.kind === "answered" ? `status-${end.status}` : end.kind;
     this.#metrics.count("holdfast_edge_tries_total", { region, end: outcome });
   }

@@ -7,7 +7,7 @@
  */
 import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import type { RetryHint, TryEnd } from "../../core/traffic/retry.ts";
+import type { RetryHint, TryOutcome } from "../../core/traffic/retry.ts";
 import type { WaitFacts } from "../../core/traffic/try-timeout.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { ParsedHead } from "../clients/response-head.ts";
@@ -44,11 +44,11 @@ export interface AttemptListener {
   /** Returns true to discard the response, because the request will be retried. */
   shouldDiscard(status: number, hint: RetryHint, attempt: Attempt): boolean;
   /** Called on timeout. Returns the attempt's extra time, or its outcome. Without this method, the attempt is abandoned. */
-  timedOut?(attempt: Attempt): SpanMs | TryEnd;
+  timedOut?(attempt: Attempt): SpanMs | TryOutcome;
   /** An interim response, such as 103 (Early Hints). */
   interim?(head: ParsedHead): void;
   /** The attempt is over without a usable response. */
-  ended(attempt: Attempt, end: TryEnd): void;
+  ended(attempt: Attempt, end: TryOutcome): void;
   /** A complete, buffered response. */
   complete(attempt: Attempt, head: ParsedHead, body: Buffer | null): void;
   head(attempt: Attempt, head: ParsedHead): void;
@@ -167,7 +167,7 @@ export class Attempt implements ResponseReceiver {
   }
 
   /** The attempt's outcome if it is abandoned now. */
-  get timeoutOutcome(): TryEnd {
+  get timeoutOutcome(): TryOutcome {
     return { kind: this.wasSent ? "no-answer" : "not-sent" };
   }
 
@@ -196,7 +196,7 @@ export class Attempt implements ResponseReceiver {
     } else if (this.#isWithoutBody(status) || (contentLength !== null && contentLength <= bufferedMaxBytes)) {
       this.#phase = "buffering";
       this.#head = head;
-    } else if (this.request.method === "GET" && this.upstream.liveness && isPage(head)) {
+    } else if (this.request.method === "GET" && this.upstream.liveness && isHtmlWithoutLength(head)) {
       this.#phase = "buffering";
       this.#head = head;
       const slowAt = monotonicNow() + pageBufferMs;
@@ -300,7 +300,7 @@ export class Attempt implements ResponseReceiver {
 }
 
 /** HTML without a length. A service opts out with `X-Accel-Buffering: no`, as with nginx. */
-function isPage({ contentLength, headers }: ParsedHead): boolean {
+function isHtmlWithoutLength({ contentLength, headers }: ParsedHead): boolean {
   const has = (name: string, value: RegExp) =>
     headers.some(
       (field, at) => at % 2 === 0 && field.toLowerCase() === name && value.test(headers[at + 1] ?? ""),

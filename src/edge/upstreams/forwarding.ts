@@ -1,14 +1,14 @@
 /**
  * Chooses between serving requests locally and forwarding them to the primary's region, whichever is faster. A few requests
- * take the other route as samples, and `ForwardingTrial` compares the latencies.
+ * take the other route as samples, and `ForwardingComparison` compares the latencies.
  */
 import type { ServiceRoute } from "../../core/model/routing.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import { ForwardingTrial, type ServingMode } from "../../core/traffic/distance/forwarding-trial.ts";
+import { ForwardingComparison, type ServingMode } from "../../core/traffic/distance/forwarding-comparison.ts";
 import type { Upstream } from "./upstream.ts";
 
 export class Forwarding {
-  readonly #comparison = new ForwardingTrial();
+  readonly #comparison = new ForwardingComparison();
   readonly #regions: Readonly<Record<ServingMode, string>>;
   readonly #onChange: () => void;
 

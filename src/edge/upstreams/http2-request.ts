@@ -12,7 +12,7 @@ import {
   type IncomingHttpStatusHeader,
 } from "node:http2";
 import { outcomeOf } from "../../core/traffic/endpoints/grpc.ts";
-import { responseHeadText, valuesOf, without } from "../clients/fields.ts";
+import { responseHeadText, valuesOf, withoutFields } from "../clients/fields.ts";
 import { fieldsOf } from "../clients/http2-head.ts";
 import { type ParsedHead, parseResponseHead } from "../clients/response-head.ts";
 import type { ResponseReceiver, UpstreamChannel, UpstreamRequest } from "./upstream-connection.ts";
@@ -117,7 +117,7 @@ export class Http2Request implements UpstreamChannel {
       ":method": method,
       ":path": path,
       ":authority": valuesOf(headers, "host")[0],
-      ...fieldsOf(without(headers, "host"), this.#request.isGrpc),
+      ...fieldsOf(withoutFields(headers, "host"), this.#request.isGrpc),
       ...(length !== null && { "content-length": length }),
       // Some gRPC servers refuse calls without it.
       te: "trailers",
@@ -189,7 +189,7 @@ export class Http2Request implements UpstreamChannel {
 
 /** Uses the HTTP/1.1 parser, so that both protocols reject and strip the same fields. */
 function parseFields(status: number, fields: readonly string[]): ParsedHead | string {
-  return parseResponseHead(responseHeadText(status, without(fields, ":status")).slice(0, -2));
+  return parseResponseHead(responseHeadText(status, withoutFields(fields, ":status")).slice(0, -2));
 }
 
 /** Maps a trailers-only gRPC response to the equivalent HTTP status, so that the rules for HTTP apply. */

@@ -11,13 +11,13 @@ import { type ConcurrencyRules, concurrencyRules } from "../../core/traffic/conc
 import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
 import { Outliers } from "../../core/traffic/failover/outliers.ts";
 import { type SamplingContext, TrafficSampler } from "../../core/traffic/failover/sampler.ts";
-import { RetryLedger } from "../../core/traffic/retry-budget.ts";
+import { RetryCounter } from "../../core/traffic/retry-budget.ts";
 import { compileServiceFinder, type ServiceFinder } from "../../core/traffic/service.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { mergeRules, type UpstreamRules } from "../../core/traffic/upstream-rules.ts";
 import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/worker-share.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { Writes } from "../sql/writes.ts";
+import { WriteLimiter } from "../sql/write-limiter.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { type BackendRules, backendRules } from "./backend-rules.ts";
 import { EjectionGauges } from "./ejection-gauges.ts";
@@ -47,10 +47,10 @@ export class ServiceBackend {
   /** Totals, for `ServiceCheck`. */
   requests = 0;
   successes = 0;
-  readonly retryLedger = new RetryLedger();
+  readonly retryCounter = new RetryCounter();
   /** The estimated latency percentile after which a request is hedged; 0 while unknown. */
   hedgeAfterMs = 0;
-  readonly writes = new Writes();
+  readonly writes = new WriteLimiter();
   /** Address -> version, while a region runs two versions; otherwise null. */
   versions: ReadonlyMap<string, string> | null;
   /** Whether a region keeps only a part of its requests, as during a gradual return. */

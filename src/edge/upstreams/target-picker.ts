@@ -11,13 +11,13 @@ import { boundEjections } from "../../core/traffic/breaker.ts";
 import { orderTargets, preferredRegions } from "../../core/traffic/choose.ts";
 import { type InstanceTarget, withoutBackups } from "../../core/traffic/endpoints/instances.ts";
 import {
-  type Arrangement,
-  arrange,
   type Candidate,
-  draw,
-  drawCheaper,
-  ownerOf,
-} from "../../core/traffic/levels.ts";
+  pickByHash,
+  pickByWeight,
+  pickCheaperOfTwo,
+  rankUpstreams,
+  type UpstreamRanking,
+} from "../../core/traffic/priority-levels.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { BackendRules } from "./backend-rules.ts";
@@ -52,12 +52,12 @@ export class TargetPicker {
   #regionsRevision = -1;
   /** When to compute the order again because of a slow start. */
   #rankingExpiresAt: InstantMs = Number.POSITIVE_INFINITY;
-  #ranking: Arrangement<Upstream> = { ordered: [], spill: [], levels: [], keyed: [], sticky: [] };
+  #ranking: UpstreamRanking<Upstream> = { ordered: [], spill: [], levels: [], keyed: [], sticky: [] };
   /** Healthy instance -> all healthy instances of its endpoint. */
   #siblings: ReadonlyMap<Upstream, readonly Upstream[]> = new Map();
   #candidates: readonly Candidate<Upstream>[] = [];
   /** Region -> the ranking without it, for comparisons. */
-  readonly #rankingsWithoutRegion = new Map<string, Arrangement<Upstream>>();
+  readonly #rankingsWithoutRegion = new Map<string, UpstreamRanking<Upstream>>();
   readonly #costNow = (upstream: Upstream): number => upstream.costAt(monotonicNow());
   /** For tests: how often the order was computed. */
   rankingCount = 0;
@@ -101,7 +101,7 @@ export class TargetPicker {
   }
 
   /** The healthy targets where a session may stay, each with its upstream. */
-  get healthy(): Arrangement<Upstream>["keyed"] {
+  get healthy(): UpstreamRanking<Upstream>["keyed"] {
     return this.#currentRanking().sticky;
   }
 
@@ -120,7 +120,7 @@ export class TargetPicker {
     const known = this.#rankingsWithoutRegion.get(region);
     const ranking =
       known ??
-      arrange(
+      rankUpstreams(
         this.#candidates.filter(({ target }) => target.region !== region),
         this.#rules.balancing,
       );
@@ -128,8 +128,10 @@ export class TargetPicker {
     return this.#pickRandom(ranking);
   }
 
-  #pickRandom(ranking: Arrangement<Upstream>): Upstream | null {
-    return this.#rules.byLatency ? drawCheaper(ranking, random, this.#costNow) : draw(ranking, random);
+  #pickRandom(ranking: UpstreamRanking<Upstream>): Upstream | null {
+    return this.#rules.byLatency
+      ? pickCheaperOfTwo(ranking, random, this.#costNow)
+      : pickByWeight(ranking, random);
   }
 
   /** A healthy upstream with free capacity in `region` that is not in `tried`, or null. */
@@ -144,7 +146,7 @@ export class TargetPicker {
     const ranking = this.#currentRanking();
     const isEligible = tried.length === 0 ? acceptAll : this.#retryFilter(tried);
     if (affinityHash !== null) {
-      const owner = ownerOf(ranking, affinityHash, isEligible);
+      const owner = pickByHash(ranking, affinityHash, isEligible);
       if (owner !== null) return owner;
     }
     if (tried.length > 0) return this.#firstOf(ranking.ordered, isEligible);
@@ -159,7 +161,7 @@ export class TargetPicker {
   ): Upstream | null {
     const ranking = this.#currentRanking();
     const isEligible = (upstream: Upstream) => !tried.includes(upstream) && upstream.hasCapacity(priority);
-    const owner = affinityHash === null ? null : ownerOf(ranking, affinityHash, isEligible);
+    const owner = affinityHash === null ? null : pickByHash(ranking, affinityHash, isEligible);
     return owner ?? this.#firstOf(ranking.spill, isEligible);
   }
 
@@ -181,7 +183,7 @@ export class TargetPicker {
     return siblings?.[Math.floor(random() * siblings.length)] ?? first;
   }
 
-  #currentRanking(): Arrangement<Upstream> {
+  #currentRanking(): UpstreamRanking<Upstream> {
     if (this.#regionsRevision !== this.#context.regionsRevision) this.#rank();
     else if (this.#rankingExpiresAt < Number.POSITIVE_INFINITY && this.#rankingExpiresAt <= monotonicNow())
       this.#rank();
@@ -224,7 +226,7 @@ export class TargetPicker {
     const allowedRegions = this.#allowedRegions;
     this.#candidates =
       allowedRegions === null ? active : active.filter(({ target }) => allowedRegions.has(target.region));
-    this.#ranking = arrange(this.#candidates, this.#rules.balancing);
+    this.#ranking = rankUpstreams(this.#candidates, this.#rules.balancing);
     this.#rankingsWithoutRegion.clear();
     const isRamping = candidates.some(({ ramp }) => ramp < 1);
     this.#rankingExpiresAt = isRamping ? now + rampStepMs : Number.POSITIVE_INFINITY;

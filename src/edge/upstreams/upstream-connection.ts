@@ -14,13 +14,18 @@ import { isIP, Socket } from "node:net";
 import type { Readable } from "node:stream";
 import { connect as connectTls } from "node:tls";
 import { dialInstance, type InstanceAddress } from "../../host/instances/instance-dialer.ts";
-import { trustOfThisHost } from "../../host/network/certificate-authorities.ts";
-import type { CallBody } from "../clients/call-body.ts";
+import { systemTrustStore } from "../../host/network/certificate-authorities.ts";
 import { ChunkedReader } from "../clients/chunked.ts";
 import { withFields } from "../clients/fields.ts";
+import type { GrpcRequestBody } from "../clients/grpc-request-body.ts";
 import { hasBareLineFeed } from "../clients/request-head.ts";
 import { type ParsedHead, parseResponseHead } from "../clients/response-head.ts";
-import { connectWithSharedBuffer, copyIfShared, readReceived, writeDirect } from "../clients/slab.ts";
+import {
+  connectWithSharedBuffer,
+  copyIfShared,
+  readReceived,
+  writeDirect,
+} from "../clients/shared-read-buffer.ts";
 import { isAcceptOf, type WebSocketPeer } from "../clients/websocket.ts";
 import { flushSoon } from "../clients/write-batch.ts";
 
@@ -48,7 +53,7 @@ export interface UpstreamRequest {
   /** Whether the request is a gRPC call. */
   readonly isGrpc?: boolean;
   /** The messages of a client's gRPC call; `body` is null then. */
-  readonly call?: CallBody;
+  readonly call?: GrpcRequestBody;
 }
 
 /** The transport of one request: an HTTP/1.1 connection or an HTTP/2 stream. */
@@ -163,7 +168,7 @@ export class UpstreamConnection implements UpstreamChannel {
           // RFC 6066, section 3: SNI must not be an IP address. The certificate is still checked against `host`.
           ...(isIP(servername) === 0 && { servername }),
           ALPNProtocols: ["http/1.1"],
-          secureContext: trustOfThisHost(),
+          secureContext: systemTrustStore(),
         }).on("data", onBytes)
       : connectWithSharedBuffer(options, onBytes);
     return this.#attachListeners(socket.on(isTls ? "secureConnect" : "connect", () => this.#connected()));

@@ -1,5 +1,5 @@
 /** Keeps the HTTP connections of each upstream on the current path to its region. */
-import { authorityOf, type Detour } from "../../host/instances/relay-client.ts";
+import { authorityOf, type RelayDialer } from "../../host/instances/relay-client.ts";
 import type { Path, Paths } from "../links/paths.ts";
 import type { Upstream } from "./upstream.ts";
 
@@ -14,7 +14,7 @@ export class UpstreamPaths {
   }
 
   /** Returns a function that opens a tunnel through a third region's relay, or undefined if the instance is reached directly. */
-  relayDialerFor(pathUrl: string): Detour | undefined {
+  relayDialerFor(pathUrl: string): RelayDialer | undefined {
     const relay = this.#relays.get(pathUrl);
     return relay ? (authority) => this.#paths.tunnel(relay, authority) : undefined;
   }

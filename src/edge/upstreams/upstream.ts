@@ -147,7 +147,7 @@ export class Upstream implements AttemptTarget {
    * check do not count towards the maximum ejected share.
    */
   get ejectedSince(): InstantMs | null {
-    return isOpen(this.#breaker) && this.#checkState.isHealthy ? this.#breaker.turnedAt : null;
+    return isOpen(this.#breaker) && this.#checkState.isHealthy ? this.#breaker.stateChangedAt : null;
   }
 
   get isUnhealthy(): boolean {
@@ -272,7 +272,7 @@ export class Upstream implements AttemptTarget {
    * itself. `dropped`: the upstream refused the try or did not respond.
    */
   recordLatency(tookMs: number, inFlight: number, dropped: boolean): void {
-    if (this.#rules.learnsLatency) this.#latency = afterLatency(this.#latency, tookMs, monotonicNow());
+    if (this.#rules.tracksLatency) this.#latency = afterLatency(this.#latency, tookMs, monotonicNow());
     // A dead upstream says nothing about its capacity; the circuit breaker handles it.
     if (this.isEjected) return;
     const sample = { now: monotonicNow(), tookMs, inFlight, dropped };

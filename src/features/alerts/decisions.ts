@@ -16,7 +16,7 @@ import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs, WallMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { electorateOf, isVoteQuorum, votersOf } from "../../core/model/voters.ts";
+import { isVoteQuorum, votersByRegionOf, votersOf } from "../../core/model/voters.ts";
 import type { AlertFacts } from "../../core/review/alert-text.ts";
 
 const postEveryMs = 30_000;
@@ -63,7 +63,7 @@ export function isSender(self: RegionName, facts: SenderFacts): boolean {
   const heard = new Set([self]);
   for (const { from, to, lostPercent } of view.links ?? [])
     if (to === self && lostPercent < 50 && facts.silenceMs(from) < unheardMs) heard.add(from);
-  const isMajority = isVoteQuorum(electorateOf(topology), (name) => heard.has(name));
+  const isMajority = isVoteQuorum(votersByRegionOf(topology), (name) => heard.has(name));
   return isMajority ? plan.find((name) => heard.has(name)) === self : cutOffForMs <= now - lostAt;
 }
 

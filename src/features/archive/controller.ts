@@ -5,7 +5,7 @@
 
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveRecord, ArchiveView } from "../../core/model/archive.ts";
-import { everyAgentReads } from "../../core/model/formats.ts";
+import { allAgentsSupport } from "../../core/model/formats.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -81,7 +81,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
         await update(({ backingUp }) => backingUp?.by === region && { backingUp: undefined });
       const wal = members.get(own.name)?.database.wal;
       const source = sourceIn(state(), dataStore);
-      if (!wal || source === null || !everyAgentReads(state(), "archives")) return;
+      if (!wal || source === null || !allAgentsSupport(state(), "archives")) return;
       const { record = null, revision = 0, seenAt = startedAt } = seen.get(key) ?? {};
       const now = clock.now();
       const turn = { self: region, record, isPrimary: source.isPrimary, unchangedMs: now - seenAt };
@@ -139,7 +139,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
           viewArchive(dataStore, place, recordOf(dataStore.name, place), {
             now: clock.wall(),
             uptimeMs: clock.now() - startedAt,
-            isSupported: everyAgentReads(state(), "archives"),
+            isSupported: allAgentsSupport(state(), "archives"),
             keptBytes: kept.get(dataStore.name) ?? 0,
             isHeard: (other) => other === region || wasHeard(state(), other),
           }),

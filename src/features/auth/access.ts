@@ -3,7 +3,7 @@
 import { entryIn } from "../../core/auth/chain.ts";
 import { viewUsers } from "../../core/auth/directory.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import { everyAgentReads } from "../../core/model/formats.ts";
+import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { problem } from "../../runtime/problem.ts";
@@ -52,7 +52,7 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
       const now = state();
       // An older agent would still let people in with the shared token.
       const isClosing = change.act === "shared-token" && change.for === "processes";
-      if (isClosing && (now === null || !everyAgentReads(now, "people")))
+      if (isClosing && (now === null || !allAgentsSupport(now, "people")))
         return problem(
           "HOLDFAST_REQUEST_CONFLICT",
           'an agent has never reported, or its version does not support user accounts: "holdfast status" shows which',

@@ -1,8 +1,8 @@
 /** Live drills in an agent: takes orders, injects the fault in its own region, stops the drill, and files it (DRILL-1 to DRILL-6). */
 
 import { z } from "zod";
-import type { Seen } from "../../core/model/decision.ts";
-import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
+import type { ObservedRecord } from "../../core/model/decision.ts";
+import { allAgentsSupport, type Readers } from "../../core/model/formats.ts";
 import { hostLocationOf, hostOf } from "../../core/model/hosts.ts";
 import type { MemberName, RegionName } from "../../core/model/id.ts";
 import { withOrder } from "../../core/model/order.ts";
@@ -86,7 +86,7 @@ const faultOrder = z.looseObject({
 const faultRecord = z.looseObject({ schema: z.literal(1), order: faultOrder, before: z.array(faultOrder) });
 
 /** The record is null if it cannot be read. ORDER-2 counts from `seenAt`. */
-type Known = Seen<FaultRecord | null> | undefined;
+type Known = ObservedRecord<FaultRecord | null> | undefined;
 
 export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills {
   const { topology, region, boot, parts, view } = options;
@@ -213,7 +213,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
     const refusal = refuseDrill(body, { topology, view: view() });
     if (refusal?.code === "unknown") return refuse("HOLDFAST_REQUEST_INVALID", refusal.because);
     if (refusal) return conflict(refusal.because);
-    if (!everyAgentReads(options.state(), "faults"))
+    if (!allAgentsSupport(options.state(), "faults"))
       return conflict(
         'an agent or an edge is older than 0.4.0, or has not responded: see "holdfast upgrade"',
       );

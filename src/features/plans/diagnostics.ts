@@ -5,9 +5,9 @@
 
 import { z } from "zod";
 import { regionOfHost } from "../../core/model/hosts.ts";
-import { isAlive } from "../../core/model/needed.ts";
 import type { PlanCheck, PlanChecksView, PlanProblem } from "../../core/model/plan.ts";
 import { recordKeys } from "../../core/model/record.ts";
+import { isAlive } from "../../core/model/shutdown-blockers.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";

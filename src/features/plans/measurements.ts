@@ -2,14 +2,14 @@
 
 import { withoutCredentials } from "../../core/model/address.ts";
 import { hostOf, listsHosts, regionOfHost } from "../../core/model/hosts.ts";
-import { httpEndpointOf, isReadOnlyCheck, nearestHttpEndpoint } from "../../core/model/journey.ts";
 import type { Condition } from "../../core/model/plan.ts";
 import type { RequestCounts } from "../../core/model/review/review.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
+import { httpEndpointOf, isReadOnlyCheck, nearestHttpEndpoint } from "../../core/model/synthetic-check.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
-import type { PlaneView, RoutersView } from "../../core/model/traffic/plane.ts";
+import type { PlaneView, RoutersView } from "../../core/model/traffic/data-plane.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { countsOf, difference } from "../../core/review/request-counts.ts";
 import { jsonIfAny } from "../../host/files/json.ts";

@@ -4,10 +4,10 @@
  * next primary's agent continues.
  */
 import { isRestored } from "../../core/machine/restore.ts";
-import type { AgentState, SeenRequest } from "../../core/machine/state.ts";
+import type { AgentState, ObservedRequest } from "../../core/machine/state.ts";
 import type { ArchiveView } from "../../core/model/archive.ts";
 import type { Decision, Task } from "../../core/model/decision.ts";
-import { everyAgentReads } from "../../core/model/formats.ts";
+import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { StoreName } from "../../core/model/id.ts";
 import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
 import { type ArchiveDestination, type DataStore, hasSameLocalPath } from "../../core/model/topology.ts";
@@ -71,7 +71,7 @@ export function readyIn(member: string): Progress {
 }
 
 /** The restore in place that has not finished; undefined: there is none. Every agent finds the same. */
-function openRestore({ requests, dataStores }: AgentState, name: StoreName): SeenRequest | undefined {
+function openRestore({ requests, dataStores }: AgentState, name: StoreName): ObservedRequest | undefined {
   const lease = dataStores[name]?.lease?.record;
   return Object.values(requests)
     .filter(
@@ -101,7 +101,7 @@ export function whyNoRestore(state: AgentState, { name, archive, shared }: DataS
   if (shared)
     return `${name} is active-active: restore it to a separate directory, and copy the rows back from there`;
   if (!archive) return `${name} has no archive: add spec.archive to it`;
-  if (!everyAgentReads(state, "archives"))
+  if (!allAgentsSupport(state, "archives"))
     return 'an agent does not respond, or its version does not support archives: "holdfast status" shows which';
   const under = openRestore(state, name)?.record;
   return under ? `a restore of ${name} is in progress (request ${under.id}): ${under.detail}` : "";

@@ -1,7 +1,7 @@
 /** Takes the topology that `holdfast apply` brings, and moves the rollout on: see `features/rollout/decisions/progress.ts`. */
 
 import type { AgentState } from "../../core/machine/state.ts";
-import type { Seen } from "../../core/model/decision.ts";
+import type { ObservedRecord } from "../../core/model/decision.ts";
 import type { RegionName, Revision } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type {
@@ -104,7 +104,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
   };
 
   /** The topology that this agent is to switch to now. */
-  const adoptable = async ({ record, revision }: Seen<RolloutRecord>) => {
+  const adoptable = async ({ record, revision }: ObservedRecord<RolloutRecord>) => {
     const { topology, overrides } = options.inForce();
     const wanted = wantedIn(record, region, {
       digest: topology.digest,

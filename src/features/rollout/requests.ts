@@ -2,7 +2,7 @@
 
 import { whyNotApplicable } from "../../core/config/plan.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import { everyAgentReads, type Readers } from "../../core/model/formats.ts";
+import { allAgentsSupport, type Readers } from "../../core/model/formats.ts";
 import { hostsOf, listsHosts } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { RolloutRecord, TopologyBody } from "../../core/model/rollout.ts";
@@ -45,14 +45,14 @@ export function beginRollout(
     );
   if (body.after !== topology.digest)
     return conflict(`the plan was made for a different topology from the one that ${region} runs`);
-  if (!everyAgentReads(number === 0 ? state : withoutAwaited(state), "topologies"))
+  if (!allAgentsSupport(number === 0 ? state : withoutAwaited(state), "topologies"))
     return conflict(
       'an agent has never reported, or it or its fencer is too old to apply a topology while it runs: "holdfast status" shows which',
     );
   if (typeof next === "string") return problem("HOLDFAST_REQUEST_INVALID", next);
   // FORMAT-3
-  const isTooNew = (isUsedBy: typeof hasInstances, capability: Parameters<typeof everyAgentReads>[1]) =>
-    isUsedBy(next) && !isUsedBy(topology) && !everyAgentReads(withoutAwaited(state), capability);
+  const isTooNew = (isUsedBy: typeof hasInstances, capability: Parameters<typeof allAgentsSupport>[1]) =>
+    isUsedBy(next) && !isUsedBy(topology) && !allAgentsSupport(withoutAwaited(state), capability);
   if (isTooNew(hasInstances, "instances"))
     return conflict(
       'several instances per region, discover, private and protocol need version 0.4 of every agent and edge: "holdfast status" shows which is older or does not respond',

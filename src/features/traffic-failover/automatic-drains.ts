@@ -2,7 +2,7 @@
 
 import { decideDrain, drainsOf } from "../../core/machine/drains.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import { everyAgentReads } from "../../core/model/formats.ts";
+import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { RegionName, ServiceName } from "../../core/model/id.ts";
 import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -105,6 +105,6 @@ export function brakeFactsOf(
       isLastMoveNew: clock.now() - heardAt < drainFollowsMs,
       wall: clock.wall(),
     }),
-    doAgentsReadDrains: everyAgentReads(state, "drains"),
+    doAgentsReadDrains: allAgentsSupport(state, "drains"),
   };
 }

@@ -6,7 +6,7 @@
  */
 
 import type { RegionName, ServiceName } from "../../core/model/id.ts";
-import { isReadOnlyCheck } from "../../core/model/journey.ts";
+import { isReadOnlyCheck } from "../../core/model/synthetic-check.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Endpoint, Service, SyntheticCheck } from "../../core/model/topology.ts";
 import type { RequestSample, TrafficFailoverRules } from "../../core/model/traffic/traffic-failover.ts";

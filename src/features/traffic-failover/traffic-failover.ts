@@ -2,13 +2,13 @@
 
 import { hostOf, hostsIn, regionOfHost } from "../../core/model/hosts.ts";
 import type { HostName, RegionName, ServiceName, StoreName } from "../../core/model/id.ts";
-import { httpEndpointOf } from "../../core/model/journey.ts";
 import { liveRegions } from "../../core/model/liveness.ts";
 import type { DependencyView } from "../../core/model/review/checks.ts";
 import type { StatusView, SyntheticCheckView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
+import { httpEndpointOf } from "../../core/model/synthetic-check.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
-import { drainName, isActiveOrder } from "../../core/model/traffic/drain.ts";
+import { drainName, isActiveDrain } from "../../core/model/traffic/drain.ts";
 import {
   type BlockedEvacuation,
   rulesOf,
@@ -77,7 +77,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
 
   const shiftOf = (service: Service, region: RegionName): Shift | null => {
     const order = state().drains?.[drainName({ region, service: service.name })]?.record.order;
-    if (!order?.automatic || !isActiveOrder(order)) return null;
+    if (!order?.automatic || !isActiveDrain(order)) return null;
     return { region, number: order.number, percent: order.percent, automatic: order.automatic };
   };
 

@@ -2,7 +2,7 @@
 
 import { decideDrain } from "../../core/machine/drains.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import { everyAgentReads } from "../../core/model/formats.ts";
+import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -13,7 +13,7 @@ import {
   type DrainOrder,
   type DrainRecord,
   drainName,
-  isActiveOrder,
+  isActiveDrain,
   type Maintenance,
 } from "../../core/model/traffic/drain.ts";
 import { problem } from "../../runtime/problem.ts";
@@ -48,7 +48,7 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
     return invalid(`${region} only votes and serves no requests; regions that serve: ${serving.join(", ")}`);
   // What was drained before a region or service left the topology can still be ended.
   const known = drains[drainName({ region, service })]?.record;
-  const isKnown = known !== undefined && isActiveOrder(known.order);
+  const isKnown = known !== undefined && isActiveDrain(known.order);
   if (percent === 0 && isKnown) return whyNotEnded(region, body, known?.order);
   if (!place)
     return invalid(`no region ${region} in topology ${topology.name}; known regions: ${serving.join(", ")}`);
@@ -70,7 +70,7 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
   }
   if (percent === 0)
     return refusal(service === null ? `${region} is not drained` : `${service} is not drained in ${region}`);
-  if (!everyAgentReads(state, "drains"))
+  if (!allAgentsSupport(state, "drains"))
     return refusal(
       'an agent has never reported, or its version would ignore the drain: "holdfast upgrade" shows which',
     );
@@ -124,7 +124,7 @@ function whyNoTrial(
     );
   const [router] = state.topology.routers ?? [];
   if (router) return refusal(`${router.name} cannot share requests between two versions`);
-  return everyAgentReads(state, "versions")
+  return allAgentsSupport(state, "versions")
     ? null
     : refusal(
         'an agent or an edge is too old to split requests between two versions of a service: "holdfast upgrade" shows which',
@@ -174,7 +174,7 @@ function ordered(
 
 /** Begun again, it still knows what was led there at first. */
 function maintenanceOf(before: DrainRecord | null, state: AgentState, region: RegionName): Maintenance {
-  const known = before !== null && isActiveOrder(before.order) ? (before.order.maintenance?.led ?? []) : [];
+  const known = before !== null && isActiveDrain(before.order) ? (before.order.maintenance?.led ?? []) : [];
   const now = Object.values(state.dataStores).flatMap(({ dataStore, lease }) => {
     const { phase, holder = "" } = lease?.record ?? {};
     const isHere = dataStore.members.some((one) => one.name === holder && isInScope(region, one));

@@ -1,7 +1,7 @@
 /** Opens connections to an instance of a service: directly or through a tunnel, and over TLS if its URL says so. */
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import { trustOfThisHost } from "../network/certificate-authorities.ts";
+import { systemTrustStore } from "../network/certificate-authorities.ts";
 
 export interface InstanceAddress {
   readonly url: string;
@@ -38,7 +38,7 @@ export async function dialInstance(
     // RFC 6066, section 3: an IP address is no server name. The certificate is still checked against `host`.
     ...(isIP(host) === 0 && { servername: host }),
     ALPNProtocols: [alpn],
-    secureContext: trustOfThisHost(),
+    secureContext: systemTrustStore(),
   });
   return whenReady(secured, "secureConnect", signal);
 }

@@ -35,7 +35,7 @@ export function authorityOf(url: string): string {
 }
 
 /** Connects to `host:port` through a third region. */
-export type Detour = (authority: string) => Promise<Socket>;
+export type RelayDialer = (authority: string) => Promise<Socket>;
 
 interface RemoteEdge {
   readonly region: string;
@@ -66,7 +66,7 @@ export class RelayClient {
   }
 
   /** RELAY-2. A connection to the instance at `url`. */
-  async tunnel(group: RegionalGroup, url: string, detour?: Detour): Promise<Socket> {
+  async tunnel(group: RegionalGroup, url: string, detour?: RelayDialer): Promise<Socket> {
     const open = async (socket: Socket) => {
       const { response } = await exchange(socket, "CONNECT", authorityOf(url));
       if (response.statusCode === 200) return socket;
@@ -104,7 +104,7 @@ export class RelayClient {
   async #atAnyEdge<T>(
     { region, relays = [] }: RegionalGroup,
     use: (socket: Socket) => Promise<T>,
-    detour?: Detour,
+    detour?: RelayDialer,
   ): Promise<T> {
     const now = monotonicNow();
     const ranked = relays.map((relay) => {

@@ -13,7 +13,7 @@ const gathered = [
 let known: { readonly stamp: string; readonly context: SecureContext } | null = null;
 
 /** For connections to services of others. Read again when a file has changed: some hundred certificates take 20 ms. */
-export function trustOfThisHost(): SecureContext {
+export function systemTrustStore(): SecureContext {
   const { NODE_EXTRA_CA_CERTS: added, SSL_CERT_FILE: system = gathered.find(existsSync) } = process.env;
   const files = [added, system].filter((file) => file !== undefined && file !== "" && existsSync(file));
   const stamp = files.map((file) => `${file} ${statSync(file as string).mtimeMs}`).join();
@@ -26,7 +26,7 @@ export function trustOfThisHost(): SecureContext {
 
 /** Options of a request to `url`. A process that speaks no TLS reads no certificates. */
 export const trustFor = (url: string) =>
-  url.startsWith("https:") ? { secureContext: trustOfThisHost() } : {};
+  url.startsWith("https:") ? { secureContext: systemTrustStore() } : {};
 
 /** As OpenSSL names it. */
 const unknownAuthority =

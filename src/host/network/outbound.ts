@@ -5,7 +5,7 @@
  */
 import { createSecureContext, type SecureContext } from "node:tls";
 import type { Dispatcher } from "undici";
-import { trustOfThisHost } from "./certificate-authorities.ts";
+import { systemTrustStore } from "./certificate-authorities.ts";
 import { proxyFor } from "./proxy.ts";
 import { Agent, ProxyAgent } from "./undici.ts";
 
@@ -44,7 +44,7 @@ export function outboundRouteTo(target: string | URL, limits?: Limits): Outbound
 const shared = new Map<string, { readonly trust: SecureContext; readonly dispatcher: Dispatcher }>();
 
 function sharedBy(proxy: string | null): Dispatcher {
-  const trust = trustOfThisHost();
+  const trust = systemTrustStore();
   const key = proxy ?? "";
   const known = shared.get(key);
   if (known?.trust === trust) return known.dispatcher;
@@ -55,7 +55,9 @@ function sharedBy(proxy: string | null): Dispatcher {
 }
 
 function dispatcherBy(proxy: string | null, { root, ...limits }: Limits): Dispatcher {
-  const trust = { secureContext: root === undefined ? trustOfThisHost() : createSecureContext({ ca: root }) };
+  const trust = {
+    secureContext: root === undefined ? systemTrustStore() : createSecureContext({ ca: root }),
+  };
   if (proxy === null) return new Agent({ ...limits, connect: trust });
   // Many proxies open tunnels for TLS alone.
   return new ProxyAgent({ ...limits, uri: proxy, requestTls: trust, proxyTls: trust, proxyTunnel: false });

@@ -12,7 +12,7 @@ export const toStderr = sendTo(2, () => process.stderr);
 
 export interface Lines {
   /** Drops the line if too many wait. `line` gets the number of lines that were dropped before it. */
-  say(line: (dropped: number) => string): void;
+  writeLine(line: (dropped: number) => string): void;
   /** Waits until all lines are written, for `timeoutMs` at most. */
   flush(timeoutMs: number): Promise<void>;
 }
@@ -36,7 +36,7 @@ export function linesTo(send: Send): Lines {
     } else for (const each of idle.splice(0)) each();
   };
   return {
-    say(line) {
+    writeLine(line) {
       if (waitingMax <= waiting.length) {
         dropped += 1;
         return;

@@ -1,6 +1,6 @@
 /** OTLP over HTTP, in the JSON of protocol buffers: what spans and metrics have in common. */
 import { request as requestTls, Agent as TlsAgent } from "node:https";
-import { trustOfThisHost } from "../network/certificate-authorities.ts";
+import { systemTrustStore } from "../network/certificate-authorities.ts";
 import { Agent as PlainAgent, request as requestPlain } from "../network/http.ts";
 import { proxyFor } from "../network/proxy.ts";
 
@@ -34,7 +34,7 @@ export async function postTo(
       () => false,
     );
   }
-  if (url.startsWith("https:")) tls ??= new TlsAgent({ keepAlive: true, secureContext: trustOfThisHost() });
+  if (url.startsWith("https:")) tls ??= new TlsAgent({ keepAlive: true, secureContext: systemTrustStore() });
   // `fetch` would cost a busy edge several times as much.
   const bytes = Buffer.from(body);
   const options = { method: "POST", headers: { ...headers, "content-length": bytes.length }, signal };

@@ -9,7 +9,7 @@ import { promisify } from "node:util";
 import { parse } from "yaml";
 import { AgentClient, operatorConnector } from "../../../src/adapters/client.ts";
 import { isProtected } from "../../../src/cli/setup/follow.ts";
-import { scopesInMaintenance } from "../../../src/core/model/needed.ts";
+import { scopesInMaintenance } from "../../../src/core/model/shutdown-blockers.ts";
 import { memberAndWalCopyViews, type StatusView } from "../../../src/core/model/status.ts";
 
 const program = join(import.meta.dirname, "../../../bin/holdfast.mjs");

@@ -1,7 +1,7 @@
 /** Which member restarts next in a rolling restart. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { minimumSettingsFor } from "../../../src/core/decide/coupled.ts";
+import { minimumSettingsFor } from "../../../src/core/decide/hot-standby-settings.ts";
 import {
   decideRestart,
   describeSkipped,

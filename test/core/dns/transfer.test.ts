@@ -12,7 +12,7 @@ import {
   type TsigKey,
   verifyQuery,
 } from "../../../src/core/dns/tsig.ts";
-import { compareMarks, readMark, writeUpdate } from "../../../src/core/dns/update.ts";
+import { compareVersionMarkers, readVersionMarker, writeUpdate } from "../../../src/core/dns/update.ts";
 import type { Zone } from "../../../src/core/dns/zone.ts";
 import { serialOf, soaOf } from "../../../src/core/dns/zone.ts";
 import { ask, read, show } from "./parts/ask.ts";
@@ -139,8 +139,8 @@ test("an update names what it expects, takes old addresses away and gives new on
       [types.AAAA, 1, true],
     ],
   );
-  assert.deepEqual(readMark(authority.slice(1, 2)), mark);
+  assert.deepEqual(readVersionMarker(authority.slice(1, 2)), mark);
   const later = writeUpdate({ id: 1, zone: from.origin, names: [name], from, mark, before: mark });
-  assert.deepEqual(readMark(read(later).answers), mark);
-  assert.ok(compareMarks({ epoch: 2, generation: 99 }, mark) < 0);
+  assert.deepEqual(readVersionMarker(read(later).answers), mark);
+  assert.ok(compareVersionMarkers({ epoch: 2, generation: 99 }, mark) < 0);
 });

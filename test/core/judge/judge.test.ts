@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { judge, type Vantage } from "../../../src/core/judge/judge.ts";
+import { judge, type VantagePoint } from "../../../src/core/judge/judge.ts";
 import type { Observation } from "../../../src/core/observe/window.ts";
 
 const target = "orders/west";
 
 /** `"d"`: sees the target down, and something else up. */
-function vantages(sights: string, fresh = true): Vantage[] {
+function vantages(sights: string, fresh = true): VantagePoint[] {
   const names = { u: "up", s: "suspected", d: "down" } as const;
   return [...sights].map((letter, index) => ({
     region: `region-${index}`,
@@ -34,7 +34,11 @@ test("VERDICT-1: down needs a majority of those that can be believed, and at lea
 });
 
 test("VERDICT-2: whoever sees everything down is cut off, and accuses nobody", () => {
-  const cutOff: Vantage = { region: "far", fresh: true, sees: { [target]: "down", "orders/east": "down" } };
+  const cutOff: VantagePoint = {
+    region: "far",
+    fresh: true,
+    sees: { [target]: "down", "orders/east": "down" },
+  };
   assert.equal(judge(target, [cutOff, ...vantages("uu")]).kind, "up");
   assert.equal(judge(target, [cutOff, cutOff, ...vantages("d")]).kind, "unknown");
 });
@@ -51,7 +55,7 @@ test("one more accuser never makes it better, and the order of witnesses does no
   const sight = fc.constantFrom<Observation>("up", "suspected", "down");
   fc.assert(
     fc.property(fc.array(sight, { minLength: 1, maxLength: 7 }), fc.nat(6), (sights, at) => {
-      const build = (list: readonly Observation[]): Vantage[] =>
+      const build = (list: readonly Observation[]): VantagePoint[] =>
         list.map((seen, index) => ({
           region: `r${index}`,
           fresh: true,

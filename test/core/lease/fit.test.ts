@@ -5,12 +5,12 @@ import fc from "fast-check";
 import {
   type Delays,
   delaysFrom,
-  fit as fitAt,
+  fitLeaseDuration as fitAt,
   toStoredDelays,
   withDelay,
 } from "../../../src/core/lease/fit.ts";
-import { fittedLeaseMsToWrite, holderDeadlines, inForce } from "../../../src/core/lease/lease.ts";
-import { leaseProfiles, profileForLease, shortestFittedMs } from "../../../src/core/model/profile.ts";
+import { effectiveProfile, fittedLeaseMsToWrite, holderDeadlines } from "../../../src/core/lease/lease.ts";
+import { fittedLeaseMinMs, leaseProfiles, profileForLease } from "../../../src/core/model/profile.ts";
 
 const { balanced, fitted } = leaseProfiles;
 const hour = 3_600_000;
@@ -22,7 +22,7 @@ test("FIT-3: the lease shortens after ten punctual minutes, and again after an h
     fitAt(withDelay(delaysFrom(undefined, 0), 1, delayMs), at).leaseMs;
   assert.deepEqual([leaseAt(599_999, 200), leaseAt(600_000, 200), leaseAt(600_000, 420)], [5000, 2600, 5000]);
   assert.equal(fit(delaysFrom(undefined, 5)).leaseMs, balanced.leaseMs);
-  assert.equal(fit(withDelay(delaysFrom(undefined, 0), hour, 1)).leaseMs, shortestFittedMs);
+  assert.equal(fit(withDelay(delaysFrom(undefined, 0), hour, 1)).leaseMs, fittedLeaseMinMs);
 });
 
 test("FIT-1, FIT-4: four times the longest delay and six times the last hour's fit between a renewal that is due and the freeze", () => {
@@ -32,24 +32,24 @@ test("FIT-1, FIT-4: four times the longest delay and six times the last hour's f
       const { freezeMs, renewMs } = profileForLease(leaseMs);
       const neededMs = Math.max(4 * Math.max(...hours), 6 * (hours.at(-1) as number));
       assert.ok(Math.min(neededMs, fitted.freezeMs - fitted.renewMs) <= freezeMs - renewMs + 1e-6);
-      assert.ok(shortestFittedMs <= leaseMs && leaseMs <= balanced.leaseMs);
+      assert.ok(fittedLeaseMinMs <= leaseMs && leaseMs <= balanced.leaseMs);
     }),
   );
-  assert.equal(fit(after(250, 170)).leaseMs, shortestFittedMs);
-  assert.ok(shortestFittedMs < fit(after(250)).leaseMs);
+  assert.equal(fit(after(250, 170)).leaseMs, fittedLeaseMinMs);
+  assert.ok(fittedLeaseMinMs < fit(after(250)).leaseMs);
   assert.equal(fit(after(60_000)).leaseMs, balanced.leaseMs);
 });
 
 test("FIT-2: a delay counts at once, is kept over a restart, and is forgotten after three days of running", () => {
   let delays = withDelay(after(10), 1000, 900);
   const long = fit(delays).leaseMs;
-  assert.ok(shortestFittedMs < long);
+  assert.ok(fittedLeaseMinMs < long);
   delays = delaysFrom(toStoredDelays(delays, 2000), 50);
   assert.equal(fit(delays).leaseMs, long);
   for (let at = 50 + hour; at <= 71 * hour; at += hour) delays = withDelay(delays, at, 10);
   assert.equal(fit(delays).leaseMs, long);
   for (let at = 72 * hour; at <= 75 * hour; at += hour) delays = withDelay(delays, at, 10);
-  assert.equal(fit(delays).leaseMs, shortestFittedMs);
+  assert.equal(fit(delays).leaseMs, fittedLeaseMinMs);
 });
 
 test("LEASE-9: whatever the length wanted next, no deadline of a guard goes back, and none is later than the next write allows", () => {
@@ -64,8 +64,8 @@ test("LEASE-9: whatever the length wanted next, no deadline of a guard goes back
         profileForLease(wantedMs).leaseMs,
         sinceMs,
       );
-      const held = holderDeadlines(0, inForce(before, fitted));
-      const next = holderDeadlines(sinceMs, inForce({ leaseMs }, fitted));
+      const held = holderDeadlines(0, effectiveProfile(before, fitted));
+      const next = holderDeadlines(sinceMs, effectiveProfile({ leaseMs }, fitted));
       assert.ok(held.freezeAt <= next.freezeAt + 1e-6 && held.stopAt <= next.stopAt + 1e-6);
       assert.ok(held.stopAt < sinceMs + leaseMs);
     }),

@@ -3,20 +3,20 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import {
-  basisOf,
   expiresAt,
   holderDeadlines,
   isExpired,
-  renewed,
-  type SeenLease,
-  stampOf,
+  type ObservedLease,
+  renewedLease,
+  sealRevisionOfLease,
   withSendTime,
+  writeStampOf,
 } from "../../../src/core/lease/lease.ts";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";
 import type { LeaseRecord } from "../../../src/core/model/record.ts";
 import { committedLease as record } from "../parts/lease.ts";
 
-const seen = (more: Partial<LeaseRecord> = {}): SeenLease => ({
+const seen = (more: Partial<LeaseRecord> = {}): ObservedLease => ({
   record: { ...record, ...more },
   revision: 40,
   seenAt: 1000,
@@ -64,7 +64,7 @@ test("LEASE-10: a late renewal counts from no earlier than it was sent, and hard
       (chosen, firstAt, gapMs, firstDelayMs, delayMs, apart) => {
         const rate = 1 + apart * chosen.maxClockDriftRatio;
         const received = (sentAt: number, afterMs: number) => ({
-          ...seen({ stamp: stampOf("a", 1, sentAt) }),
+          ...seen({ stamp: writeStampOf("a", 1, sentAt) }),
           seenAt: (sentAt + afterMs) * rate,
         });
         const sentAt = firstAt + gapMs + 2;
@@ -113,7 +113,7 @@ test("LEASE-4: a vacant lease does not expire, it is over already", () => {
 test("TRAP-5: a renewal never takes the published position down, and always differs from the one before", () => {
   fc.assert(
     fc.property(fc.nat(2000), (position) => {
-      const next = renewed(record, position);
+      const next = renewedLease(record, position);
       assert.equal(next.durable.position, Math.max(record.durable.position, position));
       assert.equal(next.renewal, record.renewal + 1);
       assert.deepEqual({ ...next, renewal: 0, durable: null }, { ...record, renewal: 0, durable: null });
@@ -122,6 +122,6 @@ test("TRAP-5: a renewal never takes the published position down, and always diff
 });
 
 test("a claim carries the basis on; what the primary wrote itself is its own basis", () => {
-  assert.equal(basisOf(record, 40), 40);
-  assert.equal(basisOf({ ...record, phase: "claimed", basis: 33 }, 40), 33);
+  assert.equal(sealRevisionOfLease(record, 40), 40);
+  assert.equal(sealRevisionOfLease({ ...record, phase: "claimed", basis: 33 }, 40), 33);
 });

@@ -1,7 +1,7 @@
 /** A rolling restart in one agent, with unreachable members and late results. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { minimumSettingsFor } from "../../../src/core/decide/coupled.ts";
+import { minimumSettingsFor } from "../../../src/core/decide/hot-standby-settings.ts";
 import type { Command } from "../../../src/core/machine/command.ts";
 import type { TransitionContext } from "../../../src/core/machine/context.ts";
 import { reachableReports } from "../../../src/core/machine/reports.ts";

@@ -1,7 +1,10 @@
 /** RIVAL-1 to RIVAL-3: of two agents with the same identity, the one that started later exits. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createDuplicateAgentWatch, type DuplicateAgent } from "../../../src/core/machine/observers/rival.ts";
+import {
+  createDuplicateAgentWatch,
+  type DuplicateAgent,
+} from "../../../src/core/machine/observers/duplicate-agent.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
 import { agentRecord } from "../parts/member.ts";
 

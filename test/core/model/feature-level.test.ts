@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  everyAgentReads,
+  allAgentsSupport,
   type FormatName,
   formats,
   isTlsRequired,
@@ -34,7 +34,7 @@ function after(reports: Readonly<Record<string, Report | null>>, before?: Reader
   return stored;
 }
 
-const enabledIn = (readers: Readers) => names.filter((name) => everyAgentReads(readers, name));
+const enabledIn = (readers: Readers) => names.filter((name) => allAgentsSupport(readers, name));
 const levelOf = ({ featureLevel }: Readers) => minimumVersion(featureLevel?.record);
 const installed = after({ west: current, east: current });
 

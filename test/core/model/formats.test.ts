@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { everyAgentReads, formats, reportedVersions } from "../../../src/core/model/formats.ts";
+import { allAgentsSupport, formats, reportedVersions } from "../../../src/core/model/formats.ts";
 import { version } from "../../../src/core/model/version.ts";
 
 type Reads = readonly string[] | undefined;
@@ -23,7 +23,7 @@ for (const [told, expected, why] of [
     const agent = { host: "a", port: 1 };
     const regions = [{ name: "west", agent }, { name: "mute" }, { name: "east", agent }];
     const topology = { regions };
-    assert.equal(everyAgentReads({ topology, agents }, "open-records"), expected);
+    assert.equal(allAgentsSupport({ topology, agents }, "open-records"), expected);
   });
 
 test("an agent lists a routing table format only if all its edges read it too", () => {

@@ -5,11 +5,11 @@ import fc from "fast-check";
 import {
   applyCommand,
   closedGate,
+  forwardingModeAt,
   type GateState,
   mayLogIn,
   observeEpoch,
   startDrain,
-  verdictAt,
 } from "../../../src/core/sql/gate.ts";
 
 const open: GateState = { epoch: 3, mode: "open", draining: false, holdAt: 100, cutAt: 200 };
@@ -34,7 +34,8 @@ test("the clock outranks every order (GATE-1)", () => {
     [{ ...open, mode: "closed" }, 0, "cut"],
     [closedGate, 0, "cut"],
   ] as const;
-  for (const [state, now, expected] of rows) assert.equal(verdictAt(state as GateState, now), expected);
+  for (const [state, now, expected] of rows)
+    assert.equal(forwardingModeAt(state as GateState, now), expected);
 });
 
 test("clients may log in at an open gate, and at one that waits for its commit, by the clock (GATE-5)", () => {
@@ -54,10 +55,10 @@ test("a lower epoch is refused, a higher one cuts what the lower had opened (GAT
   const order = { epoch: 3, mode: "open", holdAt: 300, cutAt: 400 } as const;
   assert.equal(applyCommand(open, { ...order, epoch: 2 }).kind, "refused");
   const same = applyCommand(open, order);
-  assert.ok(same.kind === "obeyed" && !same.cutSessions);
+  assert.ok(same.kind === "obeyed" && !same.closesSessions);
   const higher = applyCommand(open, { ...order, epoch: 4 });
-  assert.ok(higher.kind === "obeyed" && higher.cutSessions);
-  assert.equal(verdictAt(observeEpoch(open, 4), 0), "cut");
+  assert.ok(higher.kind === "obeyed" && higher.closesSessions);
+  assert.equal(forwardingModeAt(observeEpoch(open, 4), 0), "cut");
   assert.equal(observeEpoch(open, 3), open);
   assert.equal(applyCommand(observeEpoch(open, 4), order).kind, "refused");
 });
@@ -65,10 +66,10 @@ test("a lower epoch is refused, a higher one cuts what the lower had opened (GAT
 test("a drain survives the holder's renewals, and ends with open, closed or a new epoch (GATE-4)", () => {
   const draining = startDrain(open);
   const renewed = told(draining, { epoch: 3, mode: "hold", holdAt: 300, cutAt: 400 });
-  assert.equal(verdictAt(renewed, 150), "finish");
+  assert.equal(forwardingModeAt(renewed, 150), "finish");
   assert.equal(told(renewed, { epoch: 3, mode: "open", holdAt: 300, cutAt: 400 }).draining, false);
   assert.equal(told(renewed, { epoch: 4, mode: "hold", holdAt: 300, cutAt: 400 }).draining, false);
-  assert.equal(verdictAt(startDrain(closedGate), 0), "cut");
+  assert.equal(forwardingModeAt(startDrain(closedGate), 0), "cut");
 });
 
 test("after any sequence of orders, nothing passes past a deadline or below the highest epoch", () => {
@@ -97,7 +98,7 @@ test("after any sequence of orders, nothing passes past a deadline or below the 
           highest = Math.max(highest, each.epoch);
         } else state = startDrain(state);
         assert.equal(state.epoch, highest);
-        const verdict = verdictAt(state, now);
+        const verdict = forwardingModeAt(state, now);
         if (state.mode !== "open" && !state.draining) assert.ok(verdict === "hold" || verdict === "cut");
         if (state.holdAt <= now) assert.ok(verdict === "hold" || verdict === "cut");
         if (state.cutAt <= now) assert.equal(verdict, "cut");

@@ -19,10 +19,10 @@ const step = (saves: number): Level => ({
   saves,
 });
 const levels = (automatic: number) => ({ automatic, steps: [step(0.3), step(0.6), step(0.9)] });
-const quiet: LoadSample = { offeredRps: 0, entitledRps: null, requests: 0, rejected: 0 };
-const load = (offeredRps: number, entitledRps: number | null, rejected = 0): LoadSample => ({
+const quiet: LoadSample = { offeredRps: 0, capacityShareRps: null, requests: 0, rejected: 0 };
+const load = (offeredRps: number, capacityShareRps: number | null, rejected = 0): LoadSample => ({
   offeredRps,
-  entitledRps,
+  capacityShareRps,
   requests: offeredRps,
   rejected,
 });
@@ -98,7 +98,7 @@ test("a load that would only just fit one level below is no calm", () => {
 test("DEGRADE-1: the level is within what is allowed, and goes down one step at a time", () => {
   const sightArb = fc.record({
     offeredRps: fc.nat(2000),
-    entitledRps: fc.option(fc.nat(2000)),
+    capacityShareRps: fc.option(fc.nat(2000)),
     requests: fc.nat(2000),
     rejected: fc.nat(200),
   });

@@ -4,8 +4,8 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { Service, Topology } from "../../../src/core/model/topology.ts";
 import type { Levels } from "../../../src/core/model/traffic/degradation.ts";
-import { levelStateAt, treatmentOf } from "../../../src/core/traffic/degrade.ts";
-import { capacityOf, entitledRps, sharedCapacitiesOf } from "../../../src/core/traffic/share.ts";
+import { degradationActionOf, levelStateAt } from "../../../src/core/traffic/degrade.ts";
+import { capacityOf, capacityShareRps, sharedCapacitiesOf } from "../../../src/core/traffic/share.ts";
 import { compile, facts, topology } from "./tables.ts";
 
 const levels: Levels = {
@@ -112,7 +112,7 @@ test("a class that a level does not name is served, also one that is called as t
     ["checkout", "serve"],
     ["constructor", "serve"],
   ])
-    assert.equal(treatmentOf(stand, name as string), expected, name);
+    assert.equal(degradationActionOf(stand, name as string), expected, name);
 });
 
 test("what a region can carry is shared by demand, and unknown where somebody does not say what he needs", () => {
@@ -142,15 +142,15 @@ test("what a region can carry is shared by demand, and unknown where somebody do
 
 test("an edge may send its part of what is left, and the edge of a lost region is lost with it", () => {
   const capacity = ["west", "central", "east"].map((region) => ({ region, rps: 900, edges: 1 }));
-  assert.equal(entitledRps(capacity, new Set(["west", "central", "east"])), 900);
-  assert.equal(entitledRps(capacity, new Set(["west", "central"])), 900);
+  assert.equal(capacityShareRps(capacity, new Set(["west", "central", "east"])), 900);
+  assert.equal(capacityShareRps(capacity, new Set(["west", "central"])), 900);
   const uneven = [
     { region: "west", rps: 900, edges: 2 },
     { region: "central", rps: 300, edges: 1 },
   ];
-  assert.equal(entitledRps(uneven, new Set(["west", "central"])), 400);
-  assert.equal(entitledRps(uneven, new Set(["central"])), 300);
-  assert.equal(entitledRps(uneven, new Set()), 0);
-  assert.equal(entitledRps([], new Set(["west"])), null);
-  assert.equal(entitledRps(undefined, new Set(["west"])), null);
+  assert.equal(capacityShareRps(uneven, new Set(["west", "central"])), 400);
+  assert.equal(capacityShareRps(uneven, new Set(["central"])), 300);
+  assert.equal(capacityShareRps(uneven, new Set()), 0);
+  assert.equal(capacityShareRps([], new Set(["west"])), null);
+  assert.equal(capacityShareRps(undefined, new Set(["west"])), null);
 });

@@ -7,7 +7,11 @@ import type { Drain } from "../../../src/core/model/traffic/drain.ts";
 import { accept } from "../../../src/core/traffic/accept.ts";
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import type { RoutingFacts } from "../../../src/core/traffic/compile.ts";
-import { arrange, defaultArrangeRules, draw } from "../../../src/core/traffic/levels.ts";
+import {
+  defaultRankingRules,
+  pickByWeight,
+  rankUpstreams,
+} from "../../../src/core/traffic/priority-levels.ts";
 import { hashOf } from "../../../src/core/traffic/rendezvous.ts";
 import { tableOfFirstVersion } from "../../formats/first-version.ts";
 import { compile, facts, sha256, topology } from "./tables.ts";
@@ -109,7 +113,7 @@ test("a region that is drained in part keeps its share of the requests, and gets
   const table = drained([drain("west", { percent: 75 })]);
   assert.equal(table.because, "west is drained; service orders: west keeps 25 % of its requests");
   const arranged = (regions: readonly string[]) =>
-    arrange(
+    rankUpstreams(
       (table.services.orders?.targets ?? [])
         .filter(({ region }) => regions.includes(region))
         .map((target) => ({
@@ -120,11 +124,11 @@ test("a region that is drained in part keeps its share of the requests, and gets
           isEjected: false,
           ramp: 1,
         })),
-      defaultArrangeRules,
+      defaultRankingRules,
     );
   const share = (regions: readonly string[]) => {
     const arrangement = arranged(regions);
-    const drawn = Array.from({ length: 100 }, (_, at) => draw(arrangement, () => (at + 0.5) / 100));
+    const drawn = Array.from({ length: 100 }, (_, at) => pickByWeight(arrangement, () => (at + 0.5) / 100));
     return drawn.filter((region) => region === "west").length;
   };
   assert.equal(share(["west", "central"]), 25);

@@ -17,7 +17,12 @@ import { canonicalJson, inCanonicalOrder } from "../../../src/core/traffic/canon
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import { decideHold } from "../../../src/core/traffic/hold.ts";
 import { admitByMode, holdForPrimary } from "../../../src/core/traffic/mode.ts";
-import { afterTry, isIdempotent, type RetryHint, type TryEnd } from "../../../src/core/traffic/retry.ts";
+import {
+  decideRetry,
+  isIdempotent,
+  type RetryHint,
+  type TryOutcome,
+} from "../../../src/core/traffic/retry.ts";
 import { isWithinRetryBudget } from "../../../src/core/traffic/retry-budget.ts";
 import { compileServiceFinder } from "../../../src/core/traffic/service.ts";
 import { compile } from "./tables.ts";
@@ -146,7 +151,7 @@ test("what may have been sent is repeated only when that is safe", () => {
   const keyed = { idempotent: true, replayable: true };
   const unkeyed = { idempotent: false, replayable: true };
   const streamed = { idempotent: true, replayable: false };
-  const said = (status: number, hint: RetryHint): TryEnd => ({ kind: "answered", status, hint });
+  const said = (status: number, hint: RetryHint): TryOutcome => ({ kind: "answered", status, hint });
   const rows = [
     [unkeyed, { kind: "not-sent" }, "repeat"],
     [streamed, { kind: "not-sent" }, "repeat"],
@@ -163,9 +168,9 @@ test("what may have been sent is repeated only when that is safe", () => {
     [keyed, said(502, "none"), "repeat"],
     [keyed, said(503, "none"), "answer"],
     [keyed, said(500, "retry-after"), "answer"],
-  ] as const satisfies readonly (readonly [typeof keyed, TryEnd, string])[];
+  ] as const satisfies readonly (readonly [typeof keyed, TryOutcome, string])[];
   for (const [request, end, expected] of rows)
-    assert.equal(afterTry(request, end).kind, expected, JSON.stringify([request, end]));
+    assert.equal(decideRetry(request, end).kind, expected, JSON.stringify([request, end]));
   assert.deepEqual(
     ["GET", "HEAD", "OPTIONS", "PUT", "DELETE", "POST", "PATCH"].map((method) => isIdempotent(method, false)),
     [true, true, true, true, true, false, false],

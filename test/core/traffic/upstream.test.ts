@@ -15,7 +15,7 @@ import { afterCheck, nextCheckIn, unchecked } from "../../../src/core/traffic/he
 import { afterLatency, costOf, unknownLatency } from "../../../src/core/traffic/latency.ts";
 import { updatePercentile } from "../../../src/core/traffic/percentile.ts";
 import { rampAt } from "../../../src/core/traffic/ramp.ts";
-import { RetryLedger } from "../../../src/core/traffic/retry-budget.ts";
+import { RetryCounter } from "../../../src/core/traffic/retry-budget.ts";
 import { defaultUpstreamRules, mergeRules } from "../../../src/core/traffic/upstream-rules.ts";
 
 function failTimes(breaker: Breaker, now: number): Breaker {
@@ -37,9 +37,9 @@ test("each ejection lasts longer than the last, also when a probe let it back in
   assert.equal(lasted.at(-1), breakerLimits.maxEjectionMs);
   const back = afterSuccess(breaker, now);
   const calm = failTimes(back, now + 29 * breakerLimits.maxEjectionMs);
-  assert.equal((calm.openUntil as number) - calm.turnedAt, 1500, "29 of 31 are forgotten");
+  assert.equal((calm.openUntil as number) - calm.stateChangedAt, 1500, "29 of 31 are forgotten");
   const calmer = failTimes(back, now + 400 * breakerLimits.maxEjectionMs);
-  assert.equal((calmer.openUntil as number) - calmer.turnedAt, 500);
+  assert.equal((calmer.openUntil as number) - calmer.stateChangedAt, 500);
 });
 
 test("a share of the upstreams is ejected at most, one always, those that failed first", () => {
@@ -70,7 +70,7 @@ test("what is sent again is a fifth of the requests at most, whatever happens wh
   );
   fc.assert(
     fc.property(fc.array(eventArb, { maxLength: 60 }), (events) => {
-      const ledger = new RetryLedger();
+      const ledger = new RetryCounter();
       let [now, requests, granted] = [1e6, 0, 0];
       for (const { kind, count } of events) {
         if (kind === "wait") now += count;
@@ -87,7 +87,7 @@ test("what is sent again is a fifth of the requests at most, whatever happens wh
 
 test("under load the floor of three a second adds nothing, and all that was under way may be repeated at once", () => {
   const budget = { ratio: 0.2, atLeast: 3 };
-  const ledger = new RetryLedger();
+  const ledger = new RetryCounter();
   let [requests, granted] = [0, 0];
   for (let now = 0; now < 60_000; now++) {
     ledger.request(now);
@@ -99,7 +99,7 @@ test("under load the floor of three a second adds nothing, and all that was unde
   }
   assert.ok(granted <= 0.2 * requests + 30, `${granted} of ${requests}`);
   assert.ok(granted > 0.19 * requests, `${granted} of ${requests}`);
-  const calm = new RetryLedger();
+  const calm = new RetryCounter();
   for (let now = 0; now < 30_000; now++) calm.request(now);
   let atOnce = 0;
   for (; calm.mayResend(budget, 30_000); atOnce++) calm.resent(30_000);
@@ -172,5 +172,5 @@ test("services that share an upstream get the strictest of what they ask", () =>
   ]);
   assert.deepEqual(merged.bulkhead, { connections: 10, pending: 5, requests: 3, countsStreaming: true });
   assert.equal(merged.slowStartMs, 1000);
-  assert.equal(merged.learnsLatency, true);
+  assert.equal(merged.tracksLatency, true);
 });

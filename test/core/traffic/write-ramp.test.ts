@@ -19,12 +19,12 @@ test("after a failure eight writes may be under way, to a new writer four", () =
 });
 
 /** Each took so long, one after the other; a try may take a second. */
-function afterAll(returning: WriteRamp, tooks: readonly number[], underWay = 8): WriteRamp {
+function afterAll(returning: WriteRamp, tooks: readonly number[], inFlight = 8): WriteRamp {
   let now = returning.since;
   let next = returning;
   for (const tookMs of tooks) {
     now += tookMs;
-    next = afterWriteSucceeded(next, { now, tookMs, timeoutMs: 1000, underWay });
+    next = afterWriteSucceeded(next, { now, tookMs, timeoutMs: 1000, inFlight });
   }
   return next;
 }
@@ -56,7 +56,7 @@ test("writes that wait for a good part of their time let in one more a round; th
 
 test("what is halved is halved once for all that were under way, not once for each of them", () => {
   const halved = afterAll(afterAll(afterPrimaryFailed(0), [20]), [600], 40);
-  const before = { now: halved.halvedAt + 10, tookMs: 600, timeoutMs: 1000, underWay: 39 };
+  const before = { now: halved.halvedAt + 10, tookMs: 600, timeoutMs: 1000, inFlight: 39 };
   assert.equal(afterWriteSucceeded(halved, before).limit, 20);
   assert.equal(afterPrimaryBusy(halved, before), halved);
 });
@@ -75,8 +75,8 @@ test("the first slow writes do not wait for one another, and time alone lets in 
 
 test("a writer that cannot keep up gets half of what was under way, from every region, and never fewer than eight", () => {
   const failed = afterPrimaryFailed(0);
-  const busy = (underWay: number) =>
-    afterPrimaryBusy(failed, { now: 1000, tookMs: 900, timeoutMs: 1000, underWay });
+  const busy = (inFlight: number) =>
+    afterPrimaryBusy(failed, { now: 1000, tookMs: 900, timeoutMs: 1000, inFlight });
   assert.equal(limitAt(busy(61), 1000), 30);
   assert.equal(limitAt(busy(3), 1000), 8);
   assert.equal(prefersPrimaryRegion(failed), true);

@@ -6,7 +6,7 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { writeDirect } from "../../../src/edge/clients/slab.ts";
+import { writeDirect } from "../../../src/edge/clients/shared-read-buffer.ts";
 import { flushSoon } from "../../../src/edge/clients/write-batch.ts";
 
 async function connectedPair(): Promise<readonly [Socket, Socket]> {

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { HttpProber } from "../../../src/adapters/http/prober.ts";
 import type { Endpoint } from "../../../src/core/model/topology.ts";
+import { shareWithCanaries } from "../../../src/core/traffic/canary.ts";
 import { targetOf } from "../../../src/core/traffic/endpoints/instances.ts";
-import { shareWithTrials } from "../../../src/core/traffic/trial.ts";
 import { DnsRecords } from "../../../src/host/instances/dns-records.ts";
 import { edgeConfig, folder, startHere, type TestEdge, until } from "../parts/edges.ts";
 import {
@@ -207,7 +207,7 @@ test("a canary keeps its share of a region whatever the numbers of instances", (
       target: { ...target("west", at, total / count), isTrial },
       isEjected: false,
     }));
-  const shared = shareWithTrials([...instances(4, 1), ...instances(2, 0.25, true)]);
+  const shared = shareWithCanaries([...instances(4, 1), ...instances(2, 0.25, true)]);
   assert.deepEqual(
     shared.map((each) => each.target.weight),
     [0.1875, 0.1875, 0.1875, 0.1875, 0.125, 0.125],

@@ -6,7 +6,7 @@ import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { Condition } from "../../../src/core/model/plan.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
-import type { VersionCounts } from "../../../src/core/model/traffic/plane.ts";
+import type { VersionCounts } from "../../../src/core/model/traffic/data-plane.ts";
 import { createMeasurements, isMeasuredIn } from "../../../src/features/plans/measurements.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 import { type Seen, seen } from "./decisions/seen.ts";

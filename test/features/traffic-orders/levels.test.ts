@@ -11,7 +11,7 @@ import { orderHistoryMax } from "../../../src/core/model/order.ts";
 import {
   degradationsOf,
   type LevelRecord,
-  orderedLevel,
+  requestedLevel,
 } from "../../../src/core/model/traffic/degradation.ts";
 import { orderLevel } from "../../../src/features/traffic-orders/levels.ts";
 import {
@@ -53,7 +53,7 @@ async function stands(store: Store): Promise<{ readonly record: LevelRecord; rea
 /** As the agent's machine tells it: what the store holds now. */
 async function look(orders: ReturnType<typeof watchOrders>, store: Store): Promise<number> {
   await orders.look({ "level/orders": await stands(store) });
-  return orderedLevel((await stands(store)).record);
+  return requestedLevel((await stands(store)).record);
 }
 
 test("an order says who, why and for how long; the next one ends it, and what was before is kept", async () => {
@@ -65,7 +65,7 @@ test("an order says who, why and for how long; the next one ends it, and what wa
   await order(1, "deputy");
   await order(0, "lead");
   const { record } = await stands(place.store);
-  assert.equal(orderedLevel(record), 0);
+  assert.equal(requestedLevel(record), 0);
   assert.deepEqual(
     degradationsOf(record).map(({ id, level, by, why, forMs, ended }) => [id, level, by, why, forMs, ended]),
     [
@@ -162,7 +162,7 @@ test("ORDER-1: an end that was decided on an old order does not end the one afte
   await orderLevel(place, "orders", { level: 1, forMs: 1000, by: "deputy", why: "" }, soon());
   place.clock.at = 1500;
   await orders.look({ "level/orders": old });
-  assert.equal(orderedLevel((await stands(place.store)).record), 1);
+  assert.equal(requestedLevel((await stands(place.store)).record), 1);
   // And the new one is counted from when it was seen.
   assert.equal(await look(orders, place.store), 1);
   place.clock.at = 2500;

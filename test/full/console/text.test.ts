@@ -11,7 +11,7 @@ import type { DrillRecord } from "../../../src/core/model/review/drill.ts";
 import type { RecentView } from "../../../src/core/model/review/recent.ts";
 import type { ReviewView } from "../../../src/core/model/review/review.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
-import type { RoutersView } from "../../../src/core/model/traffic/plane.ts";
+import type { RoutersView } from "../../../src/core/model/traffic/data-plane.ts";
 import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import { reviewMarkdown } from "../../../src/core/review/review.ts";
 import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";

@@ -56,7 +56,7 @@ async function load(
   return { statuses, tries };
 }
 
-/** Three a second, remembered for ten: what may be sent again beside a fifth of the requests, see `RetryLedger`. */
+/** Three a second, remembered for ten: what may be sent again beside a fifth of the requests, see `RetryCounter`. */
 const floor = 30;
 
 /** Both regions serve, and after a quarter of 4000 requests `west` gets the signal. Then: what came of them. */

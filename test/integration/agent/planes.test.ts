@@ -15,7 +15,7 @@ import type { AgentParts } from "../../../src/agent/parts.ts";
 import { createPlanes, type Plane, type Planes } from "../../../src/agent/planes.ts";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";
 import type { SignedTable } from "../../../src/core/model/routing.ts";
-import type { PlaneView } from "../../../src/core/model/traffic/plane.ts";
+import type { PlaneView } from "../../../src/core/model/traffic/data-plane.ts";
 import { accept } from "../../../src/core/traffic/accept.ts";
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import { sha256, verifyTable } from "../../../src/edge/table/signature.ts";

@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import { RuntimeSocket } from "../../../src/adapters/haproxy/runtime-socket.ts";
 import { AgentClient } from "../../../src/adapters/http/agent-client.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
-import type { PlaneView, RoutersView } from "../../../src/core/model/traffic/plane.ts";
+import type { PlaneView, RoutersView } from "../../../src/core/model/traffic/data-plane.ts";
 import { skip } from "../../adapters/haproxy/place.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast } from "../../cli/run.ts";

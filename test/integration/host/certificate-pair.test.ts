@@ -50,7 +50,7 @@ const now = Date.now();
 const whole = pairOf(Buffer.concat([own, middle, root]), key);
 
 test("a chain is shown in its order, whatever the order of the file, its encoding and what stands between", () => {
-  assert.deepEqual(whole.doubts(now), []);
+  assert.deepEqual(whole.warningsAt(now), []);
   assert.equal(whole.certificate.subjectAltName, "DNS:shop.example");
   const windows = Buffer.from(
     `\uFEFF${Buffer.concat([root, own, middle]).toString().replaceAll("\n", "\r\n")}`,
@@ -70,23 +70,23 @@ test("a chain is shown in its order, whatever the order of the file, its encodin
 });
 
 test("what clients will refuse is told: a missing link, a time, a name that is nowhere", () => {
-  const [alone, ...more] = pairOf(own, key).doubts(now);
+  const [alone, ...more] = pairOf(own, key).warningsAt(now);
   assert.deepEqual(more, []);
   assert.match(alone?.message ?? "", /certificate of "middle", which signed it, is not in the file/);
   assert.match(alone?.hint ?? "", /fullchain.pem/);
-  assert.deepEqual(pairOf(Buffer.concat([middle, own]), key).doubts(now), [], "a root is known or not");
+  assert.deepEqual(pairOf(Buffer.concat([middle, own]), key).warningsAt(now), [], "a root is known or not");
   assert.deepEqual(warningsWithoutKey(own, now), [alone]);
   const day = 86_400_000;
-  assert.match(whole.doubts(now + 10 * day)[0]?.message ?? "", /has expired, on /);
-  assert.match(whole.doubts(now - day)[0]?.message ?? "", /valid from .* on/);
-  assert.match(pairOf(root, read("root.key")).doubts(now)[0]?.message ?? "", /no host in subjectAltName/);
+  assert.match(whole.warningsAt(now + 10 * day)[0]?.message ?? "", /has expired, on /);
+  assert.match(whole.warningsAt(now - day)[0]?.message ?? "", /valid from .* on/);
+  assert.match(pairOf(root, read("root.key")).warningsAt(now)[0]?.message ?? "", /no host in subjectAltName/);
 });
 
 test("an intermediate certificate that ends before the one that it signed is named", () => {
   signed("renewed.example", "middle", "subjectAltName=DNS:renewed.example", 90);
   const renewed = pairOf(Buffer.concat([read("renewed.example.crt"), middle]), read("renewed.example.key"));
-  assert.deepEqual(renewed.doubts(Date.now()), []);
-  const [expired, ...more] = renewed.doubts(now + 20 * 86_400_000);
+  assert.deepEqual(renewed.warningsAt(Date.now()), []);
+  const [expired, ...more] = renewed.warningsAt(now + 20 * 86_400_000);
   assert.deepEqual(more, []);
   assert.match(expired?.message ?? "", /certificate of "middle" in the same file has expired, on /);
 });

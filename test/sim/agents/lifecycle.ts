@@ -3,13 +3,13 @@
  * After each burst, protection must return without an operator, even while a maintenance is open or a declared host has not joined.
  */
 import type { UpgradeRecord } from "../../../src/core/model/database/major-upgrade.ts";
-import { everyAgentReads } from "../../../src/core/model/formats.ts";
-import { scopesInMaintenance } from "../../../src/core/model/needed.ts";
+import { allAgentsSupport } from "../../../src/core/model/formats.ts";
 import { Random } from "../../../src/core/model/primitives/random.ts";
 import { type RequestRecord, recordKeys } from "../../../src/core/model/record.ts";
 import type { RolloutRecord } from "../../../src/core/model/rollout.ts";
 import type { Run } from "../../../src/core/model/run.ts";
 import type { SecretsRecord } from "../../../src/core/model/secrets.ts";
+import { scopesInMaintenance } from "../../../src/core/model/shutdown-blockers.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { type FaultKind, fault } from "../../../src/sim/fault.ts";
 import { FaultInjector } from "../../../src/sim/fault-injector.ts";
@@ -138,7 +138,7 @@ export function lifecycle(stage: Stage, seed: number, completed: Set<string>): S
     },
     missing() {
       const isInstalled = stage.agents.every(
-        ({ state }) => state?.featureLevel && everyAgentReads(state, "encrypted"),
+        ({ state }) => state?.featureLevel && allAgentsSupport(state, "encrypted"),
       );
       if (burst === 0 && !isInstalled) return "the installation is not complete";
       // Checks that the archive's record is never ahead of its bucket.

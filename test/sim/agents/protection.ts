@@ -1,7 +1,7 @@
 /** What must hold during and between operations. The simulator's own oracle checks the acknowledged writes. */
 
 import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
-import { everyAgentReads, isTlsRequired } from "../../../src/core/model/formats.ts";
+import { allAgentsSupport, isTlsRequired } from "../../../src/core/model/formats.ts";
 import { type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts";
 import { type Micros, seconds } from "../../../src/sim/kernel.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
@@ -21,7 +21,7 @@ export function watchProtection(stage: Stage): (calmFrom: Micros) => readonly st
     for (const { state, region } of stage.agents) {
       if (state && !isTlsRequired(state, true)) stage.violate("FORMAT-4", `${region} accepts plain text`);
       for (const format of ["archives", "wal-copies", "drains", "encrypted"] as const)
-        if (state?.storeLoaded && !everyAgentReads(state, format))
+        if (state?.storeLoaded && !allAgentsSupport(state, format))
           stage.violate("FORMAT-4", `${region} has disabled ${format}`);
     }
     const lapsed: string[] = [];

@@ -1,7 +1,7 @@
 /** The port `Router` on the simulator's edge. */
 import { ownVersionInfo } from "../../../src/core/model/formats.ts";
 import type { SignedTable } from "../../../src/core/model/routing.ts";
-import { capabilityNames } from "../../../src/core/model/traffic/plane.ts";
+import { capabilityNames } from "../../../src/core/model/traffic/data-plane.ts";
 import type { Router } from "../../../src/ports/router.ts";
 import type { Edge } from "../../../src/sim/edge.ts";
 

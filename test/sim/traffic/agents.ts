@@ -1,5 +1,5 @@
 /** The agents of one simulated service: the production decisions, with a control store that never fails. */
-import { type DrainRecord, isActiveOrder } from "../../../src/core/model/traffic/drain.ts";
+import { type DrainRecord, isActiveDrain } from "../../../src/core/model/traffic/drain.ts";
 import {
   type AutomaticDrain,
   rulesOf,
@@ -136,7 +136,7 @@ export class SimulatedAgents {
     log.push(`${now / 1000} s: ${name} ${next.percent} %: ${next.why}`);
     this.orders++;
     const others = this.#shifts.filter((one) => one.region !== region);
-    this.#shifts = isActiveOrder(order) ? [...others, { region, ...order }] : others;
+    this.#shifts = isActiveDrain(order) ? [...others, { region, ...order }] : others;
     this.#scene.percents[regionNames.indexOf(region)] = next.percent;
     for (const edge of this.#edges) edge.rearrange();
   }

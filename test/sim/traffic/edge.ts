@@ -3,7 +3,12 @@ import type { Random } from "../../../src/core/model/primitives/random.ts";
 import { rulesOf } from "../../../src/core/model/traffic/traffic-failover.ts";
 import { Outliers } from "../../../src/core/traffic/failover/outliers.ts";
 import { TrafficSampler } from "../../../src/core/traffic/failover/sampler.ts";
-import { type Arrangement, arrange, defaultArrangeRules, draw } from "../../../src/core/traffic/levels.ts";
+import {
+  defaultRankingRules,
+  pickByWeight,
+  rankUpstreams,
+  type UpstreamRanking,
+} from "../../../src/core/traffic/priority-levels.ts";
 import { fullShare } from "../../../src/core/traffic/worker-share.ts";
 import { failureAt, type Instance, type SimulatedService, type World } from "./world.ts";
 
@@ -38,8 +43,8 @@ export class SimulatedEdge {
   readonly #outliers: Outliers<number>;
   readonly #ejected = new Set<number>();
   readonly #chance: () => number;
-  #arrangement!: Arrangement<number>;
-  #elsewhere!: Arrangement<number>;
+  #arrangement!: UpstreamRanking<number>;
+  #elsewhere!: UpstreamRanking<number>;
   #otherShares: Float64Array = new Float64Array();
   #diverted = 0;
 
@@ -84,8 +89,8 @@ export class SimulatedEdge {
         const isEjected = this.#ejected.has(who) || (isFaulty && this.#instance(who).isDead);
         return { upstream: who, target, state: "active" as const, hash: who, isEjected, ramp: 1 };
       });
-    this.#arrangement = arrange(regions.flatMap(candidatesIn), defaultArrangeRules);
-    this.#elsewhere = arrange(regions.slice(1).flatMap(candidatesIn), defaultArrangeRules);
+    this.#arrangement = rankUpstreams(regions.flatMap(candidatesIn), defaultRankingRules);
+    this.#elsewhere = rankUpstreams(regions.slice(1).flatMap(candidatesIn), defaultRankingRules);
     this.#scene.isRerouted = true;
     this.shares.set(sharesOf(this.#arrangement, this.shares.length));
     this.#otherShares = sharesOf(this.#elsewhere, this.shares.length);
@@ -103,16 +108,16 @@ export class SimulatedEdge {
   send(now: number): boolean {
     const { service, random, world, isFaulty } = this.#scene;
     const origin = { route: random.below(service.routes), client: random.below(service.clients) };
-    const drawn = draw(this.#arrangement, this.#chance) as number;
+    const drawn = pickByWeight(this.#arrangement, this.#chance) as number;
     const region = this.#regionOf(drawn);
-    const isByChance = 1 < this.#arrangement.levels.length;
-    const isSampled = isByChance || this.sampler.isSuspicious(now);
-    const other = isSampled && !isByChance ? draw(this.#elsewhere, this.#chance) : null;
+    const isRandomized = 1 < this.#arrangement.levels.length;
+    const isSampled = isRandomized || this.sampler.isSuspicious(now);
+    const other = isSampled && !isRandomized ? pickByWeight(this.#elsewhere, this.#chance) : null;
     const alternative = other === null ? null : this.#regionOf(other);
-    const sample = isSampled ? this.sampler.place(origin, { region, alternative, isByChance }, now) : null;
+    const sample = isSampled ? this.sampler.place(origin, { region, alternative, isRandomized }, now) : null;
     const who = other !== null && sample?.region === alternative ? other : drawn;
     const before = this.#diverted;
-    this.#diverted = isByChance
+    this.#diverted = isRandomized
       ? 0
       : this.#diverted + (Number(who !== drawn) - this.#diverted) / Math.max(smoothing, this.rate);
     if (this.#diverted < 1e-4) this.#diverted = 0;
@@ -154,7 +159,7 @@ export class SimulatedEdge {
   }
 }
 
-function sharesOf({ levels }: Arrangement<number>, length: number): Float64Array {
+function sharesOf({ levels }: UpstreamRanking<number>, length: number): Float64Array {
   const shares = new Float64Array(length);
   for (const [at, { upTo, upstreams }] of levels.entries())
     for (const one of upstreams) shares[one] = (upTo - (levels[at - 1]?.upTo ?? 0)) / upstreams.length;

@@ -21,7 +21,7 @@ import { endOfRecords } from "../replication/complete-records.ts";
 import { ReplicationConnection } from "../replication/replication.ts";
 import { readStandbyStatus } from "../server/checks/standby-status.ts";
 import type { Server } from "../server/server.ts";
-import type { Prepared } from "../server/session.ts";
+import type { PreparedQuery } from "../server/session.ts";
 import {
   blockAllCommitsNames,
   conninfoText,
@@ -53,7 +53,7 @@ interface Row {
 }
 
 /** `latest_end_lsn` is the end of the old primary's WAL as it said last, with each message. */
-const look: Prepared = {
+const look: PreparedQuery = {
   name: "copy-of-old",
   text: `select r.status, r.latest_end_lsn::text as sent, pg_last_wal_replay_lsn()::text as replayed
          from (select 1) as one left join pg_stat_wal_receiver as r on true`,

@@ -4,7 +4,7 @@
  * restore did not need is checked from listings, and a sample of it is read.
  */
 import { rm, statfs } from "node:fs/promises";
-import type { Damage } from "../../../core/model/database/backup.ts";
+import type { BackupDamage } from "../../../core/model/database/backup.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
@@ -33,7 +33,7 @@ export interface RestoreTestRequest {
 }
 
 export interface RestoreTestResult {
-  readonly damages: readonly Damage[];
+  readonly damages: readonly BackupDamage[];
   readonly bytes: number;
   readonly walBytes: number;
   readonly copyMs: SpanMs;
@@ -84,7 +84,7 @@ async function checkMarks(
   server: ScratchServer,
   { before, after }: RestoreTestRequest["xids"],
   signal: AbortSignal,
-): Promise<readonly Damage[]> {
+): Promise<readonly BackupDamage[]> {
   const isThere = async (xid: string) => {
     try {
       const [row] = await server.ask<"status">(
@@ -100,7 +100,7 @@ async function checkMarks(
       throw error;
     }
   };
-  const found: Damage[] = [];
+  const found: BackupDamage[] = [];
   if (!(await isThere(before)))
     found.push({
       file: "",

@@ -33,7 +33,7 @@ import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { blockAllCommitsNames } from "../server/settings/settings.ts";
 import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
-import { isMountPoint, setAside } from "../server/storage/data-directory.ts";
+import { isMountPoint, moveToRetainedDirectory } from "../server/storage/data-directory.ts";
 import {
   findLinkedWal,
   retainedDirectoryIn,
@@ -284,7 +284,7 @@ export async function activateStagedRestore(
   }
   if (phase === "aside") {
     await makePrivateDirectory(retainedDirectoryIn(stateDir), account);
-    const kept = await setAside(dataDir, found.kept, account);
+    const kept = await moveToRetainedDirectory(dataDir, found.kept, account);
     const isUndone = !found.data.startsWith(folderOf(conf.member));
     await writeDurable(
       join(kept, beforeRestoreMarker),
@@ -322,7 +322,7 @@ export async function returnRetainedData(member: Member, account: OsUser): Promi
   const { data, request } = found;
   const isWalThere = (await findLinkedWal(member.dataDir)) !== null && existsSync(join(data, "pg_wal"));
   // A linked WAL is the first to move.
-  if (!isWalThere) await setAside(member.dataDir, data, account);
+  if (!isWalThere) await moveToRetainedDirectory(member.dataDir, data, account);
   await writeDurable(join(data, beforeRestoreMarker), `${JSON.stringify({ request })}\n`, account);
   await rm(markOf(stateDir), { force: true });
 }

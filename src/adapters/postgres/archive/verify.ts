@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import { historyFileName, plainName, recordName } from "../../../core/archive/layout.ts";
-import type { Damage } from "../../../core/model/database/backup.ts";
+import type { BackupDamage } from "../../../core/model/database/backup.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
@@ -26,9 +26,9 @@ export interface Verified {
   readonly bytes: number;
   /** Downloaded and found intact. */
   readonly segments: number;
-  readonly damages: readonly Damage[];
+  readonly damages: readonly BackupDamage[];
   /** Objects that no listed key opens. They may be intact. */
-  readonly keyless: readonly Damage[];
+  readonly keyless: readonly BackupDamage[];
 }
 
 /** Limits the downloads. That every object exists is still checked, from listings. */
@@ -53,8 +53,8 @@ export async function verifyArchive(
   since: WallMs = 0,
   sample?: Sample,
 ): Promise<Verified> {
-  const damages: Damage[] = [];
-  const keyless: Damage[] = [];
+  const damages: BackupDamage[] = [];
+  const keyless: BackupDamage[] = [];
   const check = async (file: string, look: () => Promise<void>) => {
     try {
       await look();

@@ -1,5 +1,5 @@
 /** Verifies a restored server, whether it came from a backup directory or from an archive. */
-import type { Damage } from "../../../core/model/database/backup.ts";
+import type { BackupDamage } from "../../../core/model/database/backup.ts";
 import { quoteIdentifier } from "../server/quote.ts";
 import { checkPages } from "./page-checksum.ts";
 import { createReader, readerRole } from "./reader.ts";
@@ -24,12 +24,12 @@ interface Read {
   readonly tables: number;
   readonly rows: number;
   readonly rowsOf: Readonly<Record<string, number>>;
-  readonly damages: readonly Damage[];
+  readonly damages: readonly BackupDamage[];
 }
 
 /** Reads every row of all user tables in all databases. */
 async function readTables(server: ScratchServer, signal: AbortSignal): Promise<Read> {
-  const damages: Damage[] = [];
+  const damages: BackupDamage[] = [];
   /** Returns no rows if the query fails, and records that as a damage. */
   const ask = async <Column extends string>(
     what: string,
@@ -90,7 +90,7 @@ const createIndexCheck = `set session_replication_role = replica;
 const indexesPerSession = 50;
 
 /** Only where PostgreSQL's packages brought `amcheck` along. */
-async function checkIndexes(server: ScratchServer, signal: AbortSignal): Promise<readonly Damage[]> {
+async function checkIndexes(server: ScratchServer, signal: AbortSignal): Promise<readonly BackupDamage[]> {
   const ask = (database: string, text: string) =>
     server.ask<"name">(database, text, statementTimeoutMs, signal);
   const [installed] = await ask(
@@ -98,7 +98,7 @@ async function checkIndexes(server: ScratchServer, signal: AbortSignal): Promise
     "select name from pg_available_extensions where name = 'amcheck'",
   );
   if (!installed) return [];
-  const found: Damage[] = [];
+  const found: BackupDamage[] = [];
   for (const { datname: database } of await server.ask<"datname">(
     "postgres",
     databasesQuery,

@@ -2,7 +2,7 @@
 import { statfsSync } from "node:fs";
 import { chown, lstat, mkdir, open, readdir } from "node:fs/promises";
 import { join } from "node:path";
-import type { ChecksumAlgorithm, Damage, ListedFile } from "../../../core/model/database/backup.ts";
+import type { BackupDamage, ChecksumAlgorithm, ListedFile } from "../../../core/model/database/backup.ts";
 import { describeSize } from "../../../core/model/primitives/describe.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
@@ -49,10 +49,10 @@ export async function copyChecked(request: {
   readonly account: OsUser;
   readonly onProgress: (doneBytes: number) => void;
   readonly signal: AbortSignal;
-}): Promise<{ readonly bytes: number; readonly damages: readonly Damage[] }> {
+}): Promise<{ readonly bytes: number; readonly damages: readonly BackupDamage[] }> {
   const { from, to, account, signal } = request;
   const missing = new Map(request.listed.map((file) => [file.path, file]));
-  const damages: Damage[] = [];
+  const damages: BackupDamage[] = [];
   const damaged = (file: string, because: string) => {
     if (damages.length < damagesMax) damages.push({ file, because });
   };

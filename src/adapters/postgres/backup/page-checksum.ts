@@ -1,7 +1,7 @@
 /** Computes PostgreSQL's data checksums of pages (checksum_impl.h), in files that no server has open. */
 import { open, readdir } from "node:fs/promises";
 import { join } from "node:path";
-import type { Damage } from "../../../core/model/database/backup.ts";
+import type { BackupDamage } from "../../../core/model/database/backup.ts";
 import { listDirectory } from "../server/storage/managed-files.ts";
 
 const pageBytes = 8192;
@@ -43,9 +43,9 @@ export function pageChecksum(page: Buffer, block: number): number {
 export async function checkPages(
   dataDir: string,
   signal: AbortSignal,
-): Promise<{ readonly pages: number; readonly damages: readonly Damage[] }> {
+): Promise<{ readonly pages: number; readonly damages: readonly BackupDamage[] }> {
   let pages = 0;
-  const damages: Damage[] = [];
+  const damages: BackupDamage[] = [];
   for (const file of await relationFiles(dataDir)) {
     const segment = Number(/\.(\d+)$/.exec(file)?.[1] ?? 0);
     const handle = await open(join(dataDir, file), "r");

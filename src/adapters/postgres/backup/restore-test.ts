@@ -8,7 +8,12 @@
  */
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { BackupRecord, BackupTest, Damage, StoredBackup } from "../../../core/model/database/backup.ts";
+import type {
+  BackupDamage,
+  BackupRecord,
+  BackupTest,
+  StoredBackup,
+} from "../../../core/model/database/backup.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import { listCommits } from "../changes/divergence.ts";
 import { DatabaseError } from "../database-error.ts";
@@ -164,7 +169,7 @@ async function restore(parts: Parts, signal: AbortSignal): Promise<Findings> {
   };
 }
 
-function below({ file, because }: Damage): Damage {
+function below({ file, because }: BackupDamage): BackupDamage {
   return { file: file && `${dataDirectory}/${file}`, because };
 }
 

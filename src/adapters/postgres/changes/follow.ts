@@ -170,8 +170,15 @@ async function attach(
 
 /** A member that has followed an epoch refuses all older ones, even after the control store is restored from an old backup. */
 function standbyStateFor(file: MemberFile, { epoch }: Upstream) {
-  const floor = Math.max(file.state.floor, epoch);
-  return { role: "standby", epoch, floor, sealedBasis: 0, sealedPosition: 0, ownEnd: 0 } as const;
+  const highestEpoch = Math.max(file.state.floor, epoch);
+  return {
+    role: "standby",
+    epoch,
+    floor: highestEpoch,
+    sealedBasis: 0,
+    sealedPosition: 0,
+    ownEnd: 0,
+  } as const;
 }
 
 /** Starts a data directory that needs the upstream's WAL to become consistent: a new base backup, or the result of pg_rewind. */

@@ -10,7 +10,7 @@ import { openUpstream } from "../replication/open-upstream.ts";
 import { RecoveryStuck } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
 import { indicatesCorruption } from "../server/storage/corruption.ts";
-import { setAside } from "../server/storage/data-directory.ts";
+import { moveToRetainedDirectory } from "../server/storage/data-directory.ts";
 import { retainedDirectoryIn } from "../server/storage/directory-checks.ts";
 import { isIoError } from "../server/storage/disk-health.ts";
 import { makePrivateDirectory } from "../server/storage/durable-file.ts";
@@ -282,14 +282,18 @@ async function seed(
     const { archive, backoff } = deps;
     // A base backup that includes its WAL fails at the very end if the source has removed some of it.
     const withoutWal = !archive.isOutdated && (await deps.missingWal.isAvailable(upstream, signal));
-    const isSeededFromNeighbour = await seedFromNeighbour(deps, { ...request, systemId, withoutWal }, signal);
+    const isSeededFromStandby = await seedFromNearbyStandby(
+      deps,
+      { ...request, systemId, withoutWal },
+      signal,
+    );
     // Damaged pages may be in the archive too.
-    const mayUseArchive = !isSeededFromNeighbour && !request.replace && !archive.isOutdated;
+    const mayUseArchive = !isSeededFromStandby && !request.replace && !archive.isOutdated;
     const archived = mayUseArchive ? await archive.find(source, backoff.hasFailed, signal) : null;
     if (archived) {
       archive.isOutdated = true;
       await seedMember(server, file, { ...request, systemId, archived }, signal);
-    } else if (!isSeededFromNeighbour)
+    } else if (!isSeededFromStandby)
       await backoff.run(upstream, signal, () =>
         seedMember(server, file, { ...request, systemId, withoutWal }, signal),
       );
@@ -300,7 +304,7 @@ async function seed(
       startFollowing(server, file, upstream, target, signal),
     );
     archive.isOutdated = false;
-    backoff.hasTriedNeighbour = false;
+    backoff.hasTriedNearbyStandby = false;
   } finally {
     slotConnection.close();
   }
@@ -308,14 +312,14 @@ async function seed(
 }
 
 /** Seeds from a nearby standby, once. If that fails, or the member then cannot follow the upstream, the retry uses another source. */
-async function seedFromNeighbour(
+async function seedFromNearbyStandby(
   { server, file, backoff }: RejoinDeps,
   request: RejoinRequest & { readonly systemId: string; readonly withoutWal: boolean },
   signal: AbortSignal,
 ): Promise<boolean> {
   const { neighbour } = request;
-  if (!neighbour || backoff.hasTriedNeighbour) return false;
-  backoff.hasTriedNeighbour = true;
+  if (!neighbour || backoff.hasTriedNearbyStandby) return false;
+  backoff.hasTriedNearbyStandby = true;
   try {
     await seedMember(server, file, { ...request, upstream: neighbour }, signal);
     return true;
@@ -338,6 +342,6 @@ async function moveDataAside(deps: RejoinDeps, epoch: Epoch): Promise<Divergence
   const { server, file } = deps;
   const directory = await divergedDirectory(deps, epoch);
   await file.update({ unfinished: "seed" });
-  const keptIn = await setAside(server.dataDir, directory, server.context.account);
-  return { forkedAt: 0, endedAt: 0, keptIn, transactions: [] };
+  const retainedDirectory = await moveToRetainedDirectory(server.dataDir, directory, server.context.account);
+  return { forkedAt: 0, endedAt: 0, keptIn: retainedDirectory, transactions: [] };
 }

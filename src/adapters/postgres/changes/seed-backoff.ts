@@ -17,7 +17,7 @@ const pauseMaxMs: SpanMs = 600_000;
 
 export class SeedBackoff {
   /** Whether a nearby standby has been tried as the source since the last successful seed. */
-  hasTriedNeighbour = false;
+  hasTriedNearbyStandby = false;
   readonly #now: () => InstantMs;
   #source = "";
   #failures = 0;

@@ -15,7 +15,7 @@ import { readRecords } from "../replication/wal-reader.ts";
 import { positionOfStandby } from "../server/checks/standby-status.ts";
 import { readControlFile } from "../server/hot-standby-limits.ts";
 import type { MonitoringQuery, Server } from "../server/server.ts";
-import type { Prepared } from "../server/session.ts";
+import type { PreparedQuery } from "../server/session.ts";
 import { archiveSlot } from "../server/settings/slot-settings.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
@@ -73,7 +73,7 @@ interface QuiescenceRow {
  * Checks whether all WAL is flushed on every standby. Only a normal shutdown delivers the last segment to an archive, and the
  * last change to a subscriber.
  */
-const quiescenceQuery: Prepared = {
+const quiescenceQuery: PreparedQuery = {
   name: "rest",
   text: `
   select ('x' || substr(pg_walfile_name(wal.inserted), 1, 8))::bit(32)::int as timeline,
@@ -88,7 +88,10 @@ const quiescenceQuery: Prepared = {
  * An empty commit that flushes WAL. Records of read-only or aborted transactions (hint bits, abort records) are otherwise flushed
  * within 0.2 s, and are not sent before.
  */
-const flush: Prepared = { name: "flush", text: "select pg_logical_emit_message(true, 'holdfast', 'end')" };
+const flush: PreparedQuery = {
+  name: "flush",
+  text: "select pg_logical_emit_message(true, 'holdfast', 'end')",
+};
 
 /**
  * How long to wait for WAL to stop growing. The farthest standby has the last record within a round trip. A process that

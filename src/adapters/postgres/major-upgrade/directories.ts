@@ -16,7 +16,7 @@ import { treePathsOf } from "../server/process/postmaster.ts";
 import { killTree } from "../server/process/process-tree.ts";
 import { dropSharedMemory } from "../server/process/shared-memory.ts";
 import type { Server } from "../server/server.ts";
-import { setAside } from "../server/storage/data-directory.ts";
+import { moveToRetainedDirectory } from "../server/storage/data-directory.ts";
 import { retainedDirectoryName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
 import {
   makePrivateDirectory,
@@ -100,7 +100,9 @@ export async function finishSwitch(dataDir: string, file: MemberFile): Promise<v
   if (file.state.incarnation === from && existsSync(source)) {
     await file.update({ unfinished: "seed" });
     if (!journal.isAside) {
-      await syncDirectory(await setAside(dataDir, retainedDataOf(dataDir, from), file.account));
+      await syncDirectory(
+        await moveToRetainedDirectory(dataDir, retainedDataOf(dataDir, from), file.account),
+      );
       await writeDurable(journalOf(file), JSON.stringify({ ...journal, isAside: true }), file.account);
     }
     await moveIntoDataDir(source, dataDir);

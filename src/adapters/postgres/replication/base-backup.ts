@@ -104,7 +104,7 @@ export async function streamBaseBackup(
   }, stallTimeoutMs);
   let totalBytes = 0;
   const boundaries: Lsn[] = [];
-  let isBegun = false;
+  let hasStarted = false;
   try {
     const options = [
       "LABEL 'holdfast'",
@@ -126,8 +126,8 @@ export async function streamBaseBackup(
         isWriting = true;
         // PostgreSQL 15 and later: n = new archive, m = manifest, d = data, p = progress.
         const kind = String.fromCharCode(message[0] as number);
-        if (kind === "n" && !isBegun) onBegin?.(boundaries[0] ?? 0);
-        isBegun = true;
+        if (kind === "n" && !hasStarted) onBegin?.(boundaries[0] ?? 0);
+        hasStarted = true;
         if (kind === "n") await sink.beginArchive(message.toString("utf8", 1, message.indexOf(0, 1)));
         if (kind === "m") await sink.beginManifest();
         if (kind === "d") await sink.write(message.subarray(1));

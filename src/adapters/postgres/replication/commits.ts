@@ -2,7 +2,7 @@
 
 import { isAsleep } from "../server/process/process-tree.ts";
 import type { Server } from "../server/server.ts";
-import type { Prepared, Session } from "../server/session.ts";
+import type { PreparedQuery, Session } from "../server/session.ts";
 import { blockAllCommitsNames, standbyName, syncStandbyNamesFor } from "../server/settings/settings.ts";
 import type { MemberFile, Quorum } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
@@ -19,18 +19,18 @@ const confirmTimeoutMs = 300;
 /** How long a reload may take before an ALTER SYSTEM override is suspected. A reload normally takes under 25 ms. */
 const reloadTimeoutMs = 100;
 
-const syncStandbysQuery: Prepared = {
+const syncStandbysQuery: PreparedQuery = {
   name: "who-counts",
   text: `select current_setting('synchronous_standby_names') as names, r.application_name as name, r.sync_priority as priority
            from (select 1) as one left join pg_stat_replication r on r.state in ('catchup', 'streaming')`,
 };
 
-const syncRepWaitQuery: Prepared = {
+const syncRepWaitQuery: PreparedQuery = {
   name: "whether-it-waits",
   text: "select wait_event = 'SyncRep' as waits from pg_stat_activity where pid = $1",
 };
 
-const clientActivityQuery: Prepared = {
+const clientActivityQuery: PreparedQuery = {
   name: "what-clients-do",
   text: `select pid, wait_event is not distinct from 'ClientRead' and state like 'idle%' as idle,
                 wait_event is not distinct from 'SyncRep' as waits

@@ -58,7 +58,7 @@ export class LogicalSlotSync {
   reset(): void {
     this.#safeCatalogXmins.clear();
     this.missing = [];
-    this.#server.slotCopies = new Set();
+    this.#server.synchronizedSlots = new Set();
   }
 
   /** Advances each local slot towards the primary's. Resolves with the names of the complete ones. */
@@ -107,7 +107,7 @@ export class LogicalSlotSync {
       if (parseLsn(localSlot.confirmed) < targetLsn) await this.#advance(localSlot, targetLsn);
     }
     this.missing = missing;
-    this.#server.slotCopies = new Set(complete);
+    this.#server.synchronizedSlots = new Set(complete);
     return complete;
   }
 
@@ -210,7 +210,7 @@ export async function finalizeSyncedSlots(server: Server, isFailover: boolean): 
   );
   if (names.length === 0) return;
   const published = (await readPublishedSlots(server))?.slots ?? [];
-  const complete = names.filter((name) => server.slotCopies.has(name));
+  const complete = names.filter((name) => server.synchronizedSlots.has(name));
   for (const name of names.filter((each) => published.includes(each) && !complete.includes(each))) {
     await server.query(
       `select pg_terminate_backend(active_pid, 1000) from pg_replication_slots where slot_name = $1 and active`,

@@ -12,7 +12,7 @@ import { findLowSettings, type HotStandbyLimits, readPrimaryLimits } from "../se
 import { signalReload, treePathsOf } from "../server/process/postmaster.ts";
 import { killCommandOf } from "../server/process/process-tree.ts";
 import type { Server } from "../server/server.ts";
-import type { Prepared } from "../server/session.ts";
+import type { PreparedQuery } from "../server/session.ts";
 import { configuredLimitsOf, userSettingsOf } from "../server/settings/settings.ts";
 
 interface BlockingSession {
@@ -43,7 +43,7 @@ interface BlockerRow {
  * for this process. For a snapshot conflict, PostgreSQL names none, so the oldest snapshot is terminated first. For a buffer
  * pin, it is the session that is reading.
  */
-const replayBlockersQuery: Prepared = {
+const replayBlockersQuery: PreparedQuery = {
   name: "replay-hold",
   text: `
   select pg_is_in_recovery() as standby, s.pid as startup, s.wait_event as waits,
@@ -97,8 +97,8 @@ function describeBlocker(row: BlockerRow): string {
 
 function describeSession({ pid, user, name, client, since, query }: BlockingSession): string {
   const from = [name, client && `from ${client}`].filter(Boolean).join(" ");
-  const begun = since === null ? "" : `, in a transaction since ${since}`;
-  return `pid ${pid}, user ${user}${from && ` (${from})`}${begun}: ${redactLiterals(query)}`;
+  const transactionText = since === null ? "" : `, in a transaction since ${since}`;
+  return `pid ${pid}, user ${user}${from && ` (${from})`}${transactionText}: ${redactLiterals(query)}`;
 }
 
 /** The query without its values, which do not belong in a log. The statement is enough to recognise it. */

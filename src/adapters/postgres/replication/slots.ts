@@ -20,7 +20,7 @@ import type { InstantMs } from "../../../core/model/time.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { BackgroundTask } from "../background-task.ts";
 import type { Server } from "../server/server.ts";
-import type { Prepared } from "../server/session.ts";
+import type { PreparedQuery } from "../server/session.ts";
 import { archiveSlot, databaseIn, slotOf } from "../server/settings/slot-settings.ts";
 import type { MemberFileState } from "../server/storage/member-file.ts";
 import { inactiveSlotDiagnostic } from "./inactive-slots.ts";
@@ -52,7 +52,7 @@ interface SlotsRow {
   readonly slots: readonly Slot[] | null;
 }
 
-const slotsQuery: Prepared = {
+const slotsQuery: PreparedQuery = {
   name: "slots",
   text: `
   select current_setting('server_version_num')::int as version, pg_is_in_recovery() as standby,

@@ -25,9 +25,9 @@ export function readSegment(
     const buffer = Buffer.alloc(Math.min(length, segmentBytes - offset));
     let done = 0;
     while (done < buffer.length) {
-      const got = readSync(file, buffer, done, buffer.length - done, offset + done);
-      if (got === 0) break;
-      done += got;
+      const bytesRead = readSync(file, buffer, done, buffer.length - done, offset + done);
+      if (bytesRead === 0) break;
+      done += bytesRead;
     }
     return buffer.subarray(0, done);
   } finally {

@@ -121,8 +121,8 @@ function readRecord(source: WalSource, start: Lsn): WalRecord | null {
       if (readBytes === 0) start = at;
     } else if (inPage < header.bytes) return null;
     const available = page + pageBytes - at;
-    const want = total === 0 ? available : Math.min(available, total - readBytes);
-    const bytes = source.read(at, want);
+    const bytesToRead = total === 0 ? available : Math.min(available, total - readBytes);
+    const bytes = source.read(at, bytesToRead);
     if (bytes.length === 0) return null;
     if (total === 0) {
       // Records begin at multiples of 8, so the length is never split.
@@ -135,7 +135,7 @@ function readRecord(source: WalSource, start: Lsn): WalRecord | null {
     readBytes += part.length;
     at += part.length;
     if (readBytes === total) break;
-    if (bytes.length < want) return null;
+    if (bytes.length < bytesToRead) return null;
   }
   const bytes = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts);
   if (!isIntact(bytes)) return null;

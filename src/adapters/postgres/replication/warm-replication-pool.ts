@@ -66,8 +66,8 @@ export class WarmReplicationPool {
           tls: this.#server.files.replicationTls,
         };
         const connection = await WarmReplication.open(target, name, signal);
-        const isFar = roundTripMinMs <= (await connection.roundTrip());
-        if (isFar && !signal.aborted) {
+        const hasHighLatency = roundTripMinMs <= (await connection.roundTrip());
+        if (hasHighLatency && !signal.aborted) {
           this.#ready.set(member.name, connection);
           waitMs = retryMs;
           await connection.closed();

@@ -15,7 +15,7 @@ import { type MemberLogins, secondLoginOf } from "../../../core/model/secrets.ts
 import type { RoleKeys } from "../../../core/model/session.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
-import type { Prepared } from "./session.ts";
+import type { PreparedQuery } from "./session.ts";
 import type { Secrets } from "./settings/server-files.ts";
 import { secondLogin } from "./settings/settings.ts";
 
@@ -27,7 +27,7 @@ export function isRefusedLogin(error: unknown): boolean {
   return code === "28P01" || code === "28000";
 }
 
-const verifiersQuery: Prepared = {
+const verifiersQuery: PreparedQuery = {
   name: "passwords",
   text: "select rolname as role, rolpassword as verifier from pg_authid where rolcanlogin and rolpassword is not null",
 };
@@ -158,7 +158,7 @@ export function mirrorRoleSql(first: string, second: string): string {
   end`)}`;
 }
 
-const sessionsQuery: Prepared = {
+const sessionsQuery: PreparedQuery = {
   name: "logins",
   text: `select pg_is_in_recovery() as standby,
     (select json_object_agg(role, sessions) from
@@ -173,7 +173,7 @@ export async function inspectLogins(
 ): Promise<Omit<MemberLogins, "member" | "dataStore">> {
   const { conf } = server.context;
   const { appRole } = conf;
-  const isInForce = !(await havePasswordsChanged(server, timeoutMs));
+  const arePasswordsCurrent = !(await havePasswordsChanged(server, timeoutMs));
   const [row] = await server.monitoringQuery<{
     standby: boolean;
     sessions: Readonly<Record<string, number>> | null;
@@ -185,9 +185,9 @@ export async function inspectLogins(
   const declared = (conf.store.roles ?? []).flatMap(({ name }) => [name, secondLoginOf(name)]);
   const withLogin = declared.filter((role) => row?.loginRoles?.includes(role));
   const roles = { roleSessions: Object.fromEntries(withLogin.map((role) => [role, sessionsOf(role)])) };
-  if (appRole === null) return { isPrimary, isInForce, sessions: null, ...roles };
+  if (appRole === null) return { isPrimary, isInForce: arePasswordsCurrent, sessions: null, ...roles };
   const sessions = { app: sessionsOf(appRole), app_b: sessionsOf(secondLogin(appRole)) };
-  return { isPrimary, isInForce, sessions, ...roles };
+  return { isPrimary, isInForce: arePasswordsCurrent, sessions, ...roles };
 }
 
 const iterations = 4096;
@@ -219,7 +219,7 @@ async function keysOf(password: string, salt: Buffer, count: number) {
 }
 
 /** RFC 5803: `SCRAM-SHA-256$ITERATIONS:SALT$StoredKey:ServerKey`. Sessions of superusers and replication roles never move. */
-const keysQuery: Prepared = {
+const keysQuery: PreparedQuery = {
   name: "stored-keys",
   text: `select rolname as role, split_part(rolpassword, '$', 3) as keys from pg_authid
     where rolcanlogin and not rolsuper and not rolreplication and rolpassword like 'SCRAM-SHA-256$%'`,

@@ -11,7 +11,7 @@ import { findPostmaster, treePathsOf } from "./process/postmaster.ts";
 import { findTree, killOrphans, killTree } from "./process/process-tree.ts";
 import { RecoveryStuck, type StartMode, startUntilReady } from "./process/starting.ts";
 import { shutDownServer } from "./process/stopping.ts";
-import { type Prepared, Session } from "./session.ts";
+import { type PreparedQuery, Session } from "./session.ts";
 import { startsWithRaisedSettings } from "./settings/configuration.ts";
 import { terminateUntrusted } from "./settings/member-tls.ts";
 import { isLogPlain, plainLog } from "./settings/plain-log.ts";
@@ -55,7 +55,7 @@ export class Server {
   /** Settled when all processes of the last server are gone. Operations on the member wait for it. */
   cleanup: Promise<unknown> = Promise.resolve();
   /** Before PostgreSQL 17, on a standby: the logical slots that are fully synchronized (`logical-slot-sync.ts`). */
-  slotCopies: ReadonlySet<string> = new Set();
+  synchronizedSlots: ReadonlySet<string> = new Set();
   /** Called when the server has died, or has closed the connection of `inspect`. */
   onLost: () => void = () => undefined;
 
@@ -98,7 +98,7 @@ export class Server {
   }
 
   query<R extends QueryResultRow>(
-    statement: string | Prepared,
+    statement: string | PreparedQuery,
     values: readonly unknown[] = [],
     timeoutMs = statementTimeoutMs,
   ) {
@@ -106,7 +106,7 @@ export class Server {
   }
 
   /** Runs a monitoring query in the inspection session. */
-  monitoringQuery<R extends QueryResultRow>(statement: Prepared, timeoutMs: number) {
+  monitoringQuery<R extends QueryResultRow>(statement: PreparedQuery, timeoutMs: number) {
     // Each connection that a stopping server refuses is another process that it has to wait for.
     if (this.#isStopping) return Promise.reject(new Error("it is being stopped"));
     return this.#inspectionSession.query<R>(statement, [], timeoutMs).catch((error: unknown) => {

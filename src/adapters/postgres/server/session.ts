@@ -7,7 +7,7 @@ import { type PrivilegedConfig, privilegedClient } from "./client.ts";
  * A frequent query, planned once a session under a unique name. A query of PostgreSQL's activity views then takes 0.05 ms, and
  * otherwise 2 ms of a core.
  */
-export interface Prepared {
+export interface PreparedQuery {
   readonly name: string;
   readonly text: string;
 }
@@ -43,7 +43,7 @@ export class Session {
    * because its state is unknown.
    */
   async query<R extends QueryResultRow>(
-    statement: string | Prepared,
+    statement: string | PreparedQuery,
     values: readonly unknown[],
     timeoutMs: number,
   ): Promise<readonly R[]> {

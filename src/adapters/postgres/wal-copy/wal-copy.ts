@@ -23,7 +23,7 @@ import { replaceFileAsync } from "../../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../../host/files/text-file.ts";
 import type { LiveTrust } from "../../../host/trust/live-trust.ts";
 import type { Database, Outcome, Upstream } from "../../../ports/database.ts";
-import type { WalPiece } from "../../../ports/wal-tail.ts";
+import type { WalChunk } from "../../../ports/wal-tail.ts";
 import { DatabaseError } from "../database-error.ts";
 import { Operations } from "../operations.ts";
 import { compareHistories, parseHistory, truncateHistory } from "../replication/local-timeline.ts";
@@ -365,7 +365,7 @@ class WalCopyDatabase implements Database {
     if (known.floor === epoch && known.publication < publication) await this.#remember({ publication });
   }
 
-  readonly readTail = (from: Lsn, length: number): Promise<WalPiece> => {
+  readonly readTail = (from: Lsn, length: number): Promise<WalChunk> => {
     const { timeline, history } = this.#memory;
     const { begins, end } = this.#folder;
     return Promise.resolve({ timeline, history, begins, end, bytes: this.#folder.read(from, length) });

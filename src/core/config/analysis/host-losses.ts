@@ -7,7 +7,7 @@ import { groupBy } from "../../model/primitives/group-by.ts";
 import { costText, hasMultiHostRegion, standbyRole } from "../../model/survival.ts";
 import type { DataStore, HostLocation, Member, Topology } from "../../model/topology.ts";
 import { membersAndWalCopy } from "../../model/topology.ts";
-import { electorateOf, isVoteQuorum } from "../../model/voters.ts";
+import { isVoteQuorum, votersByRegionOf } from "../../model/voters.ts";
 import { finding } from "./finding.ts";
 import { type Assumptions, recoveryFrom } from "./recovery.ts";
 
@@ -61,7 +61,7 @@ export function hostLossFindings(
 function outcomeOf(topology: Topology, store: DataStore, primary: Member, lost: readonly HostName[]) {
   const isLeft = (copy: HostLocation) => !lost.includes(hostOf(copy));
   const heirs = store.members.filter((member) => member.promotable && isLeft(member));
-  if (heirs.length === 0 || !isVoteQuorum(electorateOf(topology), (host) => !lost.includes(host)))
+  if (heirs.length === 0 || !isVoteQuorum(votersByRegionOf(topology), (host) => !lost.includes(host)))
     return { heir: null, lossMaxMs: 0 };
   const isAwaited = ({ name }: { name: MemberName }) =>
     standbyRole(topology, store, primary.name, name) !== "follows";

@@ -4,7 +4,7 @@ import type { Diagnostic } from "../../model/diagnostic.ts";
 import { sharedDomains } from "../../model/failure-domain.ts";
 import type { RegionName } from "../../model/id.ts";
 import type { DataStore, Service, Topology } from "../../model/topology.ts";
-import { type Shortage, shortage } from "../../model/traffic/capacity.ts";
+import { type CapacityShortage, shortage } from "../../model/traffic/capacity.ts";
 import { majorityOf, votingRegions } from "../../model/voters.ts";
 import { finding } from "./finding.ts";
 
@@ -118,7 +118,7 @@ function shortfall(
   topology: Topology,
   lost: RegionName | null,
   savingOf: (service: Service) => number = () => 0,
-): Shortage | null {
+): CapacityShortage | null {
   const capacity = new Map(
     topology.regions.filter(({ name }) => name !== lost).map(({ name, capacityRps }) => [name, capacityRps]),
   );
@@ -133,7 +133,7 @@ function shortfall(
   return shortage(demands, capacity);
 }
 
-function short(missing: Shortage, lost: RegionName | null): Diagnostic {
+function short(missing: CapacityShortage, lost: RegionName | null): Diagnostic {
   const { services, regions, demandRps, capacityRps } = missing;
   const when = lost === null ? "with all regions running" : `without ${lost}`;
   const lackRps = demandRps - capacityRps;
@@ -147,7 +147,7 @@ function short(missing: Shortage, lost: RegionName | null): Diagnostic {
   );
 }
 
-function degraded({ services }: Topology, missing: Shortage, lost: RegionName): Diagnostic {
+function degraded({ services }: Topology, missing: CapacityShortage, lost: RegionName): Diagnostic {
   const { demandRps, capacityRps } = missing;
   const levels = services
     .filter((service) => missing.services.includes(service.name) && automaticSaving(service) > 0)

@@ -9,8 +9,8 @@
 import type { Epoch } from "../../model/id.ts";
 import type { Member } from "../../model/topology.ts";
 import { holderStateOf, inspectionOf } from "../accessors.ts";
-import { isGivingUp } from "../context.ts";
-import { isPreparing } from "../guards.ts";
+import { isGivingUpLease } from "../context.ts";
+import { isPreparing } from "../fencing.ts";
 import type { DataStoreState } from "../state.ts";
 
 type Facts = Pick<DataStoreState, "dataStore" | "member" | "lease" | "tenure" | "local">;
@@ -26,7 +26,8 @@ export function singletonAction(facts: Facts): SingletonAction {
   const holderState = holderStateOf(facts);
   const inspection = inspectionOf(local);
   if (lease === null) return { kind: "keep" };
-  if (!holderState || isGivingUp(holderState) || lease.record.phase !== "committed") return { kind: "stop" };
+  if (!holderState || isGivingUpLease(holderState) || lease.record.phase !== "committed")
+    return { kind: "stop" };
   // The `prepare` step of a planned change stops the singletons itself, after its checkpoints.
   if (holderState.change) return { kind: isPreparing(holderState.change) ? "keep" : "stop" };
   if (inspection?.state !== "primary" || holderState.frozen === "lease") return { kind: "keep" };
@@ -54,7 +55,7 @@ export function hookRole(facts: Facts): HookRole | null {
   const primary = dataStore.members.find(({ name }) => name === holder);
   if (phase !== "committed" || !primary) return null;
   if (holder !== member) return { role: "standby", epoch, primary };
-  if (isGivingUp(holderState)) return demoted;
+  if (isGivingUpLease(holderState)) return demoted;
   // After a reboot the record may still name this member.
   return holderState && inspection?.state === "primary" ? { role: "primary", epoch, primary } : null;
 }

@@ -42,7 +42,7 @@ export interface BackupTest {
   readonly backup: string;
   readonly outcome: "passed" | "failed";
   /** Up to 100 defects. The list is empty if the test passed. */
-  readonly damages: readonly Damage[];
+  readonly damages: readonly BackupDamage[];
   /** When the test began. */
   readonly testedAt: WallMs;
   /** The Holdfast version that ran the test. */
@@ -63,7 +63,7 @@ export interface BackupTest {
   readonly lastCommitAt: string | null;
 }
 
-export interface Damage {
+export interface BackupDamage {
   /** Relative to the backup directory. Empty if no single file is at fault. */
   readonly file: string;
   readonly because: string;

@@ -34,7 +34,7 @@ export interface LossView extends Partial<DivergedWrites> {
   readonly text: string;
 }
 
-export function howToSettle(loss: Pick<LossView, "id" | "member" | "folder" | "rows">): string {
+export function lostWritesAdvice(loss: Pick<LossView, "id" | "member" | "folder" | "rows">): string {
   const { id, member, folder: directory, rows: sqlFiles = [] } = loss;
   const command = `holdfast incident settle ${id} --reason ...`;
   if (directory === undefined) return `bring back ${member}; if it is lost for good: ${command}`;

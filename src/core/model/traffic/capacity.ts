@@ -8,7 +8,7 @@ export interface Demand {
   readonly regions: readonly RegionName[];
 }
 
-export interface Shortage {
+export interface CapacityShortage {
   /** Services that compete for `regions` and cannot run elsewhere. */
   readonly services: readonly ServiceName[];
   readonly regions: readonly RegionName[];
@@ -20,7 +20,7 @@ export interface Shortage {
 export function shortage(
   demands: readonly Demand[],
   capacity: ReadonlyMap<RegionName, number>,
-): Shortage | null {
+): CapacityShortage | null {
   const free = new Map(
     [...capacity].map(([region, rps]) => [region, rps === 0 ? Number.POSITIVE_INFINITY : rps]),
   );
@@ -93,7 +93,7 @@ function minimumCut(
   demands: readonly Demand[],
   capacity: ReadonlyMap<RegionName, number>,
   placed: readonly ReadonlyMap<RegionName, number>[],
-): Shortage {
+): CapacityShortage {
   const services = new Set([start]);
   const regions = new Set<RegionName>();
   for (const service of services) {

@@ -30,7 +30,7 @@ export interface TrafficClass {
  * `serve`: no change. `queue`: wait for capacity, within the service's limits. `refuse`: respond with 503. `stale`: use a
  * cached response if there is one. `divert`: serve only in the regions that the class names.
  */
-export type Treatment = "serve" | "queue" | "refuse" | "stale" | "divert";
+export type DegradationAction = "serve" | "queue" | "refuse" | "stale" | "divert";
 
 export type LevelMode = "rw" | "ro" | "static";
 
@@ -41,7 +41,7 @@ export interface Level {
   /** Features of the service, on or off. */
   readonly flags: Readonly<Record<string, boolean>>;
   /** A class that is not named is served. */
-  readonly classes: Readonly<Record<ClassName, Treatment>>;
+  readonly classes: Readonly<Record<ClassName, DegradationAction>>;
   /** The author's estimate of the share of normal load that this level saves, 0 to 1. */
   readonly saves: number;
 }
@@ -87,6 +87,6 @@ export function degradationsOf({ service, order, before }: LevelRecord): readonl
 }
 
 /** The currently ordered level, or 0 if the last order has ended. */
-export function orderedLevel(record: LevelRecord): number {
+export function requestedLevel(record: LevelRecord): number {
   return record.order.ended === null ? record.order.level : 0;
 }

@@ -49,10 +49,10 @@ export interface Drain {
 /** The record's active drain, or null. */
 export function activeDrain({ region, service, order }: DrainRecord): Drain | null {
   const { number, percent, version } = order;
-  return isActiveOrder(order) && version === undefined ? { region, service, percent, number } : null;
+  return isActiveDrain(order) && version === undefined ? { region, service, percent, number } : null;
 }
 
-export function isActiveOrder({ percent, ended }: DrainOrder): boolean {
+export function isActiveDrain({ percent, ended }: DrainOrder): boolean {
   return ended === null && percent > 0;
 }
 
@@ -65,7 +65,7 @@ export interface CanaryRelease extends Drain {
 /** The record's active canary release, or null. */
 export function activeCanary({ region, service, order }: DrainRecord): CanaryRelease | null {
   const { number, percent, version } = order;
-  if (!isActiveOrder(order) || version === undefined || service === null) return null;
+  if (!isActiveDrain(order) || version === undefined || service === null) return null;
   return { region, service, percent, number, version };
 }
 

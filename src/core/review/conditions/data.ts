@@ -1,15 +1,15 @@
 /** What is wrong with data stores, their members and their archives. */
 
 import { stalledReplicationKey } from "../../model/database/active-active.ts";
-import { howToSettle } from "../../model/database/loss.ts";
+import { lostWritesAdvice } from "../../model/database/loss.ts";
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { hostOf } from "../../model/hosts.ts";
 import type { RegionName } from "../../model/id.ts";
 import { livenessOf } from "../../model/liveness.ts";
 import { hasError, memberDiagnostics } from "../../model/member-diagnostic.ts";
-import { isInMaintenance, isUnserved } from "../../model/needed.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { lowFreePercent } from "../../model/record.ts";
+import { isInMaintenance, isUnserved } from "../../model/shutdown-blockers.ts";
 import {
   type DataStoreView,
   hostViews,
@@ -131,7 +131,7 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
     );
   }
   for (const loss of losses)
-    found.push(diagnostic("writes-lost", loss.id, "warning", loss.text, howToSettle(loss)));
+    found.push(diagnostic("writes-lost", loss.id, "warning", loss.text, lostWritesAdvice(loss)));
   if (early) found.push(diagnostic("early-commits", name, "warning", `${name}: ${early}`));
   if (passwords) found.push(diagnostic("passwords", name, "warning", passwords));
   return found;

@@ -10,7 +10,7 @@ import type { Address } from "../../model/topology.ts";
 
 export const probeEveryMs: SpanMs = 100;
 /** Shorter: connections are closed for an interruption that TCP would have bridged. */
-export const cutAfterProbes = 30;
+export const disconnectAfterProbes = 30;
 /** Ten seconds of responses are judged, and a bad link must be good for as long before it is used again. */
 const windowProbes = 100;
 /** A third region must notice a dead region well before this edge counts its own link as cut. */
@@ -33,7 +33,7 @@ export const unknownLink: LinkHealth = { roundTripsMs: [], unanswered: 0, penalt
 export function afterProbe(link: LinkHealth): LinkHealth {
   if (link.roundTripsMs.length === 0) return link;
   const unanswered = link.unanswered + 1;
-  const isBad = cutAfterProbes <= unanswered || isLossy(link);
+  const isBad = disconnectAfterProbes <= unanswered || isLossy(link);
   return { ...link, unanswered, penalty: isBad ? windowProbes : Math.max(0, link.penalty - 1) };
 }
 
@@ -107,7 +107,7 @@ export function choosePaths(links: readonly PeerLink[]): PathsView {
   const byRegion = [...groupBy(known, ({ region }) => region)];
   const regionsWhere = (holds: (health: LinkHealth) => boolean) =>
     byRegion.filter(([, all]) => all.every(({ health }) => holds(health))).map(([region]) => region);
-  const cut = regionsWhere(({ unanswered }) => cutAfterProbes <= unanswered);
+  const cut = regionsWhere(({ unanswered }) => disconnectAfterProbes <= unanswered);
   const detours = regionsWhere(({ penalty }) => 0 < penalty)
     .map((region) => [region, relaysTo(region, known, cut.includes(region))] as const)
     .filter(([, relays]) => relays.length > 0);

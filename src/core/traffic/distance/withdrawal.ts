@@ -9,7 +9,7 @@
 import type { RegionName, ServiceName } from "../../model/id.ts";
 import { groupBy } from "../../model/primitives/group-by.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
-import { cutAfterProbes, type PeerLink, probeEveryMs } from "./link-health.ts";
+import { disconnectAfterProbes, type PeerLink, probeEveryMs } from "./link-health.ts";
 
 /** Half of the default hold time, as for `servez`. */
 const failingForMs: SpanMs = 5000;
@@ -115,7 +115,7 @@ export function hasLostMajority(
     Math.min(...all.map(({ health }) => health.unanswered)),
   );
   const latest = Math.min(...silences);
-  if (silences.length === 0 || latest < cutAfterProbes) return false;
+  if (silences.length === 0 || latest < disconnectAfterProbes) return false;
   const failed = silences.filter((probes) => togetherWithinMs < (probes - latest) * probeEveryMs);
   return others.length + 1 < 2 * (others.length - failed.length);
 }

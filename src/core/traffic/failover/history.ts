@@ -1,7 +1,7 @@
 /** Reads from the drains and moves of one service which brakes apply to its next evacuation. Other services never count. */
 import type { RegionName, ServiceName } from "../../model/id.ts";
 import type { SpanMs, WallMs } from "../../model/time.ts";
-import { type DrainRecord, isActiveOrder } from "../../model/traffic/drain.ts";
+import { type DrainRecord, isActiveDrain } from "../../model/traffic/drain.ts";
 import type { BrakeFacts } from "./evacuation.ts";
 
 export const dayMs: SpanMs = 86_400_000;
@@ -33,7 +33,7 @@ export function brakesFromHistory(
   const drains = history.drains.filter((record) => (record.service ?? service) === service);
   const moves = history.moves.filter((move) => move.service === service);
   const shifted = drains
-    .filter(({ order }) => order.automatic && isActiveOrder(order))
+    .filter(({ order }) => order.automatic && isActiveDrain(order))
     .map((record) => record.region);
   const newest = history.isLastMoveNew ? history.moves.at(-1) : undefined;
   const recent = moves.findLast(
@@ -57,7 +57,7 @@ function operatorOrderOf(
   { wall, holdDownMs }: History,
 ): BrakeFacts["operatorOrder"] {
   const manual = drains.filter(({ order }) => !order.automatic);
-  if (manual.some(({ order }) => isActiveOrder(order))) return "stands";
+  if (manual.some(({ order }) => isActiveDrain(order))) return "stands";
   return manual.some(({ order, before }) => before[0]?.automatic && wall - order.at < holdDownMs)
     ? "ended"
     : "none";

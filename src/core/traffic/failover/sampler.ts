@@ -63,7 +63,7 @@ export interface Placement {
   /** Where it may go instead; null: nowhere. */
   readonly alternative: RegionName | null;
   /** SAMPLE-3 */
-  readonly isByChance: boolean;
+  readonly isRandomized: boolean;
 }
 
 export class TrafficSampler {
@@ -102,10 +102,10 @@ export class TrafficSampler {
 
   /** Begins a sample, whose region is the one that the request has to go to; null: the request is not sampled. */
   place(origin: RequestOrigin, placement: Placement, now: InstantMs): OpenSample | null {
-    const { region, alternative, isByChance } = placement;
+    const { region, alternative, isRandomized } = placement;
     if (!this.rules.enabled) return null;
     if (Math.floor(now / 1000) !== this.#second) this.#beginSecond(now);
-    if (isByChance)
+    if (isRandomized)
       return this.#take([[region, comparedPerSecond / 2]], now)
         ? this.#begin(origin, region, true, now)
         : null;

@@ -193,9 +193,9 @@ export class Recovery {
   }
 
   /** Prepared statements outlast a rollback. Returns false if PostgreSQL refuses a named one, which may have depended on a SET LOCAL. */
-  *#restorePrepared(alsoNames: readonly string[]): Coroutine<boolean> {
+  *#restorePrepared(extraNames: readonly string[]): Coroutine<boolean> {
     const { state } = this.#interruption;
-    const names = new Set([...state.changedNames, ...alsoNames]);
+    const names = new Set([...state.changedNames, ...extraNames]);
     // Drivers parse the unnamed statement for each use, so its loss is no reason to close the session.
     if (names.delete("")) yield* this.#exchange(state.requestToPrepare(""));
     return (yield* this.#exchange([...names].map((name) => state.requestToPrepare(name)).join(""))) !== null;

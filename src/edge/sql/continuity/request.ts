@@ -30,10 +30,10 @@ const classified = new TextCache(classify, (statements) =>
   statements.every(({ name, sql }) => name + sql === ""),
 );
 
-export function clientMessage(text: string, isWhole = true): ClientMessage {
+export function clientMessage(text: string, isComplete = true): ClientMessage {
   const type = text[0] ?? "";
   if (type !== "Q" && type !== "P") return { type, text, statements: none };
-  if (!isWhole) return { type, text, statements: [opaque] };
+  if (!isComplete) return { type, text, statements: [opaque] };
   const sql = stringAt(text, type === "Q" ? 5 : text.indexOf("\0", 5) + 1);
   return { type, text, statements: type === "Q" ? classified.ofQuery(sql) : classified.ofStatement(sql) };
 }
@@ -105,9 +105,9 @@ export class RequestQueue {
   #add(type: string, text: string, fragment: Fragment): void {
     if (fragment !== "tail") this.#messages.push(clientMessage(text, fragment === "whole"));
     this.#text += text;
-    const isWhole = fragment === "whole";
-    if (isWhole && "PBDEC".includes(type) && this.#text.length < analyzedMaxBytes) return;
-    this.#end(isWhole && "PBDECSHQ".includes(type));
+    const isComplete = fragment === "whole";
+    if (isComplete && "PBDEC".includes(type) && this.#text.length < analyzedMaxBytes) return;
+    this.#end(isComplete && "PBDECSHQ".includes(type));
   }
 
   #end(isRepeatable: boolean): void {

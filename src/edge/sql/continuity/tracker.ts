@@ -429,8 +429,8 @@ export class Tracker {
   #isSingleStatement(request: Request): boolean {
     const executed = this.#statementsOf(request);
     const named = [...executed, ...request.messages.flatMap(({ statements }) => statements)];
-    const isWhole = "SQ".includes(request.messages.at(-1)?.type ?? "-");
-    return isWhole && executed.length < 2 && named.every(({ kind }) => kind !== "commit");
+    const isComplete = "SQ".includes(request.messages.at(-1)?.type ?? "-");
+    return isComplete && executed.length < 2 && named.every(({ kind }) => kind !== "commit");
   }
 
   #ready(sent: SentMessage, text: string): void {

@@ -8,7 +8,7 @@ import type { Socket } from "node:net";
 import type { SpanMs } from "../../../core/model/time.ts";
 
 /** Backends are kept for longer than a drain and the stop after it usually take. */
-const keptForMs: SpanMs = 1000;
+const retentionMs: SpanMs = 1000;
 
 export class AbandonedBackends {
   readonly #sockets = new Set<Socket>();
@@ -16,7 +16,7 @@ export class AbandonedBackends {
   keep(server: Socket): void {
     if (server.destroyed) return;
     this.#sockets.add(server);
-    const timer = setTimeout(() => server.destroy(), keptForMs).unref();
+    const timer = setTimeout(() => server.destroy(), retentionMs).unref();
     server
       .once("end", () => server.destroy())
       .once("close", () => {

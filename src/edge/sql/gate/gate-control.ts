@@ -3,7 +3,7 @@ import type { Epoch, RegionName } from "../../../core/model/id.ts";
 import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
-import type { GateCommand, GateState, GateVerdict } from "../../../core/sql/gate.ts";
+import type { ForwardingMode, GateCommand, GateState } from "../../../core/sql/gate.ts";
 
 /** What a gate forwards at an instant. The values appear in the edge's admin API. */
 export const forwarding = {
@@ -12,7 +12,7 @@ export const forwarding = {
   inProgressOnly: "finish",
   paused: "hold",
   closed: "cut",
-} as const satisfies Record<string, GateVerdict>;
+} as const satisfies Record<string, ForwardingMode>;
 
 export interface GateConfig {
   readonly member: string;
@@ -22,7 +22,7 @@ export interface GateConfig {
   readonly target: Address;
 }
 
-export interface ReadersOrder {
+export interface ReadersCommand {
   /** The highest epoch that the agent knows. The gate refuses an order below its own. */
   readonly epoch: Epoch;
   /** The deadline until which the standby may serve reads. If that is in the past, its sessions are closed at once. */
@@ -41,14 +41,14 @@ export interface GateControl {
   readonly config: GateConfig;
   /** The gate's listen address, or null while it is not listening. */
   readonly boundAddress: Address | null;
-  readonly state: GateState & { readonly verdict: GateVerdict };
+  readonly state: GateState & { readonly verdict: ForwardingMode };
   /** Called with the epoch in which clients may now log in, or with null when they no longer may. */
   onLogin: ((epoch: Epoch | null) => void) | null;
   listen(): Promise<Address>;
   /** Returns why the order was refused, or an empty string. `lostRegions`: those that the agents consider down. */
   order(command: GateCommand, lostRegions: readonly RegionName[]): Promise<string> | string;
   /** READERS-1. Returns why the order was refused, or an empty string. */
-  orderReaders(order: ReadersOrder): Promise<string>;
+  orderReaders(order: ReadersCommand): Promise<string>;
   /** Applies its data store's entry of a routing table. */
   follow(epoch: Epoch, isChanging: boolean): void;
   /** Resolves with the number of sessions that are still busy after `waitMs`. */

@@ -23,7 +23,7 @@ import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { reset } from "../../clients/reset.ts";
-import { connectWithSharedBuffer, copyIfShared } from "../../clients/slab.ts";
+import { connectWithSharedBuffer, copyIfShared } from "../../clients/shared-read-buffer.ts";
 import { withLocalDelivery } from "../local-socket.ts";
 import { ClientMessageQueue } from "../protocol/client-messages.ts";
 import {

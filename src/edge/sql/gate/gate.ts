@@ -27,7 +27,7 @@ import {
   type GateCounts,
   type GateSiblings,
   type GateUpdate,
-  type ReadersOrder,
+  type ReadersCommand,
 } from "./gate-control.ts";
 import { PrePromotionLogins } from "./pre-promotion-logins.ts";
 import { SessionGroup } from "./session-group.ts";
@@ -40,7 +40,7 @@ const reportsAtOnceMax = 20;
 /** How long read-only sessions have to move off a member that is being promoted. Writes wait meanwhile. */
 const readerDrainTimeoutMs: SpanMs = 400;
 
-export interface GateOrders {
+export interface GateStates {
   readonly writers: GateState;
   readonly readers: GateState;
 }
@@ -126,12 +126,12 @@ export class MemberGate implements GateControl {
     };
   }
 
-  get orders(): GateOrders {
+  get orders(): GateStates {
     return { writers: this.writers.state, readers: this.#readers.state };
   }
 
   /** Adopts the `orders` of another process. Call it before `listen`. */
-  restore({ writers, readers }: GateOrders): void {
+  restore({ writers, readers }: GateStates): void {
     this.writers.restore(writers);
     this.#readers.restore(readers);
   }
@@ -187,7 +187,7 @@ export class MemberGate implements GateControl {
     return "";
   }
 
-  async orderReaders({ epoch, until, leave: shouldDrain }: ReadersOrder): Promise<string> {
+  async orderReaders({ epoch, until, leave: shouldDrain }: ReadersCommand): Promise<string> {
     if (until <= monotonicNow()) {
       if (shouldDrain && this.#readers.sessions.size > 0)
         await this.#readers.untilEmpty(readerDrainTimeoutMs);

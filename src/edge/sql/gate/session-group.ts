@@ -8,14 +8,14 @@ import type { Address } from "../../../core/model/topology.ts";
 import {
   applyCommand,
   closedGate,
+  type ForwardingMode,
+  forwardingModeAt,
   type GateCommand,
   type GateOutcome,
   type GateState,
-  type GateVerdict,
   mayLogIn,
   observeEpoch,
   startDrain,
-  verdictAt,
 } from "../../../core/sql/gate.ts";
 import type { MoveDecision } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
@@ -135,7 +135,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
     if (outcome.kind === "refused") return outcome;
     this.#state = outcome.state;
     if (!wasOpen && this.forwardingMode() === forwarding.everything) this.#loginQueue.open(monotonicNow());
-    if (outcome.cutSessions) this.#closeAll(sendUntil);
+    if (outcome.closesSessions) this.#closeAll(sendUntil);
     this.#applyState();
     return outcome;
   }
@@ -220,8 +220,8 @@ export class SessionGroup implements SessionOwner<GateSession> {
 
   // --- SessionOwner ---
 
-  forwardingMode(): GateVerdict {
-    return verdictAt(this.#state, monotonicNow());
+  forwardingMode(): ForwardingMode {
+    return forwardingModeAt(this.#state, monotonicNow());
   }
 
   mayLogIn(): boolean {

@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
-import type { GateVerdict } from "../../../core/sql/gate.ts";
+import type { ForwardingMode } from "../../../core/sql/gate.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import type { CatalogCache } from "./catalog-cache.ts";
 import type { ReporterOwner } from "./state-reporter.ts";
@@ -13,7 +13,7 @@ export interface SessionOwner<Session> extends ReporterOwner {
   /** The TLS settings, or null if clients are served in plain text. */
   readonly tls: SqlTls | null;
   /** What may be forwarded at this instant. It reads the clock. */
-  forwardingMode(): GateVerdict;
+  forwardingMode(): ForwardingMode;
   mayLogIn(): boolean;
   catalogOf(database: string): CatalogCache;
   /** Invalidates the database's cached catalog in all processes of the gate. */

@@ -99,7 +99,7 @@ export class StatementHistory implements MessageObserver {
     this.#isBusyPeriodOver = true;
   }
 
-  message(type: number, bytes: Buffer, from: number, to: number, isWhole: boolean): void {
+  message(type: number, bytes: Buffer, from: number, to: number, isComplete: boolean): void {
     if (this.#isBusyPeriodOver) this.#busyPeriod = (this.#busyPeriod + 1) % everyPeriod;
     this.#isBusyPeriodOver = false;
     // Of the edge's own statements only the report request matters, which is a comment.
@@ -112,10 +112,10 @@ export class StatementHistory implements MessageObserver {
     if (type === query) {
       this.#unnamed = this.#unnamedEffects = null;
       this.#add(
-        isWhole ? cachedEffects.ofQuery(bytes.toString("latin1", from, to - 1)) : unknownEffects,
+        isComplete ? cachedEffects.ofQuery(bytes.toString("latin1", from, to - 1)) : unknownEffects,
         null,
       );
-    } else if (type === parse) this.#parse(bytes.toString("latin1", from, to), isWhole);
+    } else if (type === parse) this.#parse(bytes.toString("latin1", from, to), isComplete);
     else {
       if (mentionsMessageLevel(bytes, from, to)) this.#recordUse(marker.hidesWarnings, this.#busyPeriod);
       if (type === bind) this.#bind(bytes, from, to);
@@ -123,13 +123,13 @@ export class StatementHistory implements MessageObserver {
     }
   }
 
-  #parse(body: string, isWhole: boolean): void {
+  #parse(body: string, isComplete: boolean): void {
     const { name, text } = parseIn(body);
     if (text === reportComment) this.wantsReport = true;
     if (name === internalName) return;
-    const effects = isWhole ? cachedEffects.ofStatement(text) : unknownEffects;
+    const effects = isComplete ? cachedEffects.ofStatement(text) : unknownEffects;
     if (name === "") {
-      this.#unnamed = isWhole ? body : null;
+      this.#unnamed = isComplete ? body : null;
       this.#unnamedEffects = effects;
     }
     if (this.#lsnSetters.size > 0) this.#lsnSetters.delete(name);

@@ -21,7 +21,7 @@ export class PrePromotionLogin {
   readonly #restorer: SessionRestorer;
   /** The number of bytes sent after the startup packet. */
   #sentBytes = 0;
-  #isBegun = false;
+  #hasStarted = false;
 
   constructor(nextPrimary: NextPrimary, upstream: Socket, login: Login) {
     this.nextPrimary = nextPrimary;
@@ -31,7 +31,7 @@ export class PrePromotionLogin {
 
   /** Called when the connection to the gate is established. */
   begin(startup: Buffer): void {
-    this.#isBegun = true;
+    this.#hasStarted = true;
     this.upstream.write(Buffer.concat([prePromotionGreeting, startup]));
   }
 
@@ -42,8 +42,8 @@ export class PrePromotionLogin {
     return step.kind === "continues";
   }
 
-  get isBegun(): boolean {
-    return this.#isBegun;
+  get hasStarted(): boolean {
+    return this.#hasStarted;
   }
 
   /** The switchover has begun: restores the session's state. */

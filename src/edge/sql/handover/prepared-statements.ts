@@ -37,7 +37,7 @@ export interface Expectations {
   readonly interrupted: readonly (PreparedStatement & Expectation)[];
 }
 
-interface Prepared {
+interface TrackedStatement {
   /** The contents of the Parse message, or null if SQL's PREPARE created the statement or the contents are no longer needed. */
   source: PreparedStatement | null;
   /** The statement's effects on settings and other prepared statements, or null if it has none. */
@@ -54,7 +54,7 @@ interface Pending {
   readonly statement: string | null;
   readonly portal: string | null;
   /** The statement in a Parse or Query message; null for other messages. */
-  readonly parsed: Prepared | null;
+  readonly parsed: TrackedStatement | null;
 }
 
 /** Limit on tracked statements: five times the number that a session can move to another primary. */
@@ -77,21 +77,21 @@ const requestTypes: Readonly<Record<string, string>> = {
 export class PreparedStatements {
   readonly fromClient: MessageObserver = {
     types: typeSet("PBDECSQF"),
-    message: (type, bytes, from, to, isWhole) =>
-      void this.#pending.push(pendingOf(String.fromCharCode(type), bytes, from, to, isWhole)),
+    message: (type, bytes, from, to, isComplete) =>
+      void this.#pending.push(pendingOf(String.fromCharCode(type), bytes, from, to, isComplete)),
   };
   readonly fromServer: MessageObserver = {
     types: typeSet("123tnTCIsEZS"),
     message: (type, bytes, from, to) => this.#receive(String.fromCharCode(type), bytes, from, to),
   };
   readonly #settings = new ParseSettings();
-  readonly #statements = new Map<string, Prepared>();
-  #unnamed: Prepared | undefined;
-  readonly #portals = new Map<string, Prepared | undefined>();
+  readonly #statements = new Map<string, TrackedStatement>();
+  #unnamed: TrackedStatement | undefined;
+  readonly #portals = new Map<string, TrackedStatement | undefined>();
   /** The statement that each changed name referred to when the open transaction began. */
-  readonly #replaced = new Map<string, Prepared | undefined>();
-  #unnamedBefore: Prepared | undefined;
-  #interrupted = new Map<string, Prepared>();
+  readonly #replaced = new Map<string, TrackedStatement | undefined>();
+  #unnamedBefore: TrackedStatement | undefined;
+  #interrupted = new Map<string, TrackedStatement>();
   #pending: Pending[] = [];
   #next = 0;
   /** Statements of the current Query that have completed. */
@@ -134,7 +134,7 @@ export class PreparedStatements {
     };
   }
 
-  #expectation(prepared: Prepared | undefined, text: string): Expectation {
+  #expectation(prepared: TrackedStatement | undefined, text: string): Expectation {
     const { parameters = null, columns = null, settingsVersion = this.#settings.version } = prepared ?? {};
     return {
       parameters: parameters === null ? null : typesAt(parameters, 0),
@@ -174,7 +174,7 @@ export class PreparedStatements {
     }
   }
 
-  #prepared(name: string, prepared: Prepared): void {
+  #prepared(name: string, prepared: TrackedStatement): void {
     prepared.settingsVersion = this.#settings.version;
     const lost = this.#interrupted.get(name);
     // A recovery prepares the statement again without describing it.
@@ -185,7 +185,7 @@ export class PreparedStatements {
     this.#set(name, prepared);
   }
 
-  #described(subject: Prepared, columns: string): void {
+  #described(subject: TrackedStatement, columns: string): void {
     subject.columns = columns;
     const command = subject.effects?.commands[this.#completed];
     const executed = command?.kind === "execute" ? this.#get(command.name) : undefined;
@@ -234,11 +234,11 @@ export class PreparedStatements {
     this.#replaced.clear();
   }
 
-  #get(name: string): Prepared | undefined {
+  #get(name: string): TrackedStatement | undefined {
     return name === "" ? this.#unnamed : this.#statements.get(name);
   }
 
-  #set(name: string, prepared: Prepared | undefined): void {
+  #set(name: string, prepared: TrackedStatement | undefined): void {
     if (name === "") this.#unnamed = prepared;
     if (name === "" || name === internalName) return;
     if (!this.#replaced.has(name)) this.#replaced.set(name, this.#statements.get(name));
@@ -249,21 +249,21 @@ export class PreparedStatements {
   }
 }
 
-function pendingOf(type: string, bytes: Buffer, from: number, to: number, isWhole: boolean): Pending {
+function pendingOf(type: string, bytes: Buffer, from: number, to: number, isComplete: boolean): Pending {
   let statement: string | null = null;
   let portal: string | null = null;
-  let parsed: Prepared | null = null;
+  let parsed: TrackedStatement | null = null;
   if (type === "P" && isInternalNameAt(bytes, from)) statement = internalName;
   else if (type === "P") {
     const source = parseIn(bytes.toString("latin1", from, to));
     statement = source.name;
-    parsed = isWhole
+    parsed = isComplete
       ? preparedOf(source, cachedEffects.ofStatement(source.text))
       : preparedOf(null, unknownEffects);
   } else if (type === "Q")
     parsed = preparedOf(
       null,
-      isWhole ? cachedEffects.ofQuery(bytes.toString("latin1", from, to - 1)) : unknownEffects,
+      isComplete ? cachedEffects.ofQuery(bytes.toString("latin1", from, to - 1)) : unknownEffects,
     );
   else if (type === "B" || type === "E") {
     portal = cstringAt(bytes, from, to);
@@ -276,7 +276,7 @@ function pendingOf(type: string, bytes: Buffer, from: number, to: number, isWhol
   return { type, statement: statement?.slice(0, nameMaxBytes) ?? null, portal, parsed };
 }
 
-function preparedOf(source: PreparedStatement | null, effects: TextEffects): Prepared {
+function preparedOf(source: PreparedStatement | null, effects: TextEffects): TrackedStatement {
   const hasEffects = effects.assignments.length > 0 || effects.commands.some((command) => command !== null);
   return {
     source,

@@ -9,7 +9,7 @@ export type RestoreProgress =
   | { readonly kind: "ready"; readonly settings: ReadonlyMap<string, string>; readonly rest: Buffer }
   | { readonly kind: "failed"; readonly because: string; readonly isRetryable: boolean };
 
-const nothing = Buffer.alloc(0);
+const emptyBuffer = Buffer.alloc(0);
 
 export class SessionRestorer {
   readonly #reader = new MessageReader();
@@ -30,7 +30,7 @@ export class SessionRestorer {
   /** Returns the bytes to send to PostgreSQL. */
   restore(state: ExpectedState): Buffer {
     this.#state = state;
-    return this.#isLoggedIn ? this.#send(restoreSteps(state)) : nothing;
+    return this.#isLoggedIn ? this.#send(restoreSteps(state)) : emptyBuffer;
   }
 
   /** Takes the next bytes from PostgreSQL. */
@@ -73,10 +73,10 @@ export class SessionRestorer {
       this.#isLoggedIn = true;
       return {
         kind: "continues",
-        send: this.#state === null ? nothing : this.#send(restoreSteps(this.#state)),
+        send: this.#state === null ? emptyBuffer : this.#send(restoreSteps(this.#state)),
       };
     } else if (this.#isLoggedIn) this.#response.push(received);
-    return { kind: "continues", send: nothing };
+    return { kind: "continues", send: emptyBuffer };
   }
 
   #endStep(): RestoreProgress {
@@ -84,8 +84,8 @@ export class SessionRestorer {
     this.#response = [];
     if (result?.kind === "failed") return { ...result, isRetryable: false };
     if (result?.kind === "follow-up") return { kind: "continues", send: this.#send([result.step]) };
-    if (result === undefined || this.#steps.length > 0) return { kind: "continues", send: nothing };
-    return { kind: "ready", settings: this.#settings, rest: nothing };
+    if (result === undefined || this.#steps.length > 0) return { kind: "continues", send: emptyBuffer };
+    return { kind: "ready", settings: this.#settings, rest: emptyBuffer };
   }
 
   #send(steps: readonly RestoreStep[]): Buffer {
@@ -95,7 +95,7 @@ export class SessionRestorer {
 
   #authenticate(request: Message): RestoreProgress {
     try {
-      return { kind: "continues", send: this.#login.respond(request) ?? nothing };
+      return { kind: "continues", send: this.#login.respond(request) ?? emptyBuffer };
     } catch (error) {
       return { kind: "failed", because: (error as Error).message, isRetryable: false };
     }

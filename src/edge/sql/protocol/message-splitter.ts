@@ -26,7 +26,7 @@ const [dataRow, copyData, stateReport] = [..."Dd~"].map(code);
 export interface MessageObserver {
   readonly types: Uint8Array;
   /** The body is `bytes[from..to)`, and valid only during the call. A body longer than `analyzedMaxBytes` is truncated. */
-  message(type: number, bytes: Buffer, from: number, to: number, isWhole: boolean): void;
+  message(type: number, bytes: Buffer, from: number, to: number, isComplete: boolean): void;
 }
 
 type OnMessage = (type: number, firstByte: number) => void;

@@ -1,5 +1,5 @@
 /** Buffers what a client has sent since its session was last idle, in case it must be sent again to a new session. */
-import type { Chunk } from "../../clients/slab.ts";
+import type { Chunk } from "../../clients/shared-read-buffer.ts";
 
 /** A session with more than this in flight cannot move. */
 export const bufferedMaxBytes = 1024 * 1024;
@@ -29,7 +29,7 @@ export class ResendBuffer {
   }
 
   /** Drops the first `forwardedBytes` of the session. Returns false if the bytes after them are no longer buffered. */
-  keepAfter(forwardedBytes: number): boolean {
+  discardUpTo(forwardedBytes: number): boolean {
     const from = forwardedBytes - (this.#sentBytes - this.#bufferedBytes);
     if (from < 0 || this.#bufferedBytes < from || bufferedMaxBytes < this.#bufferedBytes) return false;
     const all = this.#chunks.map((chunk) =>

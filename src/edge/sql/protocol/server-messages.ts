@@ -4,7 +4,7 @@
  */
 
 import { code, type MessageObserver, MessageSplitter, typeSet } from "./message-splitter.ts";
-import { staleMark } from "./stale-statement.ts";
+import { staleStatementMarker } from "./stale-statement.ts";
 
 /** What one chunk contains. A position is where an error begins in the chunk, and is negative if it began in an earlier one. */
 export interface ScanResult {
@@ -92,7 +92,7 @@ export class ServerMessageScanner implements MessageObserver {
     if (hasField(body, "C57014")) result.hasCancelledStatement = true;
     else if (hasField(body, "C55000") && (hasField(body, "Rcurrval_oid") || hasField(body, "Rlastval")))
       result.sequenceErrorOffset ??= this.#splitter.beganAt;
-    else if (hasField(body, "C22P02") && body.includes(staleMark))
+    else if (hasField(body, "C22P02") && body.includes(staleStatementMarker))
       result.staleErrorOffsets = [...(result.staleErrorOffsets ?? []), this.#splitter.beganAt];
   }
 }

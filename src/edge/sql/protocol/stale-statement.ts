@@ -8,7 +8,7 @@ import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { message } from "../../../host/postgres-messages.ts";
 import { tokenize } from "../text/tokens.ts";
 
-export const staleMark = "holdfast: prepare this statement again";
+export const staleStatementMarker = "holdfast: prepare this statement again";
 const textType = 25;
 const parametersMax = 65_535;
 
@@ -25,7 +25,7 @@ export function placeholderFor({ name, text, types }: PreparedStatement): Prepar
     if (token[0] === "$") count = Math.max(count, Number(token.slice(1)));
   return {
     name,
-    text: `select '${staleMark}'::pg_catalog.text::pg_catalog.int4 as "${staleMark}"`,
+    text: `select '${staleStatementMarker}'::pg_catalog.text::pg_catalog.int4 as "${staleStatementMarker}"`,
     types: Array.from({ length: Math.min(count, parametersMax) }, (_, at) => types[at] || textType),
   };
 }

@@ -19,13 +19,13 @@ export type StartupStep =
   | { readonly kind: "tls"; readonly handshake: Buffer | null }
   | { readonly kind: "start" | "cancel"; readonly packet: Buffer; readonly rest: Buffer };
 
-const nothing = Buffer.alloc(0);
+const emptyBuffer = Buffer.alloc(0);
 
 export class StartupParser {
   readonly #supportsTls: boolean;
   readonly #refused: Encryption[] = [];
   #isSecure = false;
-  #buffered: Buffer = nothing;
+  #buffered: Buffer = emptyBuffer;
 
   constructor(supportsTls: boolean) {
     this.#supportsTls = supportsTls;
@@ -63,7 +63,7 @@ export class StartupParser {
       case "cancel":
       case "start": {
         const first = this.#buffered;
-        this.#buffered = nothing;
+        this.#buffered = emptyBuffer;
         const [whole, rest] = [first.subarray(0, packet.bytes), first.subarray(packet.bytes)];
         return { kind: packet.kind, packet: whole, rest };
       }
@@ -85,7 +85,7 @@ export class StartupParser {
 
   #beginTls(handshake: Buffer | null): StartupStep {
     this.#isSecure = true;
-    this.#buffered = nothing;
+    this.#buffered = emptyBuffer;
     return { kind: "tls", handshake };
   }
 }

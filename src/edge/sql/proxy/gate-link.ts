@@ -41,8 +41,8 @@ export interface GateLinkOwner {
   fromGate(target: GateTarget, chunk: Buffer): void;
   /** The link accepts more bytes. */
   writable(): void;
-  /** An established connection has ended. `isOrderly`: the gate has closed it without a reset. */
-  gateLost(target: GateTarget, isOrderly: boolean): void;
+  /** An established connection has ended. `isGraceful`: the gate has closed it without a reset. */
+  gateLost(target: GateTarget, isGraceful: boolean): void;
   /** No gate has accepted the session in time, or it cannot be restored `because` of an error. */
   connectFailed(retryLoop: RetryLoop, because?: string): void;
   /** Closes the client's connection gracefully. */
@@ -121,7 +121,7 @@ export class GateLink {
     const retryLoop = this.#beginRetryLoop(move, replica, (previous) => closeGracefully(previous, withinMs));
     const pendingLogin = this.#prePromotionLogin;
     // An edge whose table does not show the switchover would not learn of its cancellation either.
-    if (!pendingLogin?.isBegun || !this.#listener.route?.changing) {
+    if (!pendingLogin?.hasStarted || !this.#listener.route?.changing) {
       this.#closePrePromotionLogin();
       return this.#attempt(retryLoop);
     }
@@ -326,11 +326,11 @@ export class GateLink {
     }
   }
 
-  #connectionLost(socket: Socket, isOrderly = false): void {
+  #connectionLost(socket: Socket, isGraceful = false): void {
     if (socket === this.#prePromotionLogin?.upstream) this.#closePrePromotionLogin();
     const phase = this.#phase;
     if (!("target" in phase) || socket !== phase.target.socket) return;
-    if (phase.kind === "established") return this.#owner.gateLost(phase.target, isOrderly);
+    if (phase.kind === "established") return this.#owner.gateLost(phase.target, isGraceful);
     const { replica } = phase.target;
     if (this.#isCancel && (phase.kind === "starting" || replica !== null)) return this.#owner.finish();
     if (replica === null) return this.#backOff(phase.retryLoop);

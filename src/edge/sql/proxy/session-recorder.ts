@@ -4,7 +4,7 @@
  */
 import { randomBytes } from "node:crypto";
 import type { RestorableState } from "../../../core/sql/move.ts";
-import type { Chunk } from "../../clients/slab.ts";
+import type { Chunk } from "../../clients/shared-read-buffer.ts";
 import {
   authSuccessMessages,
   clientKeyOf,
@@ -173,7 +173,7 @@ export class SessionRecorder {
     if (
       credentials === null ||
       unreportedSettings(state).length > 0 ||
-      !this.resendBuffer.keepAfter(forwardedBytes)
+      !this.resendBuffer.discardUpTo(forwardedBytes)
     )
       return null;
     this.#stateReport = null;

@@ -3,7 +3,7 @@
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { reset } from "../../clients/reset.ts";
-import { acceptWithSharedBuffer, type Chunk, copyIfShared } from "../../clients/slab.ts";
+import { acceptWithSharedBuffer, type Chunk, copyIfShared } from "../../clients/shared-read-buffer.ts";
 import { withLocalDelivery } from "../local-socket.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
 import { encryptionDeclined, handshakeFailureAlert, type SqlTls, tlsAccepted } from "../protocol/sql-tls.ts";

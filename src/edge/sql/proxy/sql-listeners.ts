@@ -158,9 +158,11 @@ export class SqlListeners {
     this.#draining.add(listener);
   }
 
-  #sessionsOf(store: StoreName, onlyRead: boolean): number {
+  #sessionsOf(store: StoreName, isReadOnly: boolean): number {
     return this.#all
-      .filter(({ config, replicaRouter }) => config.store === store && (replicaRouter !== null) === onlyRead)
+      .filter(
+        ({ config, replicaRouter }) => config.store === store && (replicaRouter !== null) === isReadOnly,
+      )
       .reduce((sum, { sessions }) => sum + sessions, 0);
   }
 }

@@ -7,7 +7,7 @@
 import type { Socket } from "node:net";
 import type { StoreRoute } from "../../../core/model/routing.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
-import { type Chunk, copyIfShared, toChunk } from "../../clients/slab.ts";
+import { type Chunk, copyIfShared, toChunk } from "../../clients/shared-read-buffer.ts";
 import type { SessionMove } from "../handover/session-move.ts";
 import { addressOf, type ClientOrigin, parseStartup, withOrigin } from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
@@ -256,10 +256,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     else if (!this.#client.write(withHbaAdvice(bytes))) this.#link.target?.socket.pause();
   }
 
-  gateLost(target: GateTarget, isOrderly: boolean): void {
+  gateLost(target: GateTarget, isGraceful: boolean): void {
     if (!this.#recorder.isClientClosing) this.#reportLoss(target);
     if (this.#mover.failOver(target)) return;
-    if (isOrderly && !this.isRecovering) this.finish();
+    if (isGraceful && !this.isRecovering) this.finish();
     else this.destroy();
   }
 

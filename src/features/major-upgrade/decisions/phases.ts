@@ -12,7 +12,7 @@ import {
   type UpgradeRecord,
   type UpgradeStep,
 } from "../../../core/model/database/major-upgrade.ts";
-import type { Seen } from "../../../core/model/decision.ts";
+import type { ObservedRecord } from "../../../core/model/decision.ts";
 import { hostOf } from "../../../core/model/hosts.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { LeaseRecord } from "../../../core/model/record.ts";
@@ -27,7 +27,7 @@ export interface StoreFacts {
 }
 
 export interface RunFacts extends StoreFacts {
-  readonly seen: Seen<UpgradeRecord>;
+  readonly seen: ObservedRecord<UpgradeRecord>;
   /** Every archive destination has the WAL up to here. Infinite without an archive. */
   readonly archived: Lsn;
 }

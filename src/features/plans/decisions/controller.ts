@@ -1,5 +1,5 @@
 /** The next decision of one agent about one run: it stores the outcome of a finished step first, and then makes the next move. */
-import type { Decision, Seen, Task } from "../../../core/model/decision.ts";
+import type { Decision, ObservedRecord, Task } from "../../../core/model/decision.ts";
 import type { PlanStep } from "../../../core/model/plan.ts";
 import { recordKeys } from "../../../core/model/record.ts";
 import type { Run } from "../../../core/model/run.ts";
@@ -25,7 +25,7 @@ export interface ControllerFacts extends Omit<RunFacts, "isRunningHere" | "view"
   readonly view: () => RunFacts["view"];
   readonly id: string;
   /** undefined: the run has left the store. */
-  readonly seen: Seen<StoredRun> | undefined;
+  readonly seen: ObservedRecord<StoredRun> | undefined;
   readonly tasks: ReadonlyMap<string, Task<StepTask, Effect>>;
   readonly region: string;
   readonly now: InstantMs;

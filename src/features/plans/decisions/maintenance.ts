@@ -3,14 +3,15 @@
  * Beside agents of earlier releases, or if a guardrail or a limit of the user forbids a step, the CLI and the console send the
  * orders of the same steps themselves.
  */
+
+import type { DrainAction, MaintenanceOptions, PlanStep, StepAction } from "../../../core/model/plan.ts";
+import { regionOfScope, type Scope, scopeOf } from "../../../core/model/scope.ts";
 import {
   maintenanceOf,
   notReadyReason,
   primariesIn,
   whyNoSwitchoverTarget,
-} from "../../../core/model/needed.ts";
-import type { DrainAction, MaintenanceOptions, PlanStep, StepAction } from "../../../core/model/plan.ts";
-import { regionOfScope, type Scope, scopeOf } from "../../../core/model/scope.ts";
+} from "../../../core/model/shutdown-blockers.ts";
 import { type DrainBody, fullDrain, type StatusView } from "../../../core/model/status.ts";
 import { firstVersion } from "../../../core/model/version.ts";
 import { inSequence } from "./region-plans.ts";

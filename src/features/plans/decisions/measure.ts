@@ -1,9 +1,9 @@
 /** Whether a step is done, from what an agent sees: before it begins, after it, and when nobody knows what came of it. */
 
 import { hostOf } from "../../../core/model/hosts.ts";
-import { isUnserved, notReadyReason } from "../../../core/model/needed.ts";
 import type { Condition, DrainAction, StepAction } from "../../../core/model/plan.ts";
 import { isInScope, regionOfScope, type Scope, scopeView } from "../../../core/model/scope.ts";
+import { isUnserved, notReadyReason } from "../../../core/model/shutdown-blockers.ts";
 import { type DrainView, isBlocked, type StatusView } from "../../../core/model/status.ts";
 import { drainName } from "../../../core/model/traffic/drain.ts";
 

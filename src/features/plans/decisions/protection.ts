@@ -1,7 +1,7 @@
 /** Whether data stores can fail over again after hosts have returned from maintenance. */
 import { hostOf } from "../../../core/model/hosts.ts";
-import { scopesInMaintenance } from "../../../core/model/needed.ts";
 import { isInAnyScope, isInScope, type Scope } from "../../../core/model/scope.ts";
+import { scopesInMaintenance } from "../../../core/model/shutdown-blockers.ts";
 import {
   type DataStoreView,
   hostViews,

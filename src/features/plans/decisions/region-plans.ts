@@ -1,9 +1,9 @@
 /** The plans that need no author: how to leave a region and how to return to it, from the topology and what is seen now. */
 
-import { isAlive } from "../../../core/model/needed.ts";
 import type { PastDuration, PlanStep, StepAction } from "../../../core/model/plan.ts";
 import { lostBySwitchover } from "../../../core/model/planned-change.ts";
 import { describeNames } from "../../../core/model/primitives/describe.ts";
+import { isAlive } from "../../../core/model/shutdown-blockers.ts";
 import { otherHealthyRegions, type StatusView } from "../../../core/model/status.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { DataStore, Topology } from "../../../core/model/topology.ts";

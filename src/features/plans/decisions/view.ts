@@ -1,7 +1,7 @@
 /** A plan as it stands now: which steps are done, which would fail, and how long each took before. */
 
-import { isAlive } from "../../../core/model/needed.ts";
 import type { PlanCase, PlanStep, PlanView, StepAction } from "../../../core/model/plan.ts";
+import { isAlive } from "../../../core/model/shutdown-blockers.ts";
 import type { StatusView } from "../../../core/model/status.ts";
 import { drainName } from "../../../core/model/traffic/drain.ts";
 import type { ExpandedPlan } from "./expand.ts";

@@ -21,7 +21,7 @@ import {
 } from "../../../../src/adapters/postgres/archive/restored.ts";
 import { beforeRestoreMarker } from "../../../../src/adapters/postgres/changes/retained-data.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
-import { setAside } from "../../../../src/adapters/postgres/server/storage/data-directory.ts";
+import { moveToRetainedDirectory } from "../../../../src/adapters/postgres/server/storage/data-directory.ts";
 
 const account = findOsUser(undefined);
 const segment = "000000010000000000000001";
@@ -73,8 +73,8 @@ test("RESTORE-6: data is set aside also if the first attempt was interrupted", a
   const { dataDir, data } = interrupted(t, "aside", true);
   await moveIntoDataDir(data, dataDir);
   const folder = join(dirname(data), "20261223T090000000Z");
-  await setAside(dataDir, folder, account);
-  assert.equal(await setAside(dataDir, folder, account), folder);
+  await moveToRetainedDirectory(dataDir, folder, account);
+  assert.equal(await moveToRetainedDirectory(dataDir, folder, account), folder);
   assert.equal(readFileSync(join(folder, "pg_wal", segment), "utf8"), segment);
   assert.ok(existsSync(join(folder, "PG_VERSION")));
 });

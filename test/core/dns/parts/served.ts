@@ -95,7 +95,7 @@ export function serve(
   const responder = new Responder({
     name: "edge-west",
     answersPerSecond: 0,
-    answerSigned: () => null,
+    respondToSignedQuery: () => null,
     // Good enough to tell one text from another.
     seal: (text) =>
       Array.from(text)

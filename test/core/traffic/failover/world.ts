@@ -81,8 +81,8 @@ export function play(scenario: Scenario, seed: number, modules: Modules = produc
 
   const send = (now: number, t: number, origin: { route: number; client: number }) => {
     const drawn = random.fraction() * 100 < order.percent ? "central" : "west";
-    const isByChance = 0 < order.percent && order.percent < 100;
-    const placement = { region: drawn, alternative: drawn === "west" ? "central" : null, isByChance };
+    const isRandomized = 0 < order.percent && order.percent < 100;
+    const placement = { region: drawn, alternative: drawn === "west" ? "central" : null, isRandomized };
     const sample = edge.place(origin, placement, now);
     const request = {
       t,

@@ -11,7 +11,7 @@
 import type { AsyncCommits } from "../../../../core/model/database/postgres.ts";
 import { quoteIdentifier } from "../quote.ts";
 import type { Server } from "../server.ts";
-import type { Prepared } from "../session.ts";
+import type { PreparedQuery } from "../session.ts";
 import { psqlInstruction } from "./psql-command.ts";
 
 /** A field is null if it does not restrict the setting: a setting with neither role nor database applies to all roles. */
@@ -23,7 +23,7 @@ export interface AsyncCommitRow {
 
 const synchronousValues = "('on', 'true', 'yes', '1', 'remote_apply')";
 
-export const asyncCommitsQuery: Prepared = {
+export const asyncCommitsQuery: PreparedQuery = {
   name: "early-commits",
   text: `
   select r.rolname as role, d.datname as database, null as subscription from pg_db_role_setting as s
@@ -36,7 +36,7 @@ export const asyncCommitsQuery: Prepared = {
 };
 
 /** A session keeps the settings that its role and database had when it began. */
-const sessionsQuery: Prepared = {
+const sessionsQuery: PreparedQuery = {
   name: "oldest-sessions",
   text: `
   select usename as role, datname as database, extract(epoch from min(backend_start))::float8 as since,
@@ -52,7 +52,7 @@ interface OldestSession {
 }
 
 /** Finds synchronous standby names that more than one connection uses. */
-const duplicateStandbysQuery: Prepared = {
+const duplicateStandbysQuery: PreparedQuery = {
   name: "twin-standbys",
   text: `
   select lower(application_name) as name,

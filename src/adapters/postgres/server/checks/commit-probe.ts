@@ -7,14 +7,14 @@ import { syncOverdueMs } from "../../../../core/model/database/storage.ts";
 import type { InstantMs, SpanMs } from "../../../../core/model/time.ts";
 import { BackgroundTask } from "../../background-task.ts";
 import type { Server } from "../server.ts";
-import type { Prepared, Session } from "../session.ts";
+import type { PreparedQuery, Session } from "../session.ts";
 
 const everyMs: SpanMs = 1000;
 /** The timeout is long, because a retry in a new session would only add another waiting backend. */
 const commitTimeoutMs: SpanMs = 3_600_000;
 
 /** Finds a backend that waits for WAL. PostgreSQL 17 changed the case of some wait event names. */
-const walWaitersQuery: Prepared = {
+const walWaitersQuery: PreparedQuery = {
   name: "wal-waiters",
   text: "select from pg_stat_activity where backend_type = 'client backend' and wait_event_type in ('IO', 'LWLock') and wait_event ilike 'wal%' limit 1",
 };

@@ -2,12 +2,12 @@
 import type { ConnectionCount } from "../../../../core/model/database/postgres.ts";
 import type { SpanMs } from "../../../../core/model/time.ts";
 import type { Server } from "../server.ts";
-import type { Prepared } from "../session.ts";
+import type { PreparedQuery } from "../session.ts";
 
 const everyMs: SpanMs = 5000;
 
 /** PostgreSQL reserves connections for superusers, and from version 16 on for `pg_use_reserved_connections`. */
-const countQuery: Prepared = {
+const countQuery: PreparedQuery = {
   name: "connections",
   text: `
   select (select count(*)::int from pg_stat_activity where backend_type = 'client backend') as taken,

@@ -3,10 +3,10 @@
 import { existsSync } from "node:fs";
 import { activeSandboxFile } from "../process/sandbox.ts";
 import type { Server } from "../server.ts";
-import type { Prepared } from "../session.ts";
+import type { PreparedQuery } from "../session.ts";
 import { sandboxGuide } from "./sandbox-conflicts.ts";
 
-const archiverQuery: Prepared = {
+const archiverQuery: PreparedQuery = {
   name: "archiver",
   text: `select last_failed_wal as file, to_char(last_failed_time at time zone 'UTC', 'YYYY-MM-DD HH24:MI') as at
     from pg_stat_archiver

@@ -2,9 +2,9 @@
 import type { PostgresConfig } from "../../../../core/model/database/postgres.ts";
 import type { Member } from "../../../../core/model/topology.ts";
 import type { Server } from "../server.ts";
-import type { Prepared } from "../session.ts";
+import type { PreparedQuery } from "../session.ts";
 
-const installedQuery: Prepared = {
+const installedQuery: PreparedQuery = {
   name: "installed-extensions",
   text: "select name::text as name from pg_available_extensions()",
 };

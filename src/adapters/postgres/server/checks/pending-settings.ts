@@ -6,7 +6,7 @@ import {
 } from "../../../../core/model/database/postgres.ts";
 import { readPrimaryLimits } from "../hot-standby-limits.ts";
 import type { Server } from "../server.ts";
-import type { Prepared } from "../session.ts";
+import type { PreparedQuery } from "../session.ts";
 import { configuredLimitsOf } from "../settings/settings.ts";
 
 interface Row extends PendingSetting {
@@ -17,7 +17,7 @@ interface Row extends PendingSetting {
  * `is` is the current value, and `will` the value after a restart. The configuration is read only if a setting is pending. If
  * several lines set it, the last one counts.
  */
-const pendingQuery: Prepared = {
+const pendingQuery: PreparedQuery = {
   name: "pending-settings",
   text: `
   select s.name, current_setting(s.name) as is, s.pending_restart as pending,

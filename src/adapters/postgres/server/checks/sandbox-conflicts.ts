@@ -88,8 +88,8 @@ const withTargets = (paths: readonly string[]) => [...paths, ...paths.map(resolv
 function conflictsOf(policy: SandboxPolicy, dataDir: string, uses: readonly Use[]): readonly string[] {
   if (uses.length === 0) return [];
   const state = `${dataDir}.holdfast`;
-  const own = withTargets([dataDir, join(state, "socket"), tablespacesRoot(state)]);
-  const writable = ["/", ...own, ...policy.writable];
+  const memberPaths = withTargets([dataDir, join(state, "socket"), tablespacesRoot(state)]);
+  const writable = ["/", ...memberPaths, ...policy.writable];
   const readable = [...writable, ...withTargets([state])];
   const hidden = withTargets(policy.hidden);
   const unwritable = [...hidden, ...withTargets([...policy.readOnly, state])];

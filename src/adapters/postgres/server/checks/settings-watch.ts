@@ -11,7 +11,7 @@ import {
 import type { SpanMs } from "../../../../core/model/time.ts";
 import { quoteIdentifier } from "../quote.ts";
 import type { Server } from "../server.ts";
-import type { Prepared } from "../session.ts";
+import type { PreparedQuery } from "../session.ts";
 import { autoConfFile } from "../settings/configuration.ts";
 import { enforcedSettings, userSettingsOf } from "../settings/settings.ts";
 import { AsyncCommitWatch } from "./async-commits.ts";
@@ -107,7 +107,7 @@ export class SettingsWatch {
  * Finds lines of `pg_hba.conf` that the installed PostgreSQL cannot read. A running server keeps the previous rules, but would
  * not start with this file.
  */
-const hbaErrorsQuery: Prepared = {
+const hbaErrorsQuery: PreparedQuery = {
   name: "refused-rules",
   text: "select line_number as line, error from pg_hba_file_rules where error is not null order by 1 limit 3",
 };
@@ -126,7 +126,7 @@ export async function hbaWarning(server: Server, timeoutMs: number): Promise<str
  * Finds databases whose indexes were built with another version of the collation library (`recorded`) than this host has (`actual`).
  * Built-in collations have no version, or one that is the same in all builds.
  */
-const collationVersionsQuery: Prepared = {
+const collationVersionsQuery: PreparedQuery = {
   name: "collations",
   text: `
   select datname as name, datcollversion as recorded, pg_database_collation_actual_version(oid) as actual
@@ -150,7 +150,7 @@ export async function collationWarning(server: Server, timeoutMs: number): Promi
  * Finds roles whose password has expired, which PostgreSQL reports to clients as a wrong password. Only recent expiries are
  * reported, because operators also let passwords expire on purpose.
  */
-const expiredPasswordsQuery: Prepared = {
+const expiredPasswordsQuery: PreparedQuery = {
   name: "expired-passwords",
   text: `select rolname as role, to_char(rolvaliduntil at time zone 'UTC', 'YYYY-MM-DD HH24:MI') as at from pg_authid
     where rolcanlogin and rolpassword is not null and rolvaliduntil between now() - interval '3 days' and now()
@@ -167,7 +167,7 @@ export async function expiredPasswords(server: Server, timeoutMs: number): Promi
   return `PostgreSQL refuses new sessions of roles whose password has expired: ${roles}; to make the password valid again, ${fix}`;
 }
 
-const fileSettingsQuery: Prepared = {
+const fileSettingsQuery: PreparedQuery = {
   name: "settings-in-files",
   text: `
   select distinct on (lower(name)) lower(name) as name, setting as value, sourcefile like '%/${autoConfFile}' as altered

@@ -4,7 +4,7 @@ import { type Lsn, parseLsn } from "../../../../core/model/database/lsn.ts";
 import { signalTo } from "../../../../host/signal.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { Server } from "../server.ts";
-import type { Prepared } from "../session.ts";
+import type { PreparedQuery } from "../session.ts";
 
 export interface StandbyRow {
   standby: boolean;
@@ -23,7 +23,7 @@ export interface StandbyRow {
 }
 
 /** Selects `current_user` to fail if the session's role was dropped. Such a session cannot see the startup process. */
-const standbyQuery: Prepared = {
+const standbyQuery: PreparedQuery = {
   name: "standby",
   text: `select pg_is_in_recovery() as standby, current_user, s.pid as startup, s.wait_event as startup_waits,
             a.pid as receiver, r.status as receiver_status, r.conninfo as receiver_conninfo, r.received_tli as receiver_timeline, c.pid as slot_sync,

@@ -83,13 +83,14 @@ async function findUnfencedRoles(server: Server): Promise<readonly MemberDiagnos
 }
 
 function diagnosticsFor(roles: readonly Role[]): readonly MemberDiagnostic[] {
-  const hiding = roles.filter(({ hidesWarnings }) => hidesWarnings);
-  const lacking = roles.filter(({ lacksFunctions }) => lacksFunctions);
+  const rolesHidingWarnings = roles.filter(({ hidesWarnings }) => hidesWarnings);
+  const rolesLackingFunctions = roles.filter(({ lacksFunctions }) => lacksFunctions);
   const fixes: string[] = [];
-  if (hiding.length > 0) fixes.push(`set client_min_messages to warning for ${namesOf(hiding)}`);
-  if (lacking.length > 0)
+  if (rolesHidingWarnings.length > 0)
+    fixes.push(`set client_min_messages to warning for ${namesOf(rolesHidingWarnings)}`);
+  if (rolesLackingFunctions.length > 0)
     fixes.push(
-      `grant execute on current_setting, set_config, query_to_xml and pg_logical_emit_message to ${namesOf(lacking)}`,
+      `grant execute on current_setting, set_config, query_to_xml and pg_logical_emit_message to ${namesOf(rolesLackingFunctions)}`,
     );
   if (fixes.length === 0) return [];
   const text = `a commit that pg_cancel_backend interrupts may be acknowledged before a standby has it: ${fixes.join("; ")}`;

@@ -4,7 +4,7 @@
  */
 
 import type { Server } from "../server.ts";
-import type { Prepared } from "../session.ts";
+import type { PreparedQuery } from "../session.ts";
 import { psqlInstruction } from "./psql-command.ts";
 
 /**
@@ -13,7 +13,7 @@ import { psqlInstruction } from "./psql-command.ts";
  */
 const warnAt = 1_000_000_000;
 
-const xidAgeQuery: Prepared = {
+const xidAgeQuery: PreparedQuery = {
   name: "transaction-numbers",
   text: `select datname as name, greatest(age(datfrozenxid), mxid_age(datminmxid)) as taken, datallowconn as open
     from pg_database order by 2 desc limit 1`,

@@ -32,7 +32,7 @@ const since = { links: 2, truncate: 3, tcp: 4, deviceControl: 5, scopes: 6, unix
 const bits = { read: 0b0101n, list: 0b1000n, link: 1n << 12n };
 /** The rights that apply to a single file: execute, write, read, truncate, control a device, connect to a socket. */
 const fileBits = 0b111n | (0b111n << 14n);
-const askVersion = 1;
+const versionQueryFlag = 1;
 const pathBeneath = 1;
 const noNewPrivileges = 38;
 const openPathOnly = 0o10000000;
@@ -66,7 +66,7 @@ function loadCalls() {
 function landlockVersion(): number {
   if (process.platform !== "linux" || !execve) return 0;
   try {
-    return loadCalls().create(calls.createRuleset, null, 0, askVersion);
+    return loadCalls().create(calls.createRuleset, null, 0, versionQueryFlag);
   } catch {
     return 0;
   }

@@ -270,7 +270,7 @@ export class ServerFiles {
    * Writes the role file and signals the running processes to read it; the caller checks that it takes effect. The file is
    * not synced: each start writes it again (`prepare`), and a failover waits for it twice.
    */
-  async setRole(role: RoleSettings, alsoSignal: readonly number[] = []): Promise<void> {
+  async setRole(role: RoleSettings, extraPidsToSignal: readonly number[] = []): Promise<void> {
     await this.writeRole(role);
     const postmaster = findPostmaster(this.dataDir);
     if (postmaster === null)
@@ -280,7 +280,7 @@ export class ServerFiles {
       );
     process.kill(postmaster.pid, "SIGHUP");
     // Signals these processes directly, so that they have the signal when this returns, without waiting for the postmaster.
-    for (const pid of alsoSignal) signalReload(pid);
+    for (const pid of extraPidsToSignal) signalReload(pid);
   }
 
   /** Writes the role file without a signal; it takes effect at the next reload or start. */

@@ -5,7 +5,7 @@
  * incarnation, so it survives restarts and rewinds, and becomes void after a reseed.
  */
 import type { Incarnation } from "../../../../core/model/id.ts";
-import type { Damage } from "../../../../core/model/record.ts";
+import type { PageCorruption } from "../../../../core/model/record.ts";
 import type { WallMs } from "../../../../core/model/time.ts";
 import type { CorruptionRecord, MemberFile } from "./member-file.ts";
 
@@ -22,7 +22,7 @@ export class CorruptionWatch {
   }
 
   /** The known corruption of the current incarnation. */
-  get current(): Damage | undefined {
+  get current(): PageCorruption | undefined {
     if (this.#record === null || this.#record.incarnation !== this.#file.state.incarnation) return undefined;
     const { failures, since } = this.#record;
     return { failures, since };

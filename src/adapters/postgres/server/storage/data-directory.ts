@@ -157,7 +157,11 @@ export async function dropUnfinished(
 /**
  * Moves unreadable data to `directory`, or to a directory on the data's own disk if `directory` is on another. Resolves with the path.
  */
-export async function setAside(dataDir: string, directory: string, account: OsUser): Promise<string> {
+export async function moveToRetainedDirectory(
+  dataDir: string,
+  directory: string,
+  account: OsUser,
+): Promise<string> {
   await makePrivateDirectory(directory, account);
   const isSameDevice = (await stat(dataDir)).dev === (await stat(directory)).dev;
   const target = isSameDevice

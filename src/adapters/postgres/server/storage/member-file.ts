@@ -7,7 +7,7 @@ import { mkdir, readFile, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import type { Lsn } from "../../../../core/model/database/lsn.ts";
 import type { Epoch, Incarnation, MemberName, StoreName } from "../../../../core/model/id.ts";
-import type { Damage } from "../../../../core/model/record.ts";
+import type { PageCorruption } from "../../../../core/model/record.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 import { isPending, readAdoption } from "./adoption.ts";
@@ -21,7 +21,7 @@ export interface Quorum {
 }
 
 /** Corruption of one incarnation of the data; void for any other. */
-export interface CorruptionRecord extends Damage {
+export interface CorruptionRecord extends PageCorruption {
   readonly incarnation: Incarnation;
 }
 

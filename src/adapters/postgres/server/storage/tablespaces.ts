@@ -63,10 +63,10 @@ const targetMaxBytes = 99;
  * is possible.
  */
 export function tablespacePathProblem(paths: readonly string[]): string {
-  const long = paths.find((path) => Buffer.byteLength(path) > targetMaxBytes);
-  return long === undefined
+  const tooLongPath = paths.find((path) => Buffer.byteLength(path) > targetMaxBytes);
+  return tooLongPath === undefined
     ? ""
-    : `the tablespace path ${long} has more than ${targetMaxBytes} bytes, so PostgreSQL cannot take a base backup of this member: choose a shorter dataDir`;
+    : `the tablespace path ${tooLongPath} has more than ${targetMaxBytes} bytes, so PostgreSQL cannot take a base backup of this member: choose a shorter dataDir`;
 }
 
 const restoredPrefix = (stateDir: string) => join(tablespacesRoot(stateDir), "pitr-");

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
-import { minimumSettingsFor } from "../../../../../src/core/decide/coupled.ts";
+import { minimumSettingsFor } from "../../../../../src/core/decide/hot-standby-settings.ts";
 import { decideRestart } from "../../../../../src/core/decide/restart.ts";
 import type { LeaseRecord, MemberReport, MemberRestart } from "../../../../../src/core/model/record.ts";
 import type { Database } from "../../../../../src/ports/database.ts";

@@ -8,7 +8,7 @@ import { AsyncCommitWatch } from "../../../../../src/adapters/postgres/server/ch
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../../src/adapters/postgres/server/process/binaries.ts";
 import type { Server } from "../../../../../src/adapters/postgres/server/server.ts";
-import type { Prepared } from "../../../../../src/adapters/postgres/server/session.ts";
+import type { PreparedQuery } from "../../../../../src/adapters/postgres/server/session.ts";
 import { folder, until } from "../../../../edge/parts/edges.ts";
 import { clientOf, startPostgres } from "../../../../edge/parts/postgres.ts";
 
@@ -37,7 +37,7 @@ test("two WAL receivers with the same standby name are reported if both stay con
   };
   const watch = new AsyncCommitWatch({
     context: { conf: { store: { replication: "synchronous" } } },
-    monitoringQuery: async ({ text }: Prepared) => (await admin.query(text)).rows,
+    monitoringQuery: async ({ text }: PreparedQuery) => (await admin.query(text)).rows,
   } as unknown as Server);
 
   await receive();

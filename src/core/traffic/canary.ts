@@ -17,29 +17,29 @@ import { targetOf } from "./endpoints/instances.ts";
 export function tryVersions(
   service: Service,
   targets: readonly Target[],
-  trials: readonly CanaryRelease[],
+  canaries: readonly CanaryRelease[],
   isLost: (region: RegionName) => boolean,
 ): readonly Target[] {
-  const own = trials.filter((trial) => trial.service === service.name);
+  const own = canaries.filter((canary) => canary.service === service.name);
   if (own.length === 0) return targets;
   const isWhole = !service.endpoints.some(({ region, weight }) => weight > 0 && isLost(region));
   return targets.flatMap((target): readonly Target[] => {
-    const trial = own.find(({ region }) => region === target.region);
+    const canary = own.find(({ region }) => region === target.region);
     const tried = service.versions?.find(
-      ({ region, version }) => region === target.region && version === trial?.version,
+      ({ region, version }) => region === target.region && version === canary?.version,
     );
-    if (!trial || !tried) return [target];
+    if (!canary || !tried) return [target];
     const { weight, keeps } = target;
     const next = {
       ...targetOf(tried),
       weight,
       ...(keeps !== undefined && { keeps }),
-      version: trial.version,
+      version: canary.version,
     };
     // TRIAL-2
-    if (trial.percent === 100) return [next];
+    if (canary.percent === 100) return [next];
     if (!isWhole) return [target];
-    const share = trial.percent / 100;
+    const share = canary.percent / 100;
     const before = service.endpoints.find(({ region }) => region === target.region)?.version ?? "";
     return [
       { ...target, version: before },
@@ -58,16 +58,16 @@ export function servesLess(
 }
 
 /** TRIAL-3. Of the weight of a region the trial gets its part, for edges of that region. Others send everything to the version in use. */
-export function shareWithTrials<T extends { readonly target: Target; readonly isEjected: boolean }>(
+export function shareWithCanaries<T extends { readonly target: Target; readonly isEjected: boolean }>(
   candidates: readonly T[],
 ): readonly T[] {
-  const trials = candidates.filter(({ target }) => target.isTrial);
-  if (trials.length === 0) return candidates;
+  const canaries = candidates.filter(({ target }) => target.isTrial);
+  if (canaries.length === 0) return candidates;
   return candidates.flatMap((each): readonly T[] => {
     const isBeside = ({ target }: T) =>
       target.region === each.target.region && target.isTrial !== each.target.isTrial;
     if (each.target.isTrial) return candidates.some((one) => isBeside(one) && !one.isEjected) ? [each] : [];
-    const tried = weightOf(trials.filter(isBeside));
+    const tried = weightOf(canaries.filter(isBeside));
     if (tried === 0) return [each];
     const proven = candidates.filter(({ target }) => target.region === each.target.region && !target.isTrial);
     const weight = each.target.weight - tried * (each.target.weight / weightOf(proven));

@@ -1,14 +1,14 @@
 /** Whether an edge forwards a service to a primary that is 70 ms away. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ForwardingTrial } from "../../../../src/core/traffic/distance/forwarding-trial.ts";
+import { ForwardingComparison } from "../../../../src/core/traffic/distance/forwarding-comparison.ts";
 
 /** How many of 2,000 requests, ten a second, are served locally. `queriesOf` null: a local request fails. */
 function servedLocally(
   queriesOf: (request: number) => number | null,
   forwardedMs: (request: number) => number = () => 75,
 ): number {
-  const trial = new ForwardingTrial();
+  const trial = new ForwardingComparison();
   let local = 0;
   for (let request = 0; request < 2000; request++) {
     const [now, queries] = [100 * request, queriesOf(request)];

@@ -17,7 +17,7 @@ export interface BodyBudget {
   addBuffered(bytes: number): void;
 }
 
-export class CallBody {
+export class GrpcRequestBody {
   readonly #source: Readable;
   readonly #budget: BodyBudget;
   #chunks: Buffer[] = [];

@@ -19,20 +19,20 @@ import type { AgentEventBody } from "../event.ts";
 export type DuplicateAgent = "earlier" | "later" | "resumed" | null;
 
 /** `beat`: number of the last record that this agent has written. */
-export type DuplicateAgentWatch = (event: AgentEventBody, beat: number) => DuplicateAgent;
+export type DuplicateAgentWatch = (event: AgentEventBody, heartbeatNumber: number) => DuplicateAgent;
 
 export function createDuplicateAgentWatch(region: RegionName, boot: string): DuplicateAgentWatch {
   let previousBoot = "";
   let hasWritten = false;
   let newestRevision = 0;
-  return (event, beat) => {
+  return (event, heartbeatNumber) => {
     if (event.kind !== "record-changed" || event.key !== recordKeys.agent(region) || !event.record)
       return null;
     // An older record comes from a control store that was restored from a backup.
     if (event.revision < newestRevision) return null;
     newestRevision = event.revision;
-    const { boot: writerBoot, beat: storedBeat } = event.record as AgentRecord;
-    if (writerBoot === boot && beat < storedBeat) return "resumed";
+    const { boot: writerBoot, beat: storedHeartbeatNumber } = event.record as AgentRecord;
+    if (writerBoot === boot && heartbeatNumber < storedHeartbeatNumber) return "resumed";
     if (writerBoot === boot) hasWritten = true;
     else if (hasWritten) return writerBoot === previousBoot ? "earlier" : "later";
     else previousBoot = writerBoot;

@@ -8,8 +8,8 @@ import {
   limitAt,
   prefersPrimaryRegion,
   unlimited,
-  type Write,
   type WriteRamp,
+  type WriteSample,
 } from "../../core/traffic/write-ramp.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 
@@ -21,7 +21,7 @@ export interface WriteAttempt {
   readonly timeoutMs: SpanMs;
 }
 
-export class Writes {
+export class WriteLimiter {
   /** Counts only writes since the primary changed. Earlier ones may hang in the service, and must not block new ones. */
   #inFlight = 0;
   #changedAt: InstantMs = Number.NEGATIVE_INFINITY;
@@ -74,7 +74,7 @@ export class Writes {
     return this.#ramp !== before;
   }
 
-  #sampleOf({ elapsedMs, timeoutMs }: WriteAttempt): Write {
-    return { now: monotonicNow(), tookMs: elapsedMs, timeoutMs, underWay: this.#inFlight };
+  #sampleOf({ elapsedMs, timeoutMs }: WriteAttempt): WriteSample {
+    return { now: monotonicNow(), tookMs: elapsedMs, timeoutMs, inFlight: this.#inFlight };
   }
 }

@@ -6,7 +6,12 @@ import type { Topology } from "../../../src/core/model/topology.ts";
 import type { CanaryRelease } from "../../../src/core/model/traffic/drain.ts";
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import type { RoutingFacts } from "../../../src/core/traffic/compile.ts";
-import { type ArrangeRules, arrange, defaultArrangeRules, draw } from "../../../src/core/traffic/levels.ts";
+import {
+  defaultRankingRules,
+  pickByWeight,
+  type RankingRules,
+  rankUpstreams,
+} from "../../../src/core/traffic/priority-levels.ts";
 import { hashOf } from "../../../src/core/traffic/rendezvous.ts";
 import { compile, facts, topology } from "./tables.ts";
 
@@ -19,8 +24,8 @@ const two: Topology = {
 const trial = (percent: number, version = "2"): CanaryRelease => ({
   ...{ region: "west", service: "orders", percent, number: 4, version },
 });
-const tableWith = (trials: readonly CanaryRelease[], more: Partial<RoutingFacts> = {}) =>
-  compile({ topology: two, previous: compile({ topology: two }), facts: { ...facts, ...more, trials } });
+const tableWith = (canaries: readonly CanaryRelease[], more: Partial<RoutingFacts> = {}) =>
+  compile({ topology: two, previous: compile({ topology: two }), facts: { ...facts, ...more, canaries } });
 
 /** Of 1000 requests at an edge of `ownRegion`: how many go to each address. */
 function sharesOf(
@@ -28,8 +33,8 @@ function sharesOf(
   {
     ownRegion = "west",
     dead = [],
-    rules = defaultArrangeRules,
-  }: { ownRegion?: string; dead?: readonly string[]; rules?: ArrangeRules } = {},
+    rules = defaultRankingRules,
+  }: { ownRegion?: string; dead?: readonly string[]; rules?: RankingRules } = {},
 ): Readonly<Record<string, number>> {
   const { targets = [], allow = [] } = table.services.orders ?? {};
   const ordered = orderTargets({ table, targets, allow, ownRegion, isEjected: () => false });
@@ -37,10 +42,10 @@ function sharesOf(
     ...{ upstream: target.url === next ? "new" : target.region, target, ramp: 1, hash: hashOf(target.url) },
     ...{ state: table.regions[target.region] ?? ("active" as const), isEjected: dead.includes(target.url) },
   }));
-  const arrangement = arrange(candidates, rules);
+  const arrangement = rankUpstreams(candidates, rules);
   const found: Record<string, number> = {};
   for (let at = 0; at < 1000; at++) {
-    const upstream = draw(arrangement, () => (at + 0.5) / 1000) ?? "nobody";
+    const upstream = pickByWeight(arrangement, () => (at + 0.5) / 1000) ?? "nobody";
     found[upstream] = (found[upstream] ?? 0) + 1;
   }
   return found;
@@ -50,7 +55,7 @@ test("a tenth of a region's requests gets the new version, and other regions sen
   const table = tableWith([trial(10)]);
   assert.deepEqual(sharesOf(table), { west: 900, new: 100 });
   assert.equal(sharesOf(table, { ownRegion: "central" }).new, undefined);
-  const shared = { ...defaultArrangeRules, regions: "shared" } as const;
+  const shared = { ...defaultRankingRules, regions: "shared" } as const;
   assert.deepEqual(sharesOf(table, { rules: shared }), {
     ...sharesOf(compile(), { rules: shared }),
     west: 450,

@@ -1,7 +1,7 @@
 /**
  * Arranges the upstreams of a service after each change, so that the choice for each request is cheap.
  *
- * - An arrangement has only upstreams that may serve (`orderTargets` and the limits of the request decide that before).
+ * - A ranking has only upstreams that may serve (`orderTargets` and the limits of the request decide that before).
  * - A draw returns an ejected upstream only in a panic. Later levels get only what the first one cannot take.
  * - PLACE-4. A target that is drained in part gets the share that it `keeps`, and the next ones the rest. If there are no others, it gets all.
  * - PLACE-3. With a choice by latency, the weights still count: an upstream with share p gets between p^2 and 1 - (1 - p)^2 of its level.
@@ -9,10 +9,10 @@
 
 import type { RegionState, Target } from "../model/routing.ts";
 import type { BalanceRules } from "../model/traffic/traffic.ts";
+import { shareWithCanaries } from "./canary.ts";
 import { weightFor } from "./choose.ts";
 import { drawOf } from "./rendezvous.ts";
 import { type SpillRules, spread } from "./spill.ts";
-import { shareWithTrials } from "./trial.ts";
 
 export interface Candidate<T> {
   readonly upstream: T;
@@ -35,7 +35,7 @@ interface Level<T> {
   readonly weightsUpTo: Float64Array;
 }
 
-export interface Arrangement<T> {
+export interface UpstreamRanking<T> {
   /** Order of the tries; ejected upstreams are last. */
   readonly ordered: readonly T[];
   /** Alternatives if the drawn upstream is full. They include ejected ones only if there are no others. */
@@ -48,20 +48,20 @@ export interface Arrangement<T> {
   readonly sticky: readonly Candidate<T>[];
 }
 
-export interface ArrangeRules extends SpillRules {
+export interface RankingRules extends SpillRules {
   readonly regions: BalanceRules["regions"];
 }
 
 /** The default: the first region takes all requests while half of its upstreams are healthy, so that restarting one of two moves none. */
-export const defaultArrangeRules: ArrangeRules = {
+export const defaultRankingRules: RankingRules = {
   regions: "local-first",
   overprovisioning: 2,
   panicBelow: 0,
 };
 
 /** `all`: in the order of the tries, each with a weight above 0. */
-export function arrange<T>(all: readonly Candidate<T>[], rules: ArrangeRules): Arrangement<T> {
-  const candidates = shareWithTrials(all);
+export function rankUpstreams<T>(all: readonly Candidate<T>[], rules: RankingRules): UpstreamRanking<T> {
+  const candidates = shareWithCanaries(all);
   const healthy = candidates.filter(({ isEjected }) => !isEjected);
   // A preferred standby region comes first, but takes no key away from an active one.
   const best = healthy.some(({ state }) => state === "active") ? "active" : healthy[0]?.state;
@@ -77,7 +77,7 @@ export function arrange<T>(all: readonly Candidate<T>[], rules: ArrangeRules): A
   };
 }
 
-function levelsOf<T>(candidates: readonly Candidate<T>[], rules: ArrangeRules): readonly Level<T>[] {
+function levelsOf<T>(candidates: readonly Candidate<T>[], rules: RankingRules): readonly Level<T>[] {
   const places = new Map<string, Candidate<T>[]>();
   for (const candidate of candidates) {
     const place = placeOf(candidate, rules);
@@ -115,7 +115,7 @@ function levelsOf<T>(candidates: readonly Candidate<T>[], rules: ArrangeRules): 
 
 function placeOf(
   { state, target, isPreferred = false }: Candidate<unknown>,
-  { regions }: ArrangeRules,
+  { regions }: RankingRules,
 ): string {
   return regions === "shared" ? `${state} ${isPreferred}` : `${state} ${target.region}`;
 }
@@ -132,14 +132,14 @@ function sum(values: readonly number[]): number {
 export type RandomSource = () => number;
 
 /** null: there is no upstream. */
-export function draw<T>({ levels }: Arrangement<T>, random: RandomSource): T | null {
+export function pickByWeight<T>({ levels }: UpstreamRanking<T>, random: RandomSource): T | null {
   const level = drawLevel(levels, random);
   return level === null ? null : drawFrom(level, random);
 }
 
 /** PLACE-3. Draws two upstreams by weight and takes the cheaper one, so that requests do not all go to the fastest. */
-export function drawCheaper<T>(
-  { levels }: Arrangement<T>,
+export function pickCheaperOfTwo<T>(
+  { levels }: UpstreamRanking<T>,
   random: RandomSource,
   cost: (upstream: T) => number,
 ): T | null {
@@ -170,8 +170,8 @@ function drawFrom<T>({ upstreams, weightsUpTo }: Level<T>, random: RandomSource)
 }
 
 /** The eligible upstream that a key hashes to, or null if none is eligible. */
-export function ownerOf<T>(
-  { keyed }: Arrangement<T>,
+export function pickByHash<T>(
+  { keyed }: UpstreamRanking<T>,
   keyHash: number,
   isEligible: (upstream: T) => boolean,
 ): T | null {

@@ -5,12 +5,12 @@
  *   control store confirmed, or from the last extension request that a majority of agents granted (LEASE-6).
  */
 
-import { holderDeadlines, inForce } from "../lease/lease.ts";
+import { effectiveProfile, holderDeadlines } from "../lease/lease.ts";
 import type { HostName } from "../model/id.ts";
 import type { LeaseProfile } from "../model/profile.ts";
 import { diskEpochOf, type RpoBound } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
-import type { GateMode } from "../model/traffic/plane.ts";
+import type { GateMode } from "../model/traffic/data-plane.ts";
 import {
   holderStateOf,
   inspectionOf,
@@ -21,7 +21,14 @@ import {
   walSampledAt,
   walSamplesOf,
 } from "./accessors.ts";
-import { type DataStoreDraft, isGivingUp, note, runOp, type TransitionContext, wakeBy } from "./context.ts";
+import {
+  type DataStoreDraft,
+  isGivingUpLease,
+  note,
+  runOp,
+  scheduleWakeUp,
+  type TransitionContext,
+} from "./context.ts";
 import type { HolderState, PlannedChange } from "./state.ts";
 
 /** The instant from which the holder's deadlines count (HOLDER-4). */
@@ -31,7 +38,7 @@ export function confirmedAt(holderState: HolderState): InstantMs {
 
 /** The profile that applies to the current lease. */
 export function profileOf(context: TransitionContext, { lease }: DataStoreDraft): LeaseProfile {
-  return inForce(lease?.record, context.state.topology.profile);
+  return effectiveProfile(lease?.record, context.state.topology.profile);
 }
 
 export function freeze(context: TransitionContext, draft: DataStoreDraft, why: "lease" | "rpo"): void {
@@ -39,7 +46,7 @@ export function freeze(context: TransitionContext, draft: DataStoreDraft, why: "
   const fencingOp = runningFencingOp(draft.local);
   const fencingRetryAt = nextFencingAttemptAt(draft.local);
   if (!holderState || holderState.frozen || fencingOp || draft.lease?.record.phase !== "committed") return;
-  if (context.at < fencingRetryAt) return wakeBy(draft, fencingRetryAt);
+  if (context.at < fencingRetryAt) return scheduleWakeUp(draft, fencingRetryAt);
   patchHolderState(draft, { frozen: why });
   runOp(context, draft, { kind: "freeze" }, context.state.timing.endWithinMs);
   note(
@@ -56,7 +63,7 @@ export function freeze(context: TransitionContext, draft: DataStoreDraft, why: "
 export function extendFencingDeadlines(context: TransitionContext, draft: DataStoreDraft): void {
   sendKeepalive(context, draft);
   const holderState = holderStateOf(draft);
-  if (!holderState || isGivingUp(holderState) || draft.lease?.record.phase !== "committed") return;
+  if (!holderState || isGivingUpLease(holderState) || draft.lease?.record.phase !== "committed") return;
   if (gateModeOf(holderState) !== "closed") sendGateMode(context, draft);
 }
 
@@ -65,7 +72,7 @@ export function sendKeepalive(context: TransitionContext, draft: DataStoreDraft)
   const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   // ADOPT-2, HANDOVER-2: an armed fencer could kill a cluster that Holdfast does not manage yet.
-  if (!holderState || !member || isGivingUp(holderState) || inspection?.adoptable || inspection?.follows)
+  if (!holderState || !member || isGivingUpLease(holderState) || inspection?.adoptable || inspection?.follows)
     return;
   const deadline = holderDeadlines(confirmedAt(holderState), profileOf(context, draft)).stopAt;
   if (Number.isFinite(deadline))

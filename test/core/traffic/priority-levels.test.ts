@@ -4,14 +4,14 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { RegionState } from "../../../src/core/model/routing.ts";
 import {
-  type ArrangeRules,
-  arrange,
   type Candidate,
-  defaultArrangeRules,
-  draw,
-  drawCheaper,
-  ownerOf,
-} from "../../../src/core/traffic/levels.ts";
+  defaultRankingRules,
+  pickByHash,
+  pickByWeight,
+  pickCheaperOfTwo,
+  type RankingRules,
+  rankUpstreams,
+} from "../../../src/core/traffic/priority-levels.ts";
 import { hashOf } from "../../../src/core/traffic/rendezvous.ts";
 import { spread } from "../../../src/core/traffic/spill.ts";
 
@@ -27,17 +27,17 @@ function candidate(
 /** Draws at `points` ^ 3 points evenly over [0, 1)^3: who gets which share. */
 function shares(
   candidates: readonly Candidate<string>[],
-  rules: ArrangeRules,
+  rules: RankingRules,
   cost?: (upstream: string) => number,
   points = 40,
 ): Record<string, number> {
-  const arrangement = arrange(candidates, rules);
+  const arrangement = rankUpstreams(candidates, rules);
   const got: Record<string, number> = {};
   for (let n = 0; n < points ** 3; n++) {
     const asked = [n % points, Math.floor(n / points) % points, Math.floor(n / points ** 2)];
     // Of one level only two numbers are asked for, or one: those that vary fastest.
     const chance = () => ((asked.shift() ?? 0) + 0.5) / points;
-    const upstream = cost ? drawCheaper(arrangement, chance, cost) : draw(arrangement, chance);
+    const upstream = cost ? pickCheaperOfTwo(arrangement, chance, cost) : pickByWeight(arrangement, chance);
     if (upstream !== null) got[upstream] = (got[upstream] ?? 0) + 1 / points ** 3;
   }
   return Object.fromEntries(
@@ -45,7 +45,7 @@ function shares(
   );
 }
 
-const envoy: ArrangeRules = { regions: "local-first", overprovisioning: 1.4, panicBelow: 0.5 };
+const envoy: RankingRules = { regions: "local-first", overprovisioning: 1.4, panicBelow: 0.5 };
 
 test("a level hands on what 1.4 times its healthy share does not cover, as in Envoy's table", () => {
   const rules = { overprovisioning: 1.4, panicBelow: 0.5 };
@@ -90,14 +90,14 @@ test("loads are 1 together, and a panic is only where most are ill everywhere", 
 test("own region first, by weight, the ejected get nothing, and standbys only when nobody else is there", () => {
   const west = [candidate("w1", "west"), candidate("w2", "west", { weight: 3 })];
   const rest = [candidate("c", "central"), candidate("e", "east", { state: "standby" })];
-  assert.deepEqual(shares([...west, ...rest], defaultArrangeRules), { w1: 0.25, w2: 0.75 });
+  assert.deepEqual(shares([...west, ...rest], defaultRankingRules), { w1: 0.25, w2: 0.75 });
   const ill = west.map((each) => ({ ...each, isEjected: true }));
-  assert.deepEqual(shares([...ill, ...rest], defaultArrangeRules), { c: 1 });
-  assert.deepEqual(shares([...ill, rest[1]!], defaultArrangeRules), { e: 1 });
-  assert.deepEqual(shares(ill, defaultArrangeRules), { w1: 0.25, w2: 0.75 }, "TABLE-5");
+  assert.deepEqual(shares([...ill, ...rest], defaultRankingRules), { c: 1 });
+  assert.deepEqual(shares([...ill, rest[1]!], defaultRankingRules), { e: 1 });
+  assert.deepEqual(shares(ill, defaultRankingRules), { w1: 0.25, w2: 0.75 }, "TABLE-5");
   // A full region is no reason to try one that is dead.
-  assert.deepEqual(arrange([...ill, ...rest], defaultArrangeRules).spill, ["c", "e"]);
-  assert.deepEqual(arrange(ill, defaultArrangeRules).spill, ["w1", "w2"]);
+  assert.deepEqual(rankUpstreams([...ill, ...rest], defaultRankingRules).spill, ["c", "e"]);
+  assert.deepEqual(rankUpstreams(ill, defaultRankingRules).spill, ["w1", "w2"]);
   assert.deepEqual(shares([ill[1]!, west[0]!, ...rest], envoy), { w1: 0.35, c: 0.65 }, "a quarter is left");
   assert.deepEqual(shares([...west, ...rest], { ...envoy, regions: "shared" }), { w1: 0.2, w2: 0.6, c: 0.2 });
   const returning = [candidate("w", "west", { ramp: 0.25 }), rest[0]!];
@@ -142,26 +142,26 @@ test("when a region leaves only its own keys move, and they come back with it", 
   fc.assert(
     fc.property(fleetArb, fc.nat(), fc.array(fc.string(), { minLength: 20 }), (fleet, at, keys) => {
       const gone = fleet[at % fleet.length] as Candidate<string>;
-      const before = arrange(fleet, envoy);
-      const without = arrange(
+      const before = rankUpstreams(fleet, envoy);
+      const without = rankUpstreams(
         fleet.filter((each) => each !== gone),
         envoy,
       );
-      const ejected = arrange(
+      const ejected = rankUpstreams(
         fleet.map((each) => (each === gone ? { ...each, isEjected: true } : each)),
         envoy,
       );
       // In another order, as another edge would have it.
-      const again = arrange([...fleet].reverse(), envoy);
+      const again = rankUpstreams([...fleet].reverse(), envoy);
       for (const key of keys.map(hashOf)) {
-        const owner = ownerOf(before, key, anyone);
-        const then = ownerOf(without, key, anyone);
+        const owner = pickByHash(before, key, anyone);
+        const then = pickByHash(without, key, anyone);
         if (owner !== gone.upstream) assert.equal(then, owner);
         else assert.notEqual(then, gone.upstream);
-        assert.equal(ownerOf(ejected, key, anyone), then, "ejected is as good as gone");
-        assert.equal(ownerOf(again, key, anyone), owner);
+        assert.equal(pickByHash(ejected, key, anyone), then, "ejected is as good as gone");
+        assert.equal(pickByHash(again, key, anyone), owner);
         assert.equal(
-          ownerOf(before, key, (upstream) => upstream !== gone.upstream),
+          pickByHash(before, key, (upstream) => upstream !== gone.upstream),
           then,
           "the next try goes where the key would go",
         );
@@ -177,10 +177,10 @@ test("keys are shared by weight, and never by who is ejected or only a standby",
     candidate("ill", "north", { isEjected: true }),
     candidate("idle", "east", { state: "standby" as RegionState }),
   ];
-  const arrangement = arrange(fleet, envoy);
-  const owners = Array.from({ length: 4000 }, (_, n) => ownerOf(arrangement, hashOf(`user-${n}`), anyone));
+  const arrangement = rankUpstreams(fleet, envoy);
+  const owners = Array.from({ length: 4000 }, (_, n) => pickByHash(arrangement, hashOf(`user-${n}`), anyone));
   const ofA = owners.filter((upstream) => upstream === "a").length;
   assert.ok(2850 < ofA && ofA < 3150, `${ofA} of 4000 for three quarters`);
   assert.deepEqual([...new Set(owners)].sort(), ["a", "b"]);
-  assert.equal(ownerOf(arrange([], envoy), 1, anyone), null);
+  assert.equal(pickByHash(rankUpstreams([], envoy), 1, anyone), null);
 });

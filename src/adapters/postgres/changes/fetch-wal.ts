@@ -14,7 +14,7 @@ import { historyFileName, segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { noFollow, textNoFollow } from "../../../host/files/no-follow.ts";
-import type { ReadWalTail, WalPiece } from "../../../ports/wal-tail.ts";
+import type { ReadWalTail, WalChunk } from "../../../ports/wal-tail.ts";
 import { DatabaseError } from "../database-error.ts";
 import { endOfRecords } from "../replication/complete-records.ts";
 import {
@@ -94,8 +94,8 @@ export async function fetchMissingWal(
   if (!endBeforeFetch) await file.update({ ownEnd: Math.min(received, sealedPosition || received) });
   const files = new SegmentWriter(server, segmentBytes);
   const transferEnd = Math.min(request.position, localEnd + transferMaxBytes);
-  const begunAt = performance.now();
-  const isOutOfTime = () => transferMaxMs < performance.now() - begunAt;
+  const startedAt = performance.now();
+  const isOutOfTime = () => transferMaxMs < performance.now() - startedAt;
   const localTimeline = history.at(-1)?.timeline ?? firstChunk.timeline;
   // Write the newest history file first. PostgreSQL probes timelines upwards, so it finds them all once the lowest exists.
   for (let timeline = firstChunk.timeline; localTimeline < timeline; timeline--)
@@ -130,7 +130,7 @@ export async function readSealedWal(
   file: MemberFile,
   from: Lsn,
   length: number,
-): Promise<WalPiece> {
+): Promise<WalChunk> {
   const row = await requireStandbyStatus(server, "read the WAL of");
   if (file.state.sealedBasis === 0 || row.receiver !== null)
     throw new DatabaseError("HOLDFAST_PG_DIVERGED", `${file.state.member} is not sealed`);

@@ -3,7 +3,7 @@ import type { EdgeName, Epoch, Generation, RegionName, ServiceName } from "../id
 import type { SpanMs } from "../time.ts";
 import type { VersionInfo } from "../version.ts";
 
-export type PlaneKind = "edge" | "haproxy";
+export type DataPlaneKind = "edge" | "haproxy";
 
 /** The capabilities that a routing table may need, in display order. */
 export const capabilityNames = [
@@ -40,7 +40,7 @@ export interface TableIdentity {
   readonly digest: string;
 }
 
-export interface PlaneInspection {
+export interface DataPlaneInspection {
   /** For a Holdfast edge: its version and supported table formats (`formats.ts`). */
   readonly speaks?: VersionInfo;
   /** The stored table, or null. */
@@ -85,7 +85,7 @@ export interface TrafficCounts {
 
 export interface PlaneView {
   readonly name: EdgeName;
-  readonly kind: PlaneKind;
+  readonly kind: DataPlaneKind;
   /**
    * `current`: uses the newest table. `behind`: uses an older one, or none. `drifted`: its configuration differs from its
    * table. `refused`: rejects the table. `unreachable`: does not respond to its agent, but may keep serving.

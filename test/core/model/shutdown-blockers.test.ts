@@ -6,7 +6,7 @@ import {
   quorumStandbysIn,
   shutdownBlockers,
   whyNoSwitchoverTarget,
-} from "../../../src/core/model/needed.ts";
+} from "../../../src/core/model/shutdown-blockers.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 
 /** A primary and its standbys, one a region, and a witness. */

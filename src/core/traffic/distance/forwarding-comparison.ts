@@ -10,14 +10,14 @@ export type ServingMode = "forwarded" | "local";
 
 /** Responses of each mode that are compared. */
 const compared = 20;
-/** A lost trial has delayed a user, so the next one waits for both of these. */
+/** A lost comparison has delayed a user, so the next one waits for both of these. */
 const rest = { responses: 1000, ms: 300_000 };
 /** While requests stay local, one of so many is forwarded to keep its time current. That is too few to show in the p99. */
 const forwardOneOf = 200;
 /** Local responses may lose this many forwarded response times in a row, as for a new connection. */
 const toleratedLoss = 5;
 
-export class ForwardingTrial {
+export class ForwardingComparison {
   /** Where ordinary requests go. */
   mode: ServingMode = "forwarded";
   #forwarded = { count: 0, meanMs: 0, slowestMs: 0 };
