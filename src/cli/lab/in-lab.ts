@@ -18,7 +18,6 @@ export const plain: Scenario["topology"] = {
   replication: "synchronous",
   rpo: 1000,
 };
-const noLinks: Scenario["links"] = { delay: 0, jitter: 0, lossPercent: 0, rateMbit: 0 };
 
 type Say = (text: string) => void;
 
