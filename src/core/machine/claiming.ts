@@ -59,14 +59,14 @@ export function sealLocalMember(
     // A seal preempts a running `follow`, which may be waiting for the dead primary.
     if (local.op && local.op.op.kind !== "follow") return;
     if (!local.op && hasFinalPosition(lease.record, inspection)) return;
-    const inspectedBy = lease.seenAt + context.state.timing.patienceMs;
+    const inspectionDeadline = lease.seenAt + context.state.timing.patienceMs;
     if (
       !local.op &&
       lease.record.durable.final &&
       inspectionStartedAt(local) < lease.seenAt &&
-      context.at < inspectedBy
+      context.at < inspectionDeadline
     )
-      return scheduleWakeUp(draft, inspectedBy);
+      return scheduleWakeUp(draft, inspectionDeadline);
     disarm(context, draft, lease.record.epoch);
     return runOp(context, draft, { kind: "seal", basis: sealRevision }, context.state.timing.endWithinMs);
   }
