@@ -53,8 +53,9 @@ export function bootstrap(context: TransitionContext, draft: DataStoreDraft): vo
     phase: "claimed",
     holder: member,
     renewal: 0,
-    basis: 0,
+    basis: 0, // The seal revision: a first primary needs no seals.
     primary: null,
+    // The commit quorum and the WAL position that it has confirmed. `final` marks a clean shutdown at that position.
     durable: { acknowledgements: 0, standbys: [], position: 0, final: false },
     handover: null,
     because: "first start",

@@ -59,6 +59,7 @@ export function sealLocalMember(
     // A seal preempts a running `follow`, which may be waiting for the dead primary.
     if (local.op && local.op.op.kind !== "follow") return;
     if (!local.op && hasFinalPosition(lease.record, inspection)) return;
+    // After a clean shutdown (`final`), wait briefly for a new inspection: a standby that has all WAL needs no seal.
     const inspectionDeadline = lease.seenAt + context.state.timing.patienceMs;
     if (
       !local.op &&
@@ -168,6 +169,7 @@ function standbyWithMissingWal(
   );
 }
 
+/** Regions that lack capacity for the services, or would exceed their latency target. They rank last (CLAIM-4). */
 function unsuitedFailoverRegions(
   { state }: TransitionContext,
   { dataStore }: DataStoreDraft,
@@ -200,6 +202,7 @@ export function claimIfEligible(
   const reports = reportsOf(context, draft);
   const sealRevision = sealRevisionOfLease(lease.record, lease.revision);
   if (fetchMissingWal(context, draft, lease, sealRevision)) return;
+  // `evidence` records when the last new vote or seal for this lease revision arrived.
   const count = votes.size + trustedMembers(lease.record, sealRevision, reports).length;
   if (draft.evidence?.revision !== lease.revision || draft.evidence.count < count)
     draft.evidence = { revision: lease.revision, count, since: context.at };
@@ -215,6 +218,7 @@ export function claimIfEligible(
     fetchedWal: fetchedWalOf(local, sealRevision),
     votes,
     voters: votersOn(lease.record, context.state.topology),
+    // Each host's write latency to the control store.
     storeMs: new Map(
       Object.entries(context.state.agents).map(([region, { record }]) => [region, record.storeMs ?? 0]),
     ),
@@ -270,6 +274,7 @@ function overdueHosts({ at, state }: TransitionContext, draft: DataStoreDraft, {
   const { leaseMs } = record.handover ? topology.profile : effectiveProfile(record, topology.profile);
   const lastHeartbeatAt = agents[self]?.seenAt ?? Number.NEGATIVE_INFINITY;
   // After an etcd leader election, this agent's heartbeat may be the first to get through.
+  // `slowAt` is when its write last had an unknown outcome, and `beatMs` is the heartbeat interval.
   const othersDueAt = (heartbeat.slowAt ?? state.startedAt) + 2 * state.timing.beatMs;
   const isOverdue = (host: HostName) =>
     Math.max((agents[host]?.seenAt ?? state.startedAt) + leaseMs, othersDueAt) < lastHeartbeatAt;

@@ -53,6 +53,7 @@ import { rpoDueAt, trackUnreplicatedWrites } from "./rpo.ts";
 import { isBlockedByStorage, movesToRecord, recordedStallOf, watchStorage } from "./storage.ts";
 import { advanceChange } from "./switchover.ts";
 
+/** `configured`: the commit quorum that PostgreSQL has, or gets at the promotion. Recordings store the field names. */
 export function initHolderState(
   draft: DataStoreDraft,
   record: LeaseRecord,
@@ -65,26 +66,26 @@ export function initHolderState(
     since: at,
     promoteFrom: at,
     renewedAt,
-    unanswered: [],
+    unanswered: [], // Lease writes with an unknown outcome.
     extendedAt: Number.NEGATIVE_INFINITY,
     nextRenewAt: at,
     frozen: "",
-    over: "",
-    ended: false,
-    endBasis: null,
+    over: "", // The reason for giving up the lease.
+    ended: false, // Whether the member is confirmed to have stopped.
+    endBasis: null, // The seal revision announced after that stop.
     finalPosition: null,
     hungSince: null,
-    fullSince: null,
+    fullSince: null, // Since when the disk has been full, or the gate unreachable.
     promoted: null,
-    vacatedOn: null,
-    asks: [],
+    vacatedOn: null, // The revision that the last write to vacate the lease expected.
+    asks: [], // Lease extension requests.
     configured: { acknowledgements: configured.acknowledgements, standbys: configured.standbys },
     configuredAt: at,
-    detachedSince: {},
+    detachedSince: {}, // Since when each standby has not streamed, or has had no live agent.
     change: null,
-    calmSince: null,
+    calmSince: null, // The start of the healthy period before a failback.
     gateOpen: false,
-    track: [],
+    track: [], // Samples of unreplicated WAL positions, for the RPO.
     trackedAt: at,
     ...(record.storageMoves && { storageMoves: record.storageMoves }),
   });
@@ -101,6 +102,7 @@ export function advanceHolder(context: TransitionContext, draft: DataStoreDraft)
     const configured = record.phase === "claimed" ? initialQuorum(context, draft, null) : record.durable;
     initHolderState(draft, record, context.at, Number.NEGATIVE_INFINITY, configured);
     patchHolderState(draft, {
+      // This host may be a clone, so watch for renewals by the original until the member is confirmed as primary (HOLDER-8).
       unseenSince: context.at,
       // The age of unreplicated writes is unknown, so they count as exceeding the RPO until a standby has them (P3).
       trackedAt: context.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),
@@ -247,7 +249,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
       ...record,
       phase: "committed",
       renewal: record.renewal + 1,
-      basis: 0,
+      basis: 0, // Seals refer to this record's own revision.
       primary: {
         member: draft.member,
         incarnation: promoted.incarnation,
@@ -393,7 +395,7 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
   acceptReseed(context, draft, record);
 }
 
-/** Whether this agent is stopping the member itself, for a handover or a restart. */
+/** Whether this agent is stopping the member itself: a clean shutdown (`stop-in-order`) for a handover, or a restart. */
 function isStopping({ local }: DataStoreDraft): boolean {
   return local.op?.op.kind === "stop-in-order" || local.op?.op.kind === "restart";
 }
