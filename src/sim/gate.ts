@@ -83,7 +83,7 @@ export class Gate {
       const verdict = this.verdict();
       if (verdict === "pass" || verdict === "finish") return pass();
       if (verdict === "cut") {
-        this.#kernel.hit("gate cut a session by its own clock");
+        this.#kernel.hit("gate closed a session at the lease deadline");
         return this.#cut();
       }
       this.#kernel.hit("gate held a reply");

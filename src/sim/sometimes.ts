@@ -22,7 +22,7 @@ const inEveryLayout: readonly string[] = [
 
 /** Frequent with one host per region, and rare with several. */
 const withFewHosts: readonly string[] = [
-  "gate cut a session by its own clock",
+  "gate closed a session at the lease deadline",
   "a person accepted loss",
   "stuck: nothing can be proven",
   "stuck: the lease was deleted",

@@ -134,7 +134,7 @@ export const trafficFields = {
       }),
       client: object({}),
     }),
-    "Session affinity: what keeps requests on one upstream, from every edge. Sovereignty and health take precedence.",
+    "Session affinity: every edge sends requests with the same header value, cookie or client address to the same upstream. Data residency (`sovereignty`) and upstream health take precedence.",
   ),
   slowStart: optional(
     duration("30s"),
