@@ -103,13 +103,11 @@ export class Containers implements AsyncDisposable {
   async configure(network: string, more: string): Promise<void> {
     const { directory } = this;
     chmodSync(directory, 0o755);
-    await holdfast("kubernetes", directory, ...newTopology);
-    const topology = readFileSync(join(directory, "holdfast.yaml"), "utf8")
-      .replaceAll("10.200.0.", `${network}.`)
-      .replace(
-        /\/var\/lib\/holdfast(\/\w+)-?(\w*)/g,
-        (_all, name, region) => this.volume(region || "north") + name,
-      );
+    await holdfast("kubernetes", directory, ...newTopology.map((word) => word.replace("10.200.0", network)));
+    const topology = readFileSync(join(directory, "holdfast.yaml"), "utf8").replace(
+      /\/var\/lib\/holdfast(\/\w+)-?(\w*)/g,
+      (_all, name, region) => this.volume(region || "north") + name,
+    );
     writeFileSync(join(directory, "holdfast.yaml"), topology + more);
     for (const region of regions) {
       mkdirSync(join(directory, region, "secrets"), { recursive: true });
