@@ -70,7 +70,11 @@ test("a session stays in its region from every edge, moves only if that region d
 
 test("latency balancing favours the faster region without starving the slower one", async () => {
   using state = folder();
-  await using west = await startOrigin((_request, response) => setTimeout(() => response.end(), 30));
+  // The edge compares recent peaks, so west's must be longer than any stall of this process.
+  const peaksMs = [3000];
+  await using west = await startOrigin((_request, response) =>
+    setTimeout(() => response.end(), peaksMs.pop() ?? 30),
+  );
   await using central = await named("central");
   await using edge = await startHere(edgeConfig(state.path));
   const balance = { regions: "shared", pick: "latency", overprovisioning: 1.4, panicBelow: 0.5 } as const;

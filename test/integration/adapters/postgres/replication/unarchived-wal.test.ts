@@ -39,8 +39,8 @@ for (const [where, shm] of [
     const settings = {
       archive_mode: "on",
       wal_keep_size: "0",
-      // As PostgreSQL's manual says: it takes no file twice.
-      archive_command: `test ! -e ${isAway} && test ! -f ${archive}/%f && cp %p ${archive}/%f`,
+      // The command refuses duplicates, as PostgreSQL's manual advises. A file appears only when it is complete.
+      archive_command: `test ! -e ${isAway} && test ! -f ${archive}/%f && cp %p ${archive}/%f.part && mv ${archive}/%f.part ${archive}/%f`,
     };
     const [a, b] = [await lab.open("pg-a", { settings }), await lab.open("pg-b", { settings })];
     ok(await a.initialize({ epoch: 1 }, within(30_000)));
