@@ -36,7 +36,8 @@ spec:
 `;
 
 await startNode();
-// Not on loopback: etcd checks the source address of a peer, and certificates list only the addresses of other interfaces.
+// The hosts share one network namespace, so the source address of a connection is not the sender's advertised address.
+process.env.HOLDFAST_PEER_NETWORKS = "10.201.0.0/24";
 for (const number of [1, 2, 3]) await run(`ip address add 10.201.0.${number}/32 dev node0`);
 await using hosts = new Containers();
 process.on("exit", () => writeFileSync("/var/log/hosts.log", hosts.log));
