@@ -26,7 +26,18 @@ export function releaseStages(directory: string): readonly Stage[] {
   };
   return [
     script("checks", "types, style and unused code", "check"),
-    script("tests", "the full tier", "test:full"),
+    script("fast", "the fast tier", "test"),
+    script("integration", "the integration tier", "test:integration"),
+    ...[1, 2, 3, 4].map((part, _index, { length }) =>
+      script(`full-${part}`, `part ${part} of the full tier`, "test:full", "--shard", `${part}/${length}`),
+    ),
+    script("kubelet", "the image and the chart on a kubelet", "test:full", "test/full/kubernetes/"),
+    script(
+      "lifecycle",
+      "hosts with systemd, from installation to removal",
+      "test:full",
+      "test/full/lifecycle/",
+    ),
     script("sim-mutants", "bugs injected into the state machine", "sim:mutants"),
     script("edge-mutants", "bugs injected into the SQL path", "edge:mutants"),
     chaos("chaos-sync", "an hour of random faults", "--for", "1h"),
