@@ -17,6 +17,7 @@ set -eu
 # --peers: also what the benchmarks compare Holdfast with
 # --kubernetes: also a Kubernetes node, Gitea and a base image (1.5 GB), for test/full/kubernetes/
 # --lifecycle: also the disk of a host that boots systemd (600 MB), for test/full/lifecycle/
+# --drivers: also the SQL drivers of `lab chaos --drivers`
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
 parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
 parts="$parts golang-go golang-github-lib-pq-dev redis-server"
@@ -26,6 +27,7 @@ lifecycle=false
 for option in "$@"; do
   case $option in
     --peers) parts="$parts postgresql-15 pg-auto-failover-cli postgresql-15-auto-failover gdnsd dnsperf pgbackrest" ;;
+    --drivers) parts="$parts python3-psycopg default-jdk-headless libpostgresql-jdbc-java php-cli php-pgsql ruby-activerecord ruby-pg" ;;
     --kubernetes)
       kubernetes=true
       parts="$parts mmdebstrap buildah containerd runc containernetworking-plugins catatonit"
@@ -35,7 +37,7 @@ for option in "$@"; do
       parts="$parts mmdebstrap dpkg-dev gcc libc6-dev"
       ;;
     *)
-      echo "usage: $0 [--peers] [--kubernetes] [--lifecycle]" >&2
+      echo "usage: $0 [--peers] [--kubernetes] [--lifecycle] [--drivers]" >&2
       exit 2
       ;;
   esac

@@ -14,7 +14,7 @@ const stages = releaseStages(directory);
 const usage = `Usage: npm run release [-- STAGE...]
 
 Runs the stages that have not passed on this commit, or only those named. Publishes nothing.
-Needs root, and sh scripts/install-test-parts.sh --kubernetes --lifecycle.
+Needs root, and sh scripts/install-test-parts.sh --kubernetes --lifecycle --drivers.
 
 ${stages.map(({ name, summary }) => `  ${name.padEnd(14)}${summary}`).join("\n")}`;
 

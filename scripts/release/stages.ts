@@ -1,10 +1,11 @@
 /** What a release must pass, and the artifacts that it builds. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { version } from "../../src/core/model/version.ts";
 import { packagedDrivers } from "../../src/lab/drivers/workload.ts";
 import type { Stage } from "./progress.ts";
+import { type Lockfile, type Sbom, withoutDevPackages } from "./sbom.ts";
 
 /** The commit of 0.4.0. */
 const lastRelease = "1e052eff";
@@ -42,7 +43,16 @@ export function releaseStages(directory: string): readonly Stage[] {
     script("edge-mutants", "bugs injected into the SQL path", "edge:mutants"),
     chaos("chaos-sync", "an hour of random faults", "--for", "1h"),
     chaos("chaos-async", "half an hour with asynchronous replication", "--for", "30m", "--rpo", "2s"),
-    script("upgrade", "from the last release and back", "bench", "upgrade", "--from", lastRelease),
+    script(
+      "upgrade",
+      "from the last release and back",
+      "bench",
+      "upgrade",
+      "--from",
+      lastRelease,
+      "--store",
+      "etcd",
+    ),
     {
       name: "artifacts",
       summary: "npm and Debian packages, the chart, an SBOM and checksums",
@@ -60,8 +70,11 @@ function buildArtifacts(directory: string): void {
   run(root, "npm", "pack", "--loglevel=error", "--pack-destination", directory);
   run(directory, process.execPath, join(root, "scripts/sdk.mjs"));
   run(directory, process.execPath, join(root, "scripts/package.ts"));
-  const sbom = outputOf(root, "npm", "sbom", "--sbom-format=cyclonedx", "--package-lock-only", "--omit=dev");
-  writeFileSync(join(directory, `holdfast-${version}.cdx.json`), sbom);
+  const sbom = withoutDevPackages(
+    JSON.parse(outputOf(root, "npm", "sbom", "--sbom-format=cyclonedx", "--package-lock-only")) as Sbom,
+    JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as Lockfile,
+  );
+  writeFileSync(join(directory, `holdfast-${version}.cdx.json`), JSON.stringify(sbom, null, 2));
   writeFileSync(join(directory, "SHA256SUMS"), outputOf(directory, "sha256sum", ...readdirSync(directory)));
 }
 

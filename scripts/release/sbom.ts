@@ -1,0 +1,35 @@
+/** Reduces npm's CycloneDX document to the packages that are shipped. */
+
+interface Component {
+  readonly "bom-ref": string;
+  readonly name: string;
+}
+
+export interface Sbom {
+  readonly metadata: { readonly component: Component };
+  readonly components: readonly Component[];
+  readonly dependencies: readonly { readonly ref: string; readonly dependsOn: readonly string[] }[];
+}
+
+export interface Lockfile {
+  readonly name: string;
+  readonly packages: Readonly<Record<string, { name?: string; version?: string; dev?: boolean }>>;
+}
+
+/** `npm sbom --omit=dev` would also drop the shipped packages that a development tool depends on. */
+export function withoutDevPackages(sbom: Sbom, lock: Lockfile): Sbom {
+  const shipped = new Set(
+    Object.entries(lock.packages)
+      .filter(([, { dev }]) => !dev)
+      .map(([path, { name, version }]) => `${name ?? path.split("node_modules/").at(-1)}@${version}`),
+  );
+  return {
+    ...sbom,
+    // npm names the root after its directory.
+    metadata: { ...sbom.metadata, component: { ...sbom.metadata.component, name: lock.name } },
+    components: sbom.components.filter((component) => shipped.has(component["bom-ref"])),
+    dependencies: sbom.dependencies
+      .filter(({ ref }) => shipped.has(ref))
+      .map(({ ref, dependsOn }) => ({ ref, dependsOn: dependsOn.filter((each) => shipped.has(each)) })),
+  };
+}
