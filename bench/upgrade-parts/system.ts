@@ -185,7 +185,7 @@ export class MixedSystem {
 
   /** Ends of processes that nobody asked for. */
   get restarts(): readonly string[] {
-    return [...this.#processes].filter(([, { restarts }]) => restarts > 0).map(([name]) => name);
+    return [...this.#processes].filter(([, { crashes }]) => crashes.length > 0).map(([name]) => name);
   }
 
   async close(): Promise<void> {

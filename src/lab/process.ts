@@ -53,7 +53,9 @@ export class LabProcess {
   #logFrom = 0;
   #stops = 0;
   #isRetired = false;
-  restarts = 0;
+  #killed: ChildProcess | null = null;
+  /** The signal or exit code of each exit that the lab did not cause. */
+  readonly crashes: string[] = [];
 
   constructor(spec: ProcessSpec) {
     this.spec = spec;
@@ -127,6 +129,7 @@ export class LabProcess {
   /** Sends SIGKILL or another signal. The process is restarted only with `restart`. */
   kill(signal: NodeJS.Signals = "SIGKILL", restart = false): void {
     this.#wanted = restart;
+    this.#killed = this.#child;
     this.signal(signal);
   }
 
@@ -206,7 +209,7 @@ export class LabProcess {
 
   #died(child: ChildProcess, how: string): void {
     if (this.#child !== child || !this.#wanted) return;
-    this.restarts++;
+    if (child !== this.#killed) this.crashes.push(how);
     // What it has left behind would be in the way of the next one.
     if (this.spec.mark !== undefined) this.signal("SIGKILL");
     this.spec.onEnd?.(how);

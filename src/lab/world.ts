@@ -150,10 +150,6 @@ export class World {
     return `postgres://${role}:${password}@${host}:${port}/${database}`;
   }
 
-  get restarts(): number {
-    return this.#processes.reduce((sum, one) => sum + one.restarts, 0);
-  }
-
   processes(): readonly LabProcess[] {
     return this.#processes;
   }

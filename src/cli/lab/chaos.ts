@@ -86,6 +86,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
   if (because !== null && because !== interrupted) {
     const step = isLastRoundOver ? "final checks" : `round ${played.length + 1}`;
     played.push({ name: step.replace(" ", "-"), verdict: null, because });
+    if (options.json) writeJson(resolve(options.json), played, report);
     reportError(`${step} of seed ${seed} could not run: ${because}`, exit.failed);
   }
   process.stdout.write(tableOf(played));

@@ -16,7 +16,7 @@ export function checkBank(
   if (named.length > 0) return found(named);
   const search = (some: readonly Operation[], max: number) => searchBank(some, rules, max);
   return searchObject(key, operations, stepsMax, search, (firm) => {
-    const lastAt = Math.max(...firm.map(dueBy));
+    const lastAt = firm.reduce((last, one) => Math.max(last, dueBy(one)), -Infinity);
     return operations.filter((one) => mayWrite(one) && one.sentAt <= lastAt);
   });
 }

@@ -144,7 +144,7 @@ function whyItProvesNothing({ operations }: History): readonly string[] {
   const writes = acknowledged.filter(mayWrite);
   if (writes.length === 0) return ["no write was acknowledged"];
   const unseen = [...groupBy(acknowledged, ({ ask }) => ask.key)].flatMap(([key, some]) => {
-    const lastWrite = Math.max(...some.filter(mayWrite).map(({ doneAt }) => doneAt));
+    const lastWrite = some.filter(mayWrite).reduce((last, { doneAt }) => Math.max(last, doneAt), -Infinity);
     const isLooked = some.some((one) => !mayWrite(one) && isLook(one) && lastWrite < one.sentAt);
     return lastWrite === Number.NEGATIVE_INFINITY || isLooked ? [] : [key];
   });

@@ -31,7 +31,8 @@ export interface Series {
   readonly samples: readonly { readonly atMs: SpanMs; readonly value: number }[];
 }
 
-export type Growth = "bounded" | "unbounded" | "too-short" | "not-judged";
+/** `rising`: still within its budget, so the run cannot tell. */
+export type Growth = "bounded" | "rising" | "unbounded" | "too-short" | "not-judged";
 
 /** Heaps, pools and etcd's history fill during this time. */
 const warmUpMs = 5 * 60_000;
@@ -50,5 +51,6 @@ export function judgeGrowth({ resource, samples }: Series): Growth {
   const [first, second, third] = [minimumOf(0), minimumOf(1), minimumOf(2)];
   if (windowMs < windowMinMs || !Number.isFinite(first + second + third)) return "too-short";
   const keepsRising = first + limit.noise < second && second + limit.noise < third;
-  return keepsRising && limit.budget < third ? "unbounded" : "bounded";
+  if (!keepsRising) return "bounded";
+  return limit.budget < (samples.at(-1)?.value ?? 0) ? "unbounded" : "rising";
 }

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Client, ClientConfig } from "pg";
 import { terminateServer } from "../../adapters/adapters.ts";
+import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { type Attempt, judge } from "../drivers/judge.ts";
 import { schema } from "../drivers/workload.ts";
 import { restoredCopyOf, runRestore } from "../dropped-table.ts";
@@ -15,6 +16,7 @@ import { openSession } from "../sql-session.ts";
 import { AcknowledgedOrders } from "./acknowledged-orders.ts";
 import { DriverSessions } from "./driver-sessions.ts";
 import type { Growth } from "./growth.ts";
+import { crashesOf, kindsThatNeverSucceed } from "./product-failures.ts";
 import { type JudgedSeries, Resources } from "./resources.ts";
 
 export interface SoakReport {
@@ -62,11 +64,8 @@ export class Soak {
 
   async finish(): Promise<void> {
     const { lab, say, signal, isSynchronous } = this.#options;
-    const count = (verdict: Growth) =>
-      this.#resources.judge().filter(({ growth }) => growth === verdict).length;
-    const judged = count("bounded") + count("unbounded");
-    if (judged === 0) say("the run was too short to judge the growth of resources");
-    else this.#expectNone("growth", `resources that grow without a bound, of ${judged}`, count("unbounded"));
+    this.#checkGrowth();
+    this.#checkProductFailures();
     await this.#sessions.stop(signal);
     await using primary = await openSession(this.#url, 30_000, 60_000);
     const attempts = isSynchronous
@@ -99,6 +98,32 @@ export class Soak {
 
   [Symbol.dispose](): void {
     this.#sessions[Symbol.dispose]();
+  }
+
+  #checkGrowth(): void {
+    for (const [resource, series] of groupBy(this.#resources.judge(), (one) => one.resource)) {
+      const count = (verdict: Growth) => series.filter(({ growth }) => growth === verdict).length;
+      const judged = count("bounded") + count("unbounded");
+      if (judged > 0)
+        this.#expectNone(
+          `growth-${resource}`,
+          `${resource}: unbounded series, of ${judged}`,
+          count("unbounded"),
+        );
+      else if (count("not-judged") === 0)
+        this.#options.say(`the run was too short to judge the growth of ${resource}`);
+    }
+  }
+
+  #checkProductFailures(): void {
+    const { lab, say } = this.#options;
+    const crashes = lab.world.processes().flatMap(crashesOf);
+    for (const crash of crashes) say(crash);
+    this.#expectNone("crashes", "crashes of agents, edges and fencers", crashes.length);
+    const requests = [...lab.observer.seen.requests.values()];
+    for (const { kind, status, detail } of requests) say(`${kind} ${status}: ${detail}`);
+    const label = `kinds of planned operation that never succeeded, in ${requests.length} requests`;
+    this.#expectNone("operations", label, kindsThatNeverSucceed(requests).length);
   }
 
   async #compare(name: string, address: string | ClientConfig, attempts: readonly Attempt[]): Promise<void> {

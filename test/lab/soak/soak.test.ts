@@ -1,9 +1,12 @@
 /** The verdicts at the end of `lab chaos --installed`. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
 import type { RequestRecord } from "../../../src/lab/load/record.ts";
+import { LabProcess } from "../../../src/lab/process.ts";
 import { AcknowledgedOrders } from "../../../src/lab/soak/acknowledged-orders.ts";
 import { type Growth, judgeGrowth, type Series } from "../../../src/lab/soak/growth.ts";
+import { crashesOf, kindsThatNeverSucceed } from "../../../src/lab/soak/product-failures.ts";
 
 const mebibyte = 2 ** 20;
 const cases: readonly [string, Series["resource"], number, (minute: number) => number, Growth][] = [
@@ -13,8 +16,8 @@ const cases: readonly [string, Series["resource"], number, (minute: number) => n
   ["a leak in a short run", "descriptors", 16, (n) => 100 * n, "too-short"],
   ["a single step", "descriptors", 60, (n) => (n < 30 ? 50 : 500), "bounded"],
   ["a store that is compacted", "etcd", 60, (n) => 10 * (n % 5) * mebibyte, "bounded"],
-  ["WAL that fills its budget", "wal", 60, (n) => 12 * n * mebibyte, "bounded"],
-  ["WAL that passes its budget", "wal", 60, (n) => 32 * n * mebibyte, "unbounded"],
+  ["WAL that fills its budget", "wal", 60, (n) => 12 * n * mebibyte, "rising"],
+  ["WAL that passes its budget", "wal", 60, (n) => 17 * n * mebibyte, "unbounded"],
 ];
 
 for (const [title, resource, minutes, valueAt, growth] of cases)
@@ -34,4 +37,33 @@ test("a restored copy must have each order that survived its round, once and wit
   orders.add([{ run: "r", requests }], complete);
   assert.deepEqual(orders.compare(complete), { lost: 0, doubled: 0 });
   assert.deepEqual(orders.compare(stored(["a", "r-0"], ["x", "r-0"])), { lost: 1, doubled: 1 });
+});
+
+test("a kind of planned operation that always fails is reported", () => {
+  const failed = (kind: "restart" | "failback" | "switchover", length: number) =>
+    Array.from({ length }, () => ({ kind, status: "failed" as const }));
+  const requests = [...failed("restart", 4), ...failed("failback", 1), ...failed("switchover", 4)];
+  assert.deepEqual(kindsThatNeverSucceed([...requests, { kind: "switchover", status: "succeeded" }]), ["restart"]);
+});
+
+test("an exit counts as a crash unless the lab killed the process", async () => {
+  const exits = new EventTarget();
+  const agent = new LabProcess({
+    name: "agent",
+    role: "agent",
+    region: "west",
+    command: "sleep",
+    args: ["60"],
+    env: {},
+    logFile: "/dev/null",
+    readyText: "",
+    onEnd: () => exits.dispatchEvent(new Event("exit")),
+  });
+  for (const end of [() => agent.kill("SIGKILL", true), () => agent.signal("SIGHUP")]) {
+    agent.start();
+    end();
+    await once(exits, "exit");
+  }
+  await agent.end();
+  assert.deepEqual(crashesOf(agent), ["agent crashed: SIGHUP"]);
 });
