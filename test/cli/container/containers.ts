@@ -8,9 +8,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { parse } from "yaml";
 import { AgentClient, operatorConnector } from "../../../src/adapters/client.ts";
+import { issueFirstCertificates } from "../../../src/agent/process/keys/issuer.ts";
+import { secretSeparator } from "../../../src/cli/container/mounted-secrets.ts";
 import { isProtected } from "../../../src/cli/setup/follow.ts";
 import { scopesInMaintenance } from "../../../src/core/model/shutdown-blockers.ts";
 import { memberAndWalCopyViews, type StatusView } from "../../../src/core/model/status.ts";
+import { topologyOf } from "../../core/config/text.ts";
 
 const program = join(import.meta.dirname, "../../../bin/holdfast.mjs");
 const account = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : null;
@@ -103,18 +106,26 @@ export class Containers implements AsyncDisposable {
   async configure(network: string, more: string): Promise<void> {
     const { directory } = this;
     chmodSync(directory, 0o755);
-    await holdfast("kubernetes", directory, ...newTopology.map((word) => word.replace("10.200.0", network)));
-    const topology = readFileSync(join(directory, "holdfast.yaml"), "utf8").replace(
-      /\/var\/lib\/holdfast(\/\w+)-?(\w*)/g,
-      (_all, name, region) => this.volume(region || "north") + name,
-    );
+    await holdfast("kubernetes", directory, ...newTopology);
+    const topology = readFileSync(join(directory, "holdfast.yaml"), "utf8")
+      .replaceAll("10.200.0.", `${network}.`)
+      .replace(
+        /\/var\/lib\/holdfast(\/\w+)-?(\w*)/g,
+        (_all, name, region) => this.volume(region || "north") + name,
+      );
     writeFileSync(join(directory, "holdfast.yaml"), topology + more);
     for (const region of regions) {
       mkdirSync(join(directory, region, "secrets"), { recursive: true });
       writeFileSync(join(directory, region, "holdfast.yaml"), topology + more);
       const { secrets } = parse(readFileSync(join(directory, `${region}.secrets.yaml`), "utf8"));
-      for (const [name, text] of Object.entries<string>(secrets))
-        writeFileSync(join(directory, region, "secrets", name), text);
+      // The witness's certificates name its address, which has changed.
+      const reissued = await issueFirstCertificates(
+        topologyOf(topology + more),
+        region,
+        join(directory, "secrets"),
+      );
+      for (const [name, text] of Object.entries<string>({ ...secrets, ...reissued }))
+        writeFileSync(join(directory, region, "secrets", name.replaceAll("/", secretSeparator)), text);
     }
   }
 
