@@ -2,7 +2,6 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -97,7 +96,8 @@ export function isHealthy(view: StatusView): boolean {
 }
 
 export class Containers implements AsyncDisposable {
-  readonly directory = mkdtempSync(join(tmpdir(), "containers-"));
+  /** Not in the runner's /dev/shm: the sandbox lets PostgreSQL create no file in a parent directory of the secrets. */
+  readonly directory = mkdtempSync("/var/tmp/containers-");
   readonly #started: { readonly child: ChildProcess; readonly exited: Promise<unknown> }[] = [];
   /** The output of all containers. */
   log = "";

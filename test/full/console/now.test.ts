@@ -122,7 +122,7 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   await approve.waitFor({ state: "hidden" });
   // The safe choice comes first.
   const choices = await page.locator(".choices > li > b").allTextContents();
-  assert.deepEqual(choices, ["Wait for eu-north", "Continue without"]);
+  assert.deepEqual(choices, ["Wait for eu-north", "Continue without them"]);
   assert.equal(await page.locator(".decision > p").first().textContent(), "orders: it waits");
 
   const acknowledge = page.getByRole("button", { name: "Acknowledge" });

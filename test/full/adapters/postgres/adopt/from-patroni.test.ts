@@ -32,7 +32,7 @@ test("a paused Patroni hands its writes over, and neither starts its leader agai
   const addresses = patroni.ports.map((port) => ({ host: "127.0.0.1", port }));
   const from = { addresses, user: "postgres", password: patroni.password, tls: {} };
   const inPlace = await inspectCluster({ member, dataDir: join(patroni.root, "pg-0", "data") });
-  assert.match(inPlace.survey.obstacles.map(({ what }) => what).join("\n"), /^Patroni runs it/m);
+  assert.match(inPlace.survey.obstacles.map(({ what }) => what).join("\n"), /^Patroni manages/m);
   const looked = await inspectRemotePrimary({ member, from });
   assert.deepEqual(looked.survey.obstacles, []);
   assert.deepEqual(
