@@ -23,6 +23,8 @@ export interface Candidate<T> {
   readonly isEjected: boolean;
   /** Whether it is in a region that the route prefers. */
   readonly isPreferred?: boolean;
+  /** Whether it was added and has never left service. While it starts, its region has lost no capacity. */
+  readonly isAddition?: boolean;
   /** 0 to 1, see `rampAt`. */
   readonly ramp: number;
 }
@@ -88,8 +90,8 @@ function levelsOf<T>(candidates: readonly Candidate<T>[], rules: RankingRules): 
   const groups = [...places.values()];
   const loads = spread(
     groups.map((group) => ({
-      total: sum(group.map(({ target }) => weightFor(target))),
-      healthy: sum(group.map((each) => (each.isEjected ? 0 : weightOf(each)))),
+      total: sum(group.map((each) => (each.isAddition ? healthyWeightOf(each) : weightFor(each.target)))),
+      healthy: sum(group.map(healthyWeightOf)),
       // PLACE-4. Where regions share a level, their weights do it.
       most:
         rules.regions === "shared" && !group[0]?.isPreferred
@@ -122,6 +124,10 @@ function placeOf(
 
 function weightOf({ target, ramp }: Candidate<unknown>): number {
   return weightFor(target) * ramp;
+}
+
+function healthyWeightOf(candidate: Candidate<unknown>): number {
+  return candidate.isEjected ? 0 : weightOf(candidate);
 }
 
 function sum(values: readonly number[]): number {

@@ -7,7 +7,7 @@
  */
 
 export interface LevelHealth {
-  /** Sum of the weights of all its upstreams, above 0. */
+  /** Sum of the weights that its upstreams should have. */
   readonly total: number;
   readonly healthy: number;
   /** The largest share of the load that it takes while others can take the rest, 0 to 1. Absent: all. */
@@ -27,7 +27,7 @@ export interface LevelLoad {
 }
 
 export function spread(levels: readonly LevelHealth[], rules: SpillRules): readonly LevelLoad[] {
-  const shares = levels.map(({ total, healthy }) => healthy / total);
+  const shares = levels.map(({ total, healthy }) => (total === 0 ? 0 : healthy / total));
   const able = levels.map(
     ({ most = 1 }, at) => Math.min(1, (shares[at] as number) * rules.overprovisioning) * most,
   );

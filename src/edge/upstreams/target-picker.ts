@@ -211,6 +211,7 @@ export class TargetPicker {
       ramp,
       state: table.regions[target.region] as RegionState,
       hash: upstream.hash,
+      isAddition: upstream.isAddition,
       isPreferred: preferred.includes(target.region),
       isEjected: upstream.isUnhealthy || (ejected[at] as boolean),
     }));

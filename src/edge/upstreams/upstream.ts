@@ -79,6 +79,8 @@ export class Upstream implements AttemptTarget {
   readonly #check: HealthCheck;
   /** Tries in flight, those that stream included. */
   inFlight = 0;
+  /** Whether it was added to a running endpoint, and has not left service since. */
+  isAddition = false;
   #rules: UpstreamRules = defaultUpstreamRules;
   readonly #limits: ConcurrencyRules;
   #limit: ConcurrencyLimit;
@@ -136,6 +138,7 @@ export class Upstream implements AttemptTarget {
   /** Keeps the upstream out of service until it has passed its first health check. */
   awaitCheck(): void {
     this.#checkState = unproven;
+    this.isAddition = true;
   }
 
   get isEjected(): boolean {
@@ -215,6 +218,7 @@ export class Upstream implements AttemptTarget {
     if (this.#forceCloseTimer) clearTimeout(this.#forceCloseTimer);
     this.#forceCloseTimer = null;
     this.#returnedAt = monotonicNow();
+    this.isAddition = false;
   }
 
   /** Gives requests in flight `forceCloseAfterMs` to finish, and then closes their connections. */
@@ -334,6 +338,7 @@ export class Upstream implements AttemptTarget {
     if (wasEjected === this.isEjected) return;
     // This does not call `returnToService`, because the region may still be draining.
     if (wasEjected) this.#returnedAt = monotonicNow();
+    else this.isAddition = false;
     this.#onEjectionChange();
   }
 

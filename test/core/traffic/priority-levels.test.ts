@@ -184,3 +184,15 @@ test("keys are shared by weight, and never by who is ejected or only a standby",
   assert.deepEqual([...new Set(owners)].sort(), ["a", "b"]);
   assert.equal(pickByHash(rankUpstreams([], envoy), 1, anyone), null);
 });
+
+test("instances that are still starting move no traffic out of their region, unlike failed ones", () => {
+  const [running, other] = [candidate("running", "west"), candidate("other", "east")];
+  const down = (isAddition: boolean) =>
+    ["a", "b", "c"].map((name) => candidate(name, "west", { isEjected: true, isAddition }));
+  assert.deepEqual(shares([running, ...down(true), other], defaultRankingRules), { running: 1 });
+  assert.deepEqual(shares([running, ...down(false), other], defaultRankingRules), {
+    running: 0.5,
+    other: 0.5,
+  });
+  assert.deepEqual(shares([...down(true), other], defaultRankingRules), { other: 1 });
+});
