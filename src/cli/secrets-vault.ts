@@ -4,7 +4,7 @@
  *
  * The sandbox needs the move too. To hide a directory in /etc, it would have to hide every file that is later replaced in /etc itself.
  */
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import {
   chmodSync,
   chownSync,
@@ -91,6 +91,7 @@ export function commandsWithoutGroup(uid: number): readonly (readonly string[])[
 
 /** The option of setpriv for the account's own groups and the vault's. */
 export function groupsOption(user: string): string {
-  const own = execFileSync("id", ["-G", user], { encoding: "utf8" }).trim().split(" ");
+  // Units may be written before their account is created.
+  const own = spawnSync("id", ["-G", user], { encoding: "utf8" }).stdout.match(/\d+/g) ?? [];
   return `--groups=${[...own, findGroupId(secretsGroup)].join()}`;
 }

@@ -4,7 +4,7 @@
  * The disk is this machine's, with every change in memory.
  */
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { globSync, mkdirSync, mkdtempSync, rmdirSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -36,7 +36,9 @@ function build(folder: string): string {
 function on(command: string): string {
   const env = ["env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LC_ALL=C"];
   const shell = [...env, "sh", "-c", `exec 2>&1; ${command}`];
-  return execFileSync("chroot", [disk, ...shell], { encoding: "utf8", timeout: 120_000 });
+  const { status, stdout } = spawnSync("chroot", [disk, ...shell], { encoding: "utf8", timeout: 120_000 });
+  assert.equal(status, 0, `${command}: ${stdout}`);
+  return stdout;
 }
 
 before(() => {
