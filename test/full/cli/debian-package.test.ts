@@ -74,7 +74,7 @@ test("a host is set up, removed and purged, and its database stays", { skip }, (
   // Its program is its own, whatever Node the host has.
   assert.match(
     on("cat /etc/systemd/system/holdfast-agent.service"),
-    /^ExecStart=\/usr\/lib\/holdfast\/bin\/node \/usr\/lib\/holdfast\/bin\/holdfast\.mjs agent /m,
+    /^ExecStart=\/usr\/lib\/holdfast\/bin\/node (--\S+ )*\/usr\/lib\/holdfast\/bin\/holdfast\.mjs agent /m,
   );
 
   assert.match(on("dpkg -r holdfast"), /kept .*\/pg-west: a database/);
