@@ -91,7 +91,8 @@ export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise
   const remarks: string[] = [];
   try {
     request.onProgress(`dumping ${scope.title} from the restored copy`);
-    await writeFile(dump, "", { mode: 0o600 });
+    // The sandbox may forbid the tools to create files here.
+    for (const file of [dump, list]) await writeFile(file, "", { mode: 0o600 });
     const { options = "" } = loginTo(server, scope.database, "holdfast", binaries.major);
     const from = { host: server.socketDir, port: String(server.port), user: "holdfast", options };
     await run("pg_dump", [
