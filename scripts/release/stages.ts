@@ -28,7 +28,7 @@ export function releaseStages(directory: string): readonly Stage[] {
   return [
     script("checks", "types, style and unused code", "check"),
     script("fast", "the fast tier", "test"),
-    script("integration", "the integration tier", "test:integration"),
+    script("integration", "the integration tier, with the mutants of the state machine", "test:integration"),
     ...[1, 2, 3, 4].map((part, _index, { length }) =>
       script(`full-${part}`, `part ${part} of the full tier`, "test:full", "--shard", `${part}/${length}`),
     ),
@@ -39,7 +39,6 @@ export function releaseStages(directory: string): readonly Stage[] {
       "test:full",
       "test/full/lifecycle/",
     ),
-    script("sim-mutants", "bugs injected into the state machine", "sim:mutants"),
     script("edge-mutants", "bugs injected into the SQL path", "edge:mutants"),
     chaos("chaos-sync", "an hour of random faults", "--for", "1h"),
     chaos("chaos-async", "half an hour with asynchronous replication", "--for", "30m", "--rpo", "2s"),
