@@ -10,7 +10,7 @@ set -eu
 # iproute2, nftables, util-linux, perl-base, libfaketime, tcpdump: the network lab
 # knot, bind9, unbound and their tools: DNS; caddy: a CA that speaks ACME
 # chromium: the console; prometheus, prometheus-alertmanager: alert rules and notifications
-# pgbouncer, python3-psycopg2, golang-go, golang-github-lib-pq-dev: SQL clients and the services of the guide
+# pgbouncer, python3-psycopg, python3-psycopg2, golang-go, golang-github-lib-pq-dev: SQL clients and the services of the guide
 # patroni, python3-etcd: adoption from Patroni; zsh, fish: shell completion; nginx, wrk: benchmarks
 # redis-server: the Valkey recipe, which also runs with Redis
 # seaweedfs (an S3 server), age, helm and grpcurl come from conda-forge, if micromamba is installed
@@ -19,7 +19,7 @@ set -eu
 # --lifecycle: also the disk of a host that boots systemd (600 MB), for test/full/lifecycle/
 # --drivers: also the SQL drivers of `lab chaos --drivers`
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
-parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
+parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
 parts="$parts golang-go golang-github-lib-pq-dev redis-server"
 
 kubernetes=false
@@ -27,7 +27,7 @@ lifecycle=false
 for option in "$@"; do
   case $option in
     --peers) parts="$parts postgresql-15 pg-auto-failover-cli postgresql-15-auto-failover gdnsd dnsperf pgbackrest" ;;
-    --drivers) parts="$parts python3-psycopg default-jdk-headless libpostgresql-jdbc-java php-cli php-pgsql ruby-activerecord ruby-pg" ;;
+    --drivers) parts="$parts default-jdk-headless libpostgresql-jdbc-java php-cli php-pgsql ruby-activerecord ruby-pg" ;;
     --kubernetes)
       kubernetes=true
       parts="$parts mmdebstrap buildah containerd runc containernetworking-plugins catatonit"

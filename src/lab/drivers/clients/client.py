@@ -17,6 +17,9 @@ class Libpq:
         self.connection = pq.PGconn.connect(address.encode())
 
     def run(self, sql, *values):
+        # libpq would return no result, which the binding reports as a MemoryError.
+        if self.connection.status != pq.ConnStatus.OK:
+            raise psycopg.OperationalError("the connection is closed")
         if mode == "libpq-simple":
             result = self.connection.exec_((sql % tuple(f"'{value}'" for value in values)).encode())
         else:
