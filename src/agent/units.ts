@@ -23,6 +23,9 @@ import { readFileIfAny, replaceFile } from "../host/files/atomic-file.ts";
 import type { TrustTexts } from "../host/trust/credentials.ts";
 import { preparedConfigFile, writePreparedConfig } from "./prepared-edge.ts";
 
+/** As in the systemd unit: an agent makes little garbage. */
+export const agentEnvironment = { NODE_OPTIONS: "--max-semi-space-size=2", MALLOC_ARENA_MAX: "2" };
+
 const longestLeaseMs = Math.max(...Object.values(leaseProfiles).map(({ leaseMs }) => leaseMs));
 
 export interface UnitContext {

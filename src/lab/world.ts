@@ -4,11 +4,12 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fencerArguments, findTree, killTree, terminateServer } from "../adapters/adapters.ts";
 import { writeDelays } from "../agent/history/stored-delays.ts";
-import { membersIn, writeEdgeConfig, writeFencerConfig } from "../agent/units.ts";
+import { agentEnvironment, membersIn, writeEdgeConfig, writeFencerConfig } from "../agent/units.ts";
 import { messageOf } from "../core/model/error-code.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { programFile } from "../host/program-file.ts";
+import { collectOnSignal } from "./collect-garbage.ts";
 import { etcdArguments } from "./etcd-arguments.ts";
 import { faultFileOf } from "./gray-faults.ts";
 import { etcdHosts, type LabLayout, type RegionLayout } from "./layout.ts";
@@ -36,6 +37,8 @@ export interface WorldOptions {
   readonly topology: Topology;
   readonly secrets: LabSecrets;
   readonly withService: boolean;
+  /** Agents get the memory settings of an installation, and agents and edges handle `collectSignal`. */
+  readonly isInstalled?: boolean;
   /** Further processes. Those of no region of the layout start with the lab, and no fault hits them. */
   readonly more?: readonly ProcessSpec[];
   /** Role and database of the service. Default: `app` and `orders`. */
@@ -286,9 +289,11 @@ export class World {
     // The same configurations that `holdfast edge run` and `holdfast fencer` write.
     const place = { topology: this.#options.topology, region: region.name, stateDir: dir("state") };
     const edgeConfig = writeEdgeConfig(place, this.#options.secrets, null);
+    const { isInstalled } = this.#options;
+    const node = isInstalled ? collectOnSignal : [];
     const specs = [
-      spec("agent", [cli, "agent", ...common], "agent-started"),
-      spec("edge", [edgeMain, "--config", edgeConfig], "edge-started"),
+      spec("agent", [...node, cli, "agent", ...common], "agent-started", isInstalled ? agentEnvironment : {}),
+      spec("edge", [...node, edgeMain, "--config", edgeConfig], "edge-started"),
     ];
     if (place.topology.store.kind === "etcd" && !region.neighbourOf) specs.push(this.#etcdSpec(region, spec));
     const members = membersIn(place.topology, region.name);

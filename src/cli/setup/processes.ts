@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { preparedConfigFile } from "../../agent/prepared-edge.ts";
 import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
-import { membersIn } from "../../agent/units.ts";
+import { agentEnvironment, membersIn } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
@@ -102,8 +102,7 @@ export function commandsOf(
       name,
       command: process.execPath,
       args: [...noInspector, program, ...args[name]],
-      // As in the units: an agent makes little garbage.
-      env: () => (name === "agent" ? { NODE_OPTIONS: "--max-semi-space-size=2", MALLOC_ARENA_MAX: "2" } : {}),
+      env: () => (name === "agent" ? agentEnvironment : {}),
       ...(name === "edge" && (hasEdgeContainer ? prepared : ownAccount)),
     })),
   ];

@@ -154,6 +154,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       topology,
       secrets: { token: secrets.token, publicKeys: secrets.publicKeys, appPassword: secrets.postgres.app },
       withService: true,
+      isInstalled: installed.withDefaults === true,
       stateFile,
       control: "",
       removeFolder: true,

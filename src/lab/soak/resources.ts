@@ -1,8 +1,10 @@
 /** Samples the memory, file descriptors, etcd size and disk use of a lab. */
 import { lstatSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { describeSize } from "../../core/model/primitives/describe.ts";
 import { namesIn, textIn } from "../../host/files/best-effort.ts";
+import { collectSignal } from "../collect-garbage.ts";
 import { etcdBytesInUse } from "../scenarios/etcd-leader.ts";
 import type { Lab } from "../scenarios/lab.ts";
 import { alignColumns } from "../scenarios/verdict-text.ts";
@@ -11,12 +13,17 @@ import { type Growth, judgeGrowth, type Series } from "./growth.ts";
 export type JudgedSeries = Series & { readonly growth: Growth };
 type Reading = Omit<Series, "samples"> & { readonly value: number };
 
+const collectMs = 2000;
+
 export class Resources {
   readonly #series = new Map<string, Series>();
   readonly #startedAt = performance.now();
 
   /** Call it between rounds, when every process runs and the clients of the round have disconnected. */
   async sample(lab: Lab): Promise<void> {
+    for (const one of lab.world.processes())
+      if (["agent", "edge"].includes(one.spec.role)) one.signal(collectSignal);
+    await sleep(collectMs);
     const atMs = Math.round(performance.now() - this.#startedAt);
     const readings = [...readProcesses(lab), ...readDisks(lab)];
     for (const [of, value] of await etcdBytesInUse(lab.world.layout))

@@ -1,7 +1,9 @@
 /** The verdicts at the end of `lab chaos --installed`. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { test } from "node:test";
+import { collectOnSignal, collectSignal } from "../../../src/lab/collect-garbage.ts";
 import type { RequestRecord } from "../../../src/lab/load/record.ts";
 import { LabProcess } from "../../../src/lab/process.ts";
 import { AcknowledgedOrders } from "../../../src/lab/soak/acknowledged-orders.ts";
@@ -43,7 +45,9 @@ test("a kind of planned operation that always fails is reported", () => {
   const failed = (kind: "restart" | "failback" | "switchover", length: number) =>
     Array.from({ length }, () => ({ kind, status: "failed" as const }));
   const requests = [...failed("restart", 4), ...failed("failback", 1), ...failed("switchover", 4)];
-  assert.deepEqual(kindsThatNeverSucceed([...requests, { kind: "switchover", status: "succeeded" }]), ["restart"]);
+  assert.deepEqual(kindsThatNeverSucceed([...requests, { kind: "switchover", status: "succeeded" }]), [
+    "restart",
+  ]);
 });
 
 test("an exit counts as a crash unless the lab killed the process", async () => {
@@ -66,4 +70,15 @@ test("an exit counts as a crash unless the lab killed the process", async () => 
   }
   await agent.end();
   assert.deepEqual(crashesOf(agent), ["agent crashed: SIGHUP"]);
+});
+
+test("a process collects its garbage on the lab's signal", () => {
+  const script = `
+    const garbage = new WeakRef({});
+    process.on("${collectSignal}", () => process.stdout.write(typeof garbage.deref(), () => process.exit()));
+    setInterval(() => process.kill(process.pid, "${collectSignal}"), 10);`;
+  assert.equal(
+    execFileSync(process.execPath, [...collectOnSignal, "-e", script], { encoding: "utf8" }),
+    "undefined",
+  );
 });
