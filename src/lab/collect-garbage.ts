@@ -1,4 +1,4 @@
-/** Makes a process collect its garbage on request. V8 may wait an hour with that, and until then garbage looks like a leak. */
+/** Makes a process collect its garbage on request. Until a collection, garbage looks like a leak. */
 
 /** A process without a handler ignores this signal. */
 export const collectSignal = "SIGURG";
