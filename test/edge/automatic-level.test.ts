@@ -52,6 +52,8 @@ test("an edge degrades when the remaining regions lack capacity, reports the lev
     assert.match(await edge.metrics(), /holdfast_edge_level_automatic\{service="shop"\} 1\n/);
     assert.match(await edge.metrics(), /holdfast_edge_level_changes_total\{service="shop",to="up"\} 1\n/);
     assert.equal(told[0], "0 heavy=?1");
+    // The request that saw the new level may have been forwarded before the change.
+    await fetch(`${edge.http}/`);
     assert.ok(told.includes("1 heavy=?0"));
     // Allowed no more, it is back at once; and the level of a person stands beside it.
     const none = { ...route, levels: { ...levels, automatic: 0 } };
