@@ -2,18 +2,20 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { version } from "../src/core/model/version.ts";
-import { passedStages, runStages, type Stage } from "./release/progress.ts";
+import { Progress, type Stage } from "./release/progress.ts";
 import { outputOf, releaseStages, root } from "./release/stages.ts";
 
 const headCommit = (): string => outputOf(root, "git", "rev-parse", "HEAD").slice(0, 12);
 const log = (line: string): void => console.error(`release: ${line}`);
 const commit = headCommit();
-const directory = join(root, "release", `${version}-${commit}`);
-const progressFile = join(directory, "stages.json");
+const directory = join(root, "release", version);
+const tree = outputOf(root, "git", "ls-tree", "-rz", commit).split("\0");
+const progress = new Progress(join(directory, "stages.json"), { id: commit, tree });
 const stages = releaseStages(directory);
 const usage = `Usage: npm run release [-- STAGE...]
 
-Runs the stages that have not passed on this commit, or only those named. Publishes nothing.
+Runs the stages in order, or only those named. Publishes nothing.
+A stage that has passed is skipped until a commit changes a file that it depends on.
 Needs root, and sh scripts/install-test-parts.sh --kubernetes --lifecycle --drivers.
 
 ${stages.map(({ name, summary }) => `  ${name.padEnd(14)}${summary}`).join("\n")}`;
@@ -32,19 +34,18 @@ function release(names: readonly string[]): number {
   }
   mkdirSync(directory, { recursive: true });
   const chosen = stages.filter(({ name }) => names.length === 0 || names.includes(name));
-  const failed = runStages(chosen.map(onUnchangedCommit), progressFile, log);
+  const failed = progress.run(chosen.map(onUnchangedCommit), log);
   if (failed !== null) {
-    log(`the stage "${failed.name}" failed. On the same commit, the next run continues with it`);
+    log(`the stage "${failed.name}" failed`);
     return 1;
   }
-  const passed = passedStages(progressFile);
-  const open = stages.map(({ name }) => name).filter((name) => !(name in passed));
+  const open = stages.filter((stage) => !progress.hasPassed(stage)).map(({ name }) => name);
   log(open.length === 0 ? "every stage has passed" : `not ready, still to run: ${open.join(", ")}`);
   log(`the results are in ${directory}`);
   return 0;
 }
 
-/** A stage can take hours, and its result counts only for the commit that the directory names. */
+/** A stage can take hours, and its result is recorded for the commit on which the command started. */
 function onUnchangedCommit(stage: Stage): Stage {
   const check = (): void => {
     if (headCommit() !== commit || outputOf(root, "git", "status", "--porcelain") !== "")

@@ -1,36 +1,73 @@
-/** Runs the stages of a release in order, and remembers those that have passed. */
+/** Runs the stages of a release in order, and remembers on which files each one has passed. */
+import { createHash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { replaceFile } from "../../src/host/files/atomic-file.ts";
 
 export interface Stage {
   readonly name: string;
   readonly summary: string;
+  /** Files that cannot change the result. A change to any other file makes the stage run again. */
+  readonly ignores?: (path: string) => boolean;
   /** Throws if the stage fails. */
   run(): void;
 }
 
-/** Stage -> its duration in seconds. */
-type Passed = Readonly<Record<string, number>>;
-
-export function passedStages(file: string): Passed {
-  return existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as Passed) : {};
+export interface Commit {
+  readonly id: string;
+  /** The entries of `git ls-tree -r`: mode, type and hash, then a tab and the path. */
+  readonly tree: readonly string[];
 }
 
-/** Skips the stages that `file` lists, and stops at the first failure. Returns the stage that failed, or null. */
-export function runStages(stages: readonly Stage[], file: string, log: (line: string) => void): Stage | null {
-  for (const stage of stages) {
-    const passed = passedStages(file);
-    log(`${stage.name}: ${stage.name in passed ? "has already passed" : stage.summary}`);
-    if (stage.name in passed) continue;
-    const startedAt = performance.now();
-    try {
-      stage.run();
-    } catch (error) {
-      log(`${stage.name}: ${error instanceof Error ? error.message : String(error)}`);
-      return stage;
-    }
-    const seconds = Math.round((performance.now() - startedAt) / 1000);
-    replaceFile(file, `${JSON.stringify({ ...passed, [stage.name]: seconds }, null, 2)}\n`, 0o644);
+interface Pass {
+  readonly commit: string;
+  readonly inputsHash: string;
+  readonly seconds: number;
+}
+
+export class Progress {
+  readonly #file: string;
+  readonly #commit: Commit;
+
+  constructor(file: string, commit: Commit) {
+    this.#file = file;
+    this.#commit = commit;
   }
-  return null;
+
+  hasPassed(stage: Stage): boolean {
+    return this.#read()[stage.name]?.inputsHash === this.#inputsHash(stage);
+  }
+
+  /** Skips the stages that have passed, and stops at the first failure. Returns the stage that failed, or null. */
+  run(stages: readonly Stage[], log: (line: string) => void): Stage | null {
+    for (const stage of stages) {
+      const hasPassed = this.hasPassed(stage);
+      log(`${stage.name}: ${hasPassed ? "has already passed" : stage.summary}`);
+      if (hasPassed) continue;
+      // The stage overwrites the reports of an earlier pass.
+      this.#record(stage, undefined);
+      const startedAt = performance.now();
+      try {
+        stage.run();
+      } catch (error) {
+        log(`${stage.name}: ${error instanceof Error ? error.message : String(error)}`);
+        return stage;
+      }
+      const seconds = Math.round((performance.now() - startedAt) / 1000);
+      this.#record(stage, { commit: this.#commit.id, inputsHash: this.#inputsHash(stage), seconds });
+    }
+    return null;
+  }
+
+  #inputsHash({ ignores }: Stage): string {
+    const inputs = this.#commit.tree.filter((entry) => !ignores?.(entry.slice(entry.indexOf("\t") + 1)));
+    return createHash("sha256").update(inputs.join("\0")).digest("hex");
+  }
+
+  #read(): Readonly<Record<string, Pass>> {
+    return existsSync(this.#file) ? JSON.parse(readFileSync(this.#file, "utf8")) : {};
+  }
+
+  #record({ name }: Stage, pass: Pass | undefined): void {
+    replaceFile(this.#file, `${JSON.stringify({ ...this.#read(), [name]: pass }, null, 2)}\n`, 0o644);
+  }
 }

@@ -4,6 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync
 import { delimiter, join } from "node:path";
 import { version } from "../../src/core/model/version.ts";
 import { packagedDrivers } from "../../src/lab/drivers/workload.ts";
+import { remainder, select, shardsOf } from "../../test/runner/tiers.ts";
 import type { Stage } from "./progress.ts";
 import { type Lockfile, type Sbom, withoutDevPackages } from "./sbom.ts";
 
@@ -12,6 +13,16 @@ const lastRelease = "1e052eff";
 export const root = join(import.meta.dirname, "../..");
 /** With `CI`, a skipped test fails. `install-test-parts.sh` puts helm in that directory. */
 const env = { ...process.env, CI: "true", PATH: `${process.env.PATH}${delimiter}/opt/holdfast-parts/bin` };
+
+const isTestOrPage = (path: string): boolean => /^(test|docs)\/|^[A-Z]+\.md$/.test(path);
+/** These pages quote the results of a release. Slow tests run the examples of other pages. */
+const resultPages = ["docs/benchmarks/figures.md", "docs/reference/limits.md", "CHANGELOG.md"];
+
+/** A stage that runs only `files` does not depend on other test files. */
+function running(files: readonly string[], stage: Stage): Stage {
+  const isOtherTest = (path: string): boolean => path.endsWith(".test.ts") && !files.includes(path);
+  return { ...stage, ignores: (path) => isOtherTest(path) || resultPages.includes(path) };
+}
 
 /** Reports and artifacts go to `directory`. */
 export function releaseStages(directory: string): readonly Stage[] {
@@ -23,35 +34,37 @@ export function releaseStages(directory: string): readonly Stage[] {
   const chaos = (name: string, summary: string, ...args: readonly string[]): Stage => {
     const reports = ["--json", join(directory, `${name}.json`), "--logs", join(directory, name)];
     const installed = ["--installed", "--drivers", ...packagedDrivers];
-    return script(name, summary, "holdfast", "lab", "chaos", ...installed, ...args, ...reports);
+    const stage = script(name, summary, "holdfast", "lab", "chaos", ...installed, ...args, ...reports);
+    return { ...stage, ignores: isTestOrPage };
   };
+  const testsIn = (folder: string, name: string, summary: string): Stage =>
+    running(select(root, "full", [folder]).files, script(name, summary, "test:full", folder));
+  const shards = shardsOf(remainder(root), 12).map((files, index, { length }) => {
+    const part = `${index + 1}/${length}`;
+    return running(
+      files,
+      script(`full-${index + 1}`, `part ${part} of the full tier`, "test:full", "--shard", part),
+    );
+  });
+  const upgrade = ["upgrade", "--from", lastRelease, "--store", "etcd"];
   return [
     script("checks", "types, style and unused code", "check"),
     script("fast", "the fast tier", "test"),
-    script("integration", "the integration tier, with the mutants of the state machine", "test:integration"),
-    ...[1, 2, 3, 4].map((part, _index, { length }) =>
-      script(`full-${part}`, `part ${part} of the full tier`, "test:full", "--shard", `${part}/${length}`),
+    running(
+      select(root, "integration", []).files,
+      script(
+        "integration",
+        "the integration tier, with the mutants of the state machine",
+        "test:integration",
+      ),
     ),
-    script("kubelet", "the image and the chart on a kubelet", "test:full", "test/full/kubernetes/"),
-    script(
-      "lifecycle",
-      "hosts with systemd, from installation to removal",
-      "test:full",
-      "test/full/lifecycle/",
-    ),
+    ...shards,
+    testsIn("test/full/kubernetes/", "kubelet", "the image and the chart on a kubelet"),
+    testsIn("test/full/lifecycle/", "lifecycle", "hosts with systemd, from installation to removal"),
     script("edge-mutants", "bugs injected into the SQL path", "edge:mutants"),
     chaos("chaos-sync", "an hour of random faults", "--for", "1h"),
     chaos("chaos-async", "half an hour with asynchronous replication", "--for", "30m", "--rpo", "2s"),
-    script(
-      "upgrade",
-      "from the last release and back",
-      "bench",
-      "upgrade",
-      "--from",
-      lastRelease,
-      "--store",
-      "etcd",
-    ),
+    running([], script("upgrade", "from the last release and back", "bench", ...upgrade)),
     {
       name: "artifacts",
       summary: "npm and Debian packages, the chart, an SBOM and checksums",

@@ -5,8 +5,9 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { runStages } from "../../scripts/release/progress.ts";
+import { Progress } from "../../scripts/release/progress.ts";
 import { withoutDevPackages } from "../../scripts/release/sbom.ts";
+import { releaseStages } from "../../scripts/release/stages.ts";
 
 test("a release runs no stage after a failed one, and repeats none that has passed", (t) => {
   const directory = mkdtempSync(join(tmpdir(), "release-"));
@@ -21,11 +22,33 @@ test("a release runs no stage after a failed one, and repeats none that has pass
         if (name === failing) throw new Error("failed");
       },
     }));
-    return { failed: runStages(stages, join(directory, "stages.json"), () => undefined)?.name, ran };
+    const progress = new Progress(join(directory, "stages.json"), { id: "a", tree: [] });
+    return { failed: progress.run(stages, () => undefined)?.name, ran };
   };
   assert.deepEqual(attempt("tests"), { failed: "tests", ran: ["checks", "tests"] });
   assert.deepEqual(attempt(), { failed: undefined, ran: ["tests", "artifacts"] });
   assert.deepEqual(attempt(), { failed: undefined, ran: [] });
+});
+
+test("a commit repeats the stages that depend on the files that it changes", (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "release-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const stages = releaseStages(directory).map((stage) => ({ ...stage, run: () => undefined }));
+  const file = join(directory, "stages.json");
+  new Progress(file, { id: "a", tree: [] }).run(stages, () => undefined);
+  const repeatedBy = (path: string) => {
+    const progress = new Progress(file, { id: "b", tree: [`100644 blob 1\t${path}`] });
+    return stages.filter((stage) => !progress.hasPassed(stage)).map(({ name }) => name);
+  };
+  const all = stages.map(({ name }) => name);
+  for (const path of ["src/edge/levels.ts", "package-lock.json", "scripts/release/stages.ts", "new/file"])
+    assert.deepEqual(repeatedBy(path), all);
+  assert.deepEqual(
+    repeatedBy("test/edge/parts/edges.ts"),
+    all.filter((name) => !name.startsWith("chaos-")),
+  );
+  assert.deepEqual(repeatedBy("docs/benchmarks/figures.md"), ["checks", "fast", "edge-mutants", "artifacts"]);
+  assert.ok(repeatedBy("test/full/lifecycle/lifecycle.test.ts").includes("lifecycle"));
 });
 
 test("the SBOM has every dependency, and no development tool", () => {
