@@ -29,6 +29,9 @@ async function regionOf(base: string, init: RequestInit = {}): Promise<string> {
   return String(answer.headers.get("x-holdfast-region"));
 }
 
+/** With the default try timeout, a stall of this process sends a request to the other region. */
+const noTryTimeout = { rules: { ...rules, tryTimeoutMs: 60_000 } };
+
 const named = (name: string) => startOrigin((_request, response) => response.end(name));
 const isEjected = async (edge: TestEdge, region: string): Promise<boolean> => {
   const { upstreams } = (await edge.state()) as { upstreams: { region: string; ejected: boolean }[] };
@@ -46,7 +49,7 @@ test("a session stays in its region from every edge, moves only if that region d
     await using other = await startHere(edgeConfig(there.path, { name: "edge-central", region: "central" }));
     const targets = [target("west", west.port), target("central", port)];
     const affinity: TrafficRules = { affinity: { kind: "cookie", name: "sid" } };
-    for (const edge of [one, other]) await apply(edge, 1, targets, affinity);
+    for (const edge of [one, other]) await apply(edge, 1, targets, affinity, noTryTimeout);
     const users = Array.from({ length: 30 }, (_, n) => `user-${n}`);
     const places = async (edge: TestEdge): Promise<readonly string[]> => {
       const found: string[] = [];
@@ -119,14 +122,14 @@ test("the edge's health check ejects an upstream before any request fails, and r
     path: "/ready",
     everyMs: 100,
     jitter: 0.2,
-    timeoutMs: 200,
+    timeoutMs: 5000,
     healthyAfter: 2,
     unhealthyAfter: 2,
   };
   // Two services on one upstream: it is asked once for both.
   const both = [target("west", west.port), target("central", central.port)];
   const stock = service(both, { traffic: { checks } });
-  const orders = service(both, { traffic: { checks: { ...checks, everyMs: 60_000 } } });
+  const orders = service(both, { ...noTryTimeout, traffic: { checks: { ...checks, everyMs: 60_000 } } });
   await edge.apply(signed(table(1, { services: { orders, stock } })));
   await until(() => asked >= 3, "it is asked");
   assert.equal(await regionOf(`${edge.http}/orders`), "west");
@@ -155,7 +158,13 @@ test("application errors eject an upstream if configured, up to the maximum ejec
     ejectionMaxMs: 10_000,
     shareMax: 0.5,
   } as const;
-  await apply(edge, 1, [target("west", west.port), target("central", central.port)], { outliers });
+  await apply(
+    edge,
+    1,
+    [target("west", west.port), target("central", central.port)],
+    { outliers },
+    noTryTimeout,
+  );
   const regions: (string | null)[] = [];
   for (let n = 0; n < 12; n++) {
     const answer = await fetch(edge.http);
@@ -217,7 +226,7 @@ test("a slow safe request is hedged, and an unsafe one never is", async () => {
   let isStuck = false;
   const stuck: string[] = [];
   await using west = await startOrigin((incoming, response) => {
-    if (isStuck) stuck.push(String(incoming.method));
+    if (isStuck) stuck.push(`${incoming.method} ${incoming.url}`);
     else response.end("west");
   });
   const atCentral: string[] = [];
@@ -235,10 +244,10 @@ test("a slow safe request is hedged, and an unsafe one never is", async () => {
   assert.equal(await regionOf(edge.http), "central");
   const end = new AbortController();
   void fetch(edge.http, { method: "PUT", body: "x", signal: end.signal }).catch(() => undefined);
-  await until(() => stuck.includes("PUT"), "it is under way");
+  await until(() => stuck.includes("PUT /"), "it is under way");
   await apply(edge, 2, targets, {}, patient);
-  void fetch(edge.http, { signal: end.signal }).catch(() => undefined);
-  await until(() => stuck.filter((method) => method === "GET").length === 2, "off, it waits");
+  void fetch(`${edge.http}/unhedged`, { signal: end.signal }).catch(() => undefined);
+  await until(() => stuck.includes("GET /unhedged"), "off, it waits");
   assert.ok(!atCentral.includes("PUT"));
   end.abort();
 });

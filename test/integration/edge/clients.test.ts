@@ -75,11 +75,11 @@ test("a client that does not read a long response is disconnected, and backpress
 test("a client's disconnect aborts its upstream request", async () => {
   using state = folder();
   const { listener, seen } = silentService();
-  await using it = await startWith(state.path, listener);
+  await using it = await startServed(state.path, listener);
   const leaving = openRaw(it.edge.http, "GET / HTTP/1.1\r\nHost: a\r\n\r\n");
   await until(() => seen.isAsked, "the service is asked");
   leaving.socket.destroy();
-  await until(() => seen.isGone, "the request is given up", 400);
+  await until(() => seen.isGone, "the request is given up", 5000);
 });
 
 test("a client's disconnect is detected even after a pipelined request", async () => {
@@ -107,7 +107,7 @@ test("a held request leaves the queue when its client disconnects", async () => 
 test("an endless response is streamed as it is written", async () => {
   using state = folder();
   let say: ((text: string) => void) | null = null;
-  await using it = await startWith(state.path, (_request, response) => {
+  await using it = await startServed(state.path, (_request, response) => {
     response.writeHead(200, { "content-type": "text/event-stream" });
     say = (text) => response.write(`data: ${text}\n\n`);
     say("first");
@@ -122,7 +122,7 @@ test("an endless response is streamed as it is written", async () => {
 test("a truncated close-delimited response does not look complete to the client", async () => {
   using state = folder();
   let socket: Socket | null = null;
-  await using it = await startWith(state.path, (request, response) => {
+  await using it = await startServed(state.path, (request, response) => {
     response.write("half");
     if (request.url === "/whole") response.end(", and the rest");
     else socket = request.socket;

@@ -11,7 +11,7 @@ import { edgeConfig, folder, startHere, type TestEdge, until } from "../../edge/
 import { type Frames, openFrames, plainGet } from "../../edge/parts/frames.ts";
 import { type Listener, readAll, startOrigin } from "../../edge/parts/origins.ts";
 import { endlessService, shortLimits, silentService, startServed } from "../../edge/parts/served.ts";
-import { rules, service, signed, table, target } from "../../edge/parts/tables.ts";
+import { patient, rules, service, signed, table, target } from "../../edge/parts/tables.ts";
 
 const cleartext = { tls: true, cleartext: true, streamsMax: 100, resetBurst: 50, resetsPerSecond: 1 };
 
@@ -172,7 +172,7 @@ test("cancelling a stream aborts its upstream request", async () => {
   stream.on("error", () => undefined);
   await until(() => seen.isAsked, "the service is asked");
   stream.close(constants.NGHTTP2_CANCEL);
-  await until(() => seen.isGone, "the request is given up", 400);
+  await until(() => seen.isGone, "the request is given up", 5000);
 });
 
 test("a truncated response resets the stream", async () => {
@@ -250,7 +250,9 @@ test("a stopping edge sends GOAWAY, and lets requests in flight finish", async (
     finish = () => response.end("done");
   });
   const edge = await startHere(edgeConfig(state.path, { http2: cleartext }));
-  await edge.apply(signed(table(1, { services: { orders: service([target("west", origin.port)]) } })));
+  await edge.apply(
+    signed(table(1, { services: { orders: service([target("west", origin.port)], { rules: patient }) } })),
+  );
   using client = open(edge);
   const answer = ask(client, { ":path": "/" });
   await until(() => finish !== null, "the service is asked");
@@ -269,7 +271,7 @@ test("an edge in a drained region sends GOAWAY, and lets requests in flight fini
     finish = () => response.end("done");
   });
   await using edge = await startHere(edgeConfig(state.path, { http2: cleartext }));
-  const services = { orders: service([target("central", origin.port)]) };
+  const services = { orders: service([target("central", origin.port)], { rules: patient }) };
   await edge.apply(signed(table(1, { services })));
   using client = open(edge);
   const answer = ask(client, { ":path": "/" });

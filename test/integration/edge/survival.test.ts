@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Pool } from "undici";
 import { edgeConfig, folder, startHere, startProcess, until } from "../../edge/parts/edges.ts";
 import { type OriginProcess, readAll, startOrigin, startOriginProcess } from "../../edge/parts/origins.ts";
-import { rules, service, signed, table, target } from "../../edge/parts/tables.ts";
+import { patient, rules, service, signed, table, target } from "../../edge/parts/tables.ts";
 
 interface Load {
   readonly total: number;
@@ -167,7 +167,9 @@ test("a nothing-done response is retried, even for a write without an idempotenc
     else response.end("written");
   });
   await using edge = await startHere(edgeConfig(state.path));
-  await edge.apply(signed(table(1, { services: { orders: service([target("west", west.port)]) } })));
+  await edge.apply(
+    signed(table(1, { services: { orders: service([target("west", west.port)], { rules: patient }) } })),
+  );
   const answer = await fetch(edge.http, { method: "POST", body: "a" });
   assert.equal(await answer.text(), "written");
   assert.equal(answer.headers.get("x-holdfast-tries"), "4");
@@ -242,6 +244,7 @@ test("writes first go to the new primary's region, and reads stay local", async 
   await using edge = await startHere(edgeConfig(state.path));
   const orders = service([target("west", west.port), target("central", central.port)], {
     dataStores: ["orders-db"],
+    rules: patient,
   });
   const ledBy = (region: string, epoch: number) => {
     const writer = { member: `pg-${region}`, region, gate: { host: "127.0.0.1", port: 1 } };
@@ -276,6 +279,7 @@ test("a write is not retried at the only instance that cannot reach a healthy pr
   await using edge = await startHere(edgeConfig(state.path));
   const orders = service([target("west", west.port), target("central", central.port)], {
     dataStores: ["orders-db"],
+    rules: patient,
   });
   const { port } = gate.address() as AddressInfo;
   const writer = { member: "pg-west", region: "west", gate: { host: "127.0.0.1", port } };
@@ -294,7 +298,9 @@ test("while a planned change is announced, writes wait unsent and reads flow", a
     response.end("ok");
   });
   await using edge = await startHere(edgeConfig(state.path));
-  const services = { orders: service([target("west", west.port)], { dataStores: ["orders-db"] }) };
+  const services = {
+    orders: service([target("west", west.port)], { dataStores: ["orders-db"], rules: patient }),
+  };
   const gate = { host: "127.0.0.1", port: 1 };
   const stores = (changing: boolean) => ({
     "orders-db": { epoch: 1, writer: { member: "pg-west", region: "west", gate }, changing },
@@ -351,7 +357,7 @@ test("a write without an idempotency key or a response has an unknown outcome, a
   });
   await using central = await startOrigin((_request, response) => response.end("central"));
   await using edge = await startHere(edgeConfig(state.path));
-  const route = service([target("west", west.port), target("central", central.port)]);
+  const route = service([target("west", west.port), target("central", central.port)], { rules: patient });
   await edge.apply(signed(table(1, { services: { orders: route } })));
   const answer = await fetch(edge.http, { method: "POST", body: "once" });
   assert.equal(answer.status, 502);
@@ -397,7 +403,6 @@ test("requests in flight to a fenced region are aborted, and retried elsewhere i
   });
   await using central = await startOrigin((_request, response) => response.end("central"));
   await using edge = await startHere(edgeConfig(state.path));
-  const patient = { ...rules, tryTimeoutMs: 20_000 };
   const both = service([target("west", west.port), target("central", central.port)], { rules: patient });
   await edge.apply(signed(table(1, { services: { orders: both } })));
   const read = fetch(edge.http);

@@ -56,6 +56,16 @@ async function until(what: string, holds: () => boolean | Promise<boolean>): Pro
   }
 }
 
+/** Commits wait only once the checkpointer has read the setting, which can be after SHOW reports it. */
+async function doCommitsWait(): Promise<boolean> {
+  const cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+  let [isOver, hasWaited] = [false, false];
+  const written = postgres.sql("INSERT INTO things (name) VALUES ('probe')").finally(() => (isOver = true));
+  while (!isOver) if (0 < (await postgres.sql(cancel)).length) hasWaited = true;
+  await written;
+  return hasWaited;
+}
+
 /** As one process of the service has it: two of these share no memory but PostgreSQL's. */
 function aProcess(options: Partial<IdempotencyOptions<pg.PoolClient>> = {}) {
   // Long: on a busy machine nothing but what a test is about may come too late.
@@ -242,10 +252,7 @@ test("a commit that waits for its standbys is unknown, is not told as in flight,
   await postgres.sql("ALTER SYSTEM SET synchronous_standby_names = 'nobody'");
   await postgres.sql("SELECT pg_reload_conf()");
   try {
-    await until("commits wait", async () => {
-      const [row] = await postgres.sql("SHOW synchronous_standby_names");
-      return row?.synchronous_standby_names === "nobody";
-    });
+    await until("commits wait", doCommitsWait);
     const [here, elsewhere] = [
       aProcess({ commitWithinMs: 200, waitMs: 100 }),
       aProcess({ commitWithinMs: 200, waitMs: 100 }),
@@ -270,10 +277,7 @@ test("a remembered answer is confirmed only by a commit of its own, which waits 
   await postgres.sql("ALTER SYSTEM SET synchronous_standby_names = 'nobody'");
   await postgres.sql("SELECT pg_reload_conf()");
   try {
-    await until("commits wait", async () => {
-      const [row] = await postgres.sql("SHOW synchronous_standby_names");
-      return row?.synchronous_standby_names === "nobody";
-    });
+    await until("commits wait", doCommitsWait);
     const reply = await aProcess({ commitWithinMs: 200 }).ask(key, name);
     assert.deepEqual([reply.status, fieldOf(reply, "x-holdfast-retry")], [503, "writer-changing"]);
     // A wait that somebody cancels is a success to PostgreSQL, and a doubt to us.

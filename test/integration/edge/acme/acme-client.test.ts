@@ -89,14 +89,12 @@ describe("an edge that orders its certificate", { skip: whyNoAuthority }, () => 
   test("the CA can validate the challenge at another region's edge with several workers", async () => {
     mkdirSync(join(place.path, central));
     await using other = await startProcess({ ...configOf(central), processes: 2 });
-    await until(
-      () =>
-        shown(other.https).then(
-          () => true,
-          () => false,
-        ),
-      "the other edge has its own",
-    );
+    // Its workers load the certificate independently, so a second handshake could still fail.
+    let its = "";
+    await until(async () => {
+      its = await shown(other.https).catch(() => "");
+      return its !== "";
+    }, "the other edge has its own");
     await edge.reload();
     await until(
       () =>
@@ -106,7 +104,7 @@ describe("an edge that orders its certificate", { skip: whyNoAuthority }, () => 
         ),
       "the edge has a certificate",
     );
-    const [own, its] = [await shown(edge.https), await shown(other.https)];
+    const own = await shown(edge.https);
     assert.notEqual(own, its);
     assert.equal(statSync(kept()).mode & 0o777, 0o600);
     assert.equal(await shownToSql(edge.tcp["orders-db"], root()), own);

@@ -165,6 +165,8 @@ test("an edge responds on all its addresses, so that IPv6-only resolvers reach i
   await both.apply(signed(tableOf(1, "west")));
   const [server] = also;
   assert.ok(server && both.dns);
+  const first = both.dns.port;
+  await until(async () => read(await exchange(first, ask(zone, types.SOA))).code === 0, "it has a table");
   for (const at of [server, both.dns])
     for (const overTcp of [false, true]) {
       const told = await queryDnsServer({ server: at, name: `www.${zone}`, type: "A", overTcp });

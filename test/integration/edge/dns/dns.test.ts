@@ -54,6 +54,12 @@ let generation = 0;
 async function shift(...regions: readonly string[]): Promise<void> {
   const next = signed(tableOf(++generation, ...regions));
   for (const edge of [west, central]) assert.equal((await edge.apply(next)).kind, "applied");
+  // The DNS thread receives the table after the edge has confirmed it.
+  for (const edge of [west, central])
+    await until(
+      async () => ((await edge.state()).dns as { serial: number }[])[0]?.serial === 2 ** 20 + generation,
+      "the zone follows the table",
+    );
 }
 
 async function addresses(port: number, name = "www.shop.example.com"): Promise<readonly string[]> {

@@ -14,7 +14,7 @@ import { test } from "node:test";
 import { version } from "../../../../src/core/model/version.ts";
 import { edgeConfig, folder, startHere, startProcess, until } from "../../../edge/parts/edges.ts";
 import { type Listener, startOrigin } from "../../../edge/parts/origins.ts";
-import { rules, service, signed, table, target } from "../../../edge/parts/tables.ts";
+import { patient, service, signed, table, target } from "../../../edge/parts/tables.ts";
 
 type Line = Readonly<Record<string, unknown>>;
 
@@ -30,7 +30,9 @@ async function startWith(state: string, listener: Listener, more: Parameters<typ
   const origin = await startOrigin(listener);
   const file = join(state, "access.log");
   const edge = await startHere(edgeConfig(state, { accessLog: logTo(file), ...more }));
-  await edge.apply(signed(table(7, { services: { orders: service([target("west", origin.port)]) } })));
+  await edge.apply(
+    signed(table(7, { services: { orders: service([target("west", origin.port)], { rules: patient }) } })),
+  );
   return {
     edge,
     origin,
@@ -145,7 +147,7 @@ test("each way in which a request can end has its outcome", async () => {
           services: {
             orders: service(
               ports.map((each, at) => target(["west", "central"][at] as string, each)),
-              { rules: { ...rules, staleMaxMs: 60_000 } },
+              { rules: { ...patient, staleMaxMs: 60_000 } },
             ),
           },
         }),
@@ -211,6 +213,7 @@ test("a stopping edge flushes its access log, also to standard output", async ()
   await (await fetch(`${edge.http}/last`)).text();
   edge.child.kill("SIGTERM");
   await once(edge.child, "exit");
+  await until(() => lines.length > 0, "its output is read");
   assert.equal((JSON.parse(lines[0] as string) as Line).path, "/last");
 });
 

@@ -97,12 +97,12 @@ test("a gate that was suspended past its deadline forwards no byte of an acknowl
   using client = startWireClient(portOf(edge));
   await until(() => client.received().endsWith("I"), "the session is ready");
   await completeFirstWrite(client, postgres);
-  const now = monotonicNow();
-  assert.equal(await gate.order(order("open", 1, now + 800, now + 1000)), true);
   const before = client.received();
   client.socket.write(query("commit"));
   await until(() => postgres.queries.length === 1, "the commit arrived");
 
+  const now = monotonicNow();
+  assert.equal(await gate.order(order("open", 1, now + 800, now + 1000)), true);
   edge.child.kill("SIGSTOP");
   postgres.queries[0]!.socket.write(chainedCommit);
   await until(() => monotonicNow() > now + 1100, "the deadline has passed");
@@ -124,11 +124,11 @@ test("a gate that was suspended past holdAt but not cutAt holds the acknowledgem
   using client = startWireClient(portOf(edge));
   await until(() => client.received().endsWith("I"), "the session is ready");
   await completeFirstWrite(client, postgres);
-  const now = monotonicNow();
-  await gate.order(order("open", 1, now + 800, now + 60_000));
   const before = client.received();
   client.socket.write(query("commit"));
   await until(() => postgres.queries.length === 1, "the commit arrived");
+  const now = monotonicNow();
+  await gate.order(order("open", 1, now + 800, now + 60_000));
   edge.child.kill("SIGSTOP");
   postgres.queries[0]!.socket.write(chainedCommit);
   await until(() => monotonicNow() > now + 900, "holdAt has passed");
@@ -307,10 +307,18 @@ test("a write whose wait for standbys was cancelled is not acknowledged, in any 
     await observer.query("create table t (way text)");
     await observer.query("alter system set synchronous_standby_names = 'nobody'");
     await observer.query("select pg_reload_conf()");
-    await until(
-      async () => (await observer.query("show synchronous_standby_names")).rows[0].synchronous_standby_names,
-      "commits wait",
-    );
+    // Commits wait only once the checkpointer has read the setting, which can be after SHOW reports it.
+    const probe = clientOf(postgres.port);
+    await probe.connect();
+    await until(async () => {
+      const cancel = "select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'";
+      let [isOver, hasWaited] = [false, false];
+      const written = probe.query("insert into t values ('probe')").finally(() => (isOver = true));
+      while (!isOver) if ((await observer.query(cancel)).rowCount) hasWaited = true;
+      await written;
+      return hasWaited;
+    }, "commits wait");
+    await probe.end();
     const prepared = (sql: string) => [message("P", `\0${sql}\0\0\0`), message("B", Buffer.alloc(8))];
     const execute = [message("E", Buffer.alloc(5)), message("S")];
     const ways: Readonly<Record<string, readonly Buffer[]>> = {

@@ -56,11 +56,11 @@ test("a gate serves readers until its agent's deadline, and closes them before i
   assert.equal(await order(4, 60_000), true);
   const late = clientOf(port);
   await late.connect();
-  assert.equal(await order(4, 300), true);
   let isOver = false;
   late.once("end", () => {
     isOver = true;
   });
+  assert.equal(await order(4, 300), true);
   await until(() => isOver, "its time is over");
 
   // Before a planned change they go elsewhere, here to the primary, also if they are busy when they hear of it.

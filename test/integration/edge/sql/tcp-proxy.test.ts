@@ -297,13 +297,13 @@ test("sessions to real PostgreSQL work through edge and gate, drain without an e
     assert.equal(await gate.drain("pg-west", AbortSignal.timeout(100)), 0);
     await order("open", 1);
     assert.equal((await held).rows[0].n, 20_000);
-    const cut = client.query("select pg_sleep(10)");
+    const cut = assert.rejects(client.query("select pg_sleep(10)"));
     await until(
       async () => ((await edge.state()).gates as { busy: number }[])[0]?.busy === 1,
       "it is under way",
     );
     await order("closed", 2);
-    await assert.rejects(cut);
+    await cut;
   } finally {
     await client.end().catch(() => undefined);
     await gate.close();
