@@ -37,10 +37,10 @@ function stateAt(
   } as unknown as AgentState;
 }
 
-function start(answer: (order: ReadersOrder) => Promise<boolean>) {
+function start(answer: (order: ReadersOrder) => Promise<boolean>, now = () => 5000) {
   const orders: ReadersOrder[] = [];
   const notes: string[] = [];
-  const clock = { ...systemClock, now: () => performance.now(), wall: () => 0 };
+  const clock = { ...systemClock, now, wall: () => 0 };
   const orderReaders = (order: ReadersOrder) => {
     orders.push(order);
     return answer(order);
@@ -89,8 +89,11 @@ test("a promotion waits for the gate to say that nobody reads, and if it is sile
   assert.deepEqual(willing.notes, []);
 
   // An agent that has just started does not know what the one before it allowed.
-  const silent = start(() => Promise.reject(new Error("no answer")));
-  const since = silent.now();
+  const since = performance.now();
+  const silent = start(
+    () => Promise.reject(new Error("no answer")),
+    () => performance.now(),
+  );
   await silent.readers.end("pg-east", 5);
   assert.ok(since + 990 <= silent.now(), "it waits for as long as anybody may read");
   assert.match(silent.notes.join(), /the gate has not confirmed/);

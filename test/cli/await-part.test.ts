@@ -10,15 +10,21 @@ const stateDir = mkdtempSync(join(tmpdir(), "await-"));
 after(() => rmSync(stateDir, { recursive: true, force: true }));
 const host = { configDir: join(stateDir, "etc"), stateDir };
 
-test("one bound holds for all parts, and the end names the one that did not come and its log", async () => {
+test("one bound holds for all parts, and the end names the one that did not come and its log", async (t) => {
   const said: string[] = [];
   const log = join(stateDir, "holdfast.log");
   writeFileSync(log, "cannot run the agent of west: its port is taken\n");
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  const slowly = async (found: string | null) => {
+    now += 500;
+    return found;
+  };
   const beganAt = performance.now();
   const awaitPart = awaitComponents({ withinMs: 2000, host, say: (text) => said.push(text) });
-  assert.equal(await awaitPart("the agent", async () => (said.length === 0 ? null : "up")), "up");
+  assert.equal(await awaitPart("the agent", () => slowly(said.length === 0 ? null : "up")), "up");
   await assert.rejects(
-    awaitPart("the control store", async () => null),
+    awaitPart("the control store", () => slowly(null)),
     (error: Error) => {
       assert.match(
         error.message,

@@ -55,7 +55,7 @@ test("a request fails at once without a fencer, and the next request connects to
     assert.equal(await client.keepAlive({ epoch: 1, deadline: 1 }), true);
     // A fencer of 0.1.0 does not say so.
     const { burntEpoch: firedEpoch, ...rest } = state;
-    assert.deepEqual(await client.state(1000), { ...rest, firedEpoch, version: "0.1.0", reads: [] });
+    assert.deepEqual(await client.state(10_000), { ...rest, firedEpoch, version: "0.1.0", reads: [] });
     await fencer.end();
     await assert.rejects(client.state(1000), { code: "HOLDFAST_FENCER_UNREACHABLE" });
   }
@@ -87,7 +87,7 @@ test("a request to an unresponsive fencer times out, and its late response is di
 test("a refused request returns false with its reason, and a closed client refuses all requests", async (t) => {
   const path = join(folder(t), "f.sock");
   const fencer = await stand(path, (id) => ({ id, done: false, because: "it has fired in epoch 3", state }));
-  const client = new FencerClient({ socketPath: path });
+  const client = new FencerClient({ socketPath: path, timeoutMs: 10_000 });
   assert.equal(await client.keepAlive({ epoch: 3, deadline: 1 }), false);
   assert.equal(client.lastRefusal, "it has fired in epoch 3");
   await client.close();

@@ -1,6 +1,6 @@
 /** A large topology is compiled beside an agent's loop, and means the same. */
 import assert from "node:assert/strict";
-import { monitorEventLoopDelay } from "node:perf_hooks";
+import { performance } from "node:perf_hooks";
 import { test } from "node:test";
 import { compileFor, compileInThread } from "../../../src/agent/process/stored-topology.ts";
 import { exampleText } from "../../core/config/text.ts";
@@ -13,12 +13,11 @@ test("a topology of 80 services is compiled in a thread", async () => {
   const file = "/srv/holdfast.yaml";
   const here = compileFor(file, text);
   assert.notEqual(typeof here, "string");
-  const delay = monitorEventLoopDelay({ resolution: 1 });
-  delay.enable();
-  const began = performance.now();
+  // Utilization is measured only once the loop runs. Unlike timer delay, it counts a stall of a waiting loop as idle time.
+  await new Promise(setImmediate);
+  const before = performance.eventLoopUtilization();
   const aside = await compileInThread(file, text);
-  const tookMs = performance.now() - began;
-  delay.disable();
+  const { active, idle } = performance.eventLoopUtilization(before);
   assert.deepEqual(aside, here);
-  assert.ok(delay.max / 1e6 < tookMs / 2, `held up for ${delay.max / 1e6} of ${tookMs} ms`);
+  assert.ok(active < idle, `held up for ${active} of ${active + idle} ms`);
 });

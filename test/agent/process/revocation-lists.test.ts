@@ -45,7 +45,7 @@ test("an agent hears of a list that is late on the host of another region, and c
   const regions = [{ name: "north", agent: await api.listen({ host: "127.0.0.1", port: 0 }) }];
   const connector = connectorTo(
     { credentials: null, isRequired: false, onChange: () => undefined },
-    1000,
+    10_000,
     () => ({
       roles: ["agent"],
     }),

@@ -58,17 +58,22 @@ async function copyOf(region: OpenRegion, name: string, entries: number) {
 test("agents that write at the same moment make one chain, with each act once", async (t) => {
   const { start } = await scene(t);
   const [west, central] = [await start("west"), await start("central")];
-  await Promise.all(
-    Array.from({ length: 20 }, (_, n) =>
-      Promise.all([
-        west.audit.note(act(`west-${n}`)),
-        central.audit.note(act(`central-${n}`)),
-        // Both saw it: TRAIL-2.
-        west.audit.note(act("both", { id: `seen-${n}` })),
-        central.audit.note(act("both", { id: `seen-${n}` })),
-      ]),
-    ),
-  );
+  // These agents remember the ids of only 20 entries, so neither may get further ahead than that.
+  for (let first = 0; first < 20; first += 5) {
+    await Promise.all(
+      Array.from({ length: 5 }, (_, at) => first + at).map((n) =>
+        Promise.all([
+          west.audit.note(act(`west-${n}`)),
+          central.audit.note(act(`central-${n}`)),
+          // Both saw it: TRAIL-2.
+          west.audit.note(act("both", { id: `seen-${n}` })),
+          central.audit.note(act("both", { id: `seen-${n}` })),
+        ]),
+      ),
+    );
+    const entries = 3 * (first + 5);
+    await Promise.all([copyOf(west, "west", entries), copyOf(central, "central", entries)]);
+  }
   const copies = [await copyOf(west, "west", 60), await copyOf(central, "central", 60)];
   assert.deepEqual(copies[0]?.lines, copies[1]?.lines);
   assert.equal(copies[0]?.lines.length, 60);
