@@ -65,6 +65,8 @@ test("a level is ordered, told to services and clients, shown, and ends by itsel
     assert.equal(ordered.code, 0, ordered.stderr);
     assert.match(ordered.stdout, /^orders is at level 1, until you end it with --off$/m);
     await until(async () => (await levelTold()) === "1", "the edge goes by it", 10_000);
+    // The request that saw the new level may have been forwarded before the change.
+    await ask();
     assert.equal(told.at(-1), "1 recommendations=?0");
     assert.match(await (await ask({ headers: { "x-crawler": "1" } })).text(), /HOLDFAST_DEGRADED/);
 

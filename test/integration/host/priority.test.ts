@@ -22,7 +22,8 @@ test("an agent comes first where it may, and the PostgreSQL that it starts does 
     binaries,
     account,
     program: "/bin/sh",
-    args: ["-c", "sleep 0.2; nice"],
+    // The priority is reset just after the start.
+    args: ["-c", `until [ "$(nice)" = "${before}" ]; do sleep 0.01; done; nice`],
     cwd: "/",
     signal: AbortSignal.timeout(10_000),
   });

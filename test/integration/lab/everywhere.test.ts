@@ -126,9 +126,10 @@ test("each region writes its own PostgreSQL, and all have all rows", { timeout: 
     view.dataStores.map(({ partOf, primary, takeover }) => [partOf, primary?.region, takeover?.needs]),
     ["eu-west", "eu-central", "eu-north"].map((region) => ["orders-db", region, "nothing"]),
   );
-  assert.match(
-    await askAgent("eu-west", "/metrics"),
-    /holdfast_shared_behind_seconds\{data_store="orders-db-eu-west",shared="orders-db",region="eu-west",from="eu-north"\} 0/,
+  const noLag =
+    /holdfast_shared_behind_seconds\{data_store="orders-db-eu-west",shared="orders-db",region="eu-west",from="eu-north"\} 0/;
+  await eventually("the metrics show no lag", 30_000, async () =>
+    noLag.test(await askAgent("eu-west", "/metrics")),
   );
 });
 

@@ -5,7 +5,6 @@ import { copyFile, mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } fr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { setTimeout as pause } from "node:timers/promises";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { type Access, openAccess } from "../../../../src/adapters/etcd/access.ts";
 import { type EtcdStoreOptions, openEtcdStore } from "../../../../src/adapters/etcd/etcd.ts";
@@ -99,7 +98,7 @@ test("a cluster with authentication serves the user whose role has the prefix, a
   );
 
   // A token of a member that has forgotten it, or that has run out, is replaced without a word.
-  const store = await openEtcdStore({ ...options, ...shown({ credentials: [agent] }) });
+  const store = await openEtcdStore({ ...options, ...shown({ credentials: [agent] }), callTimeoutMs: 5000 });
   const [member] = cluster.members;
   await member!.kill();
   member!.start();
@@ -255,15 +254,20 @@ test("a password can be changed in etcd first or in the file first, and authenti
         undefined,
         password,
       );
+    const untilLoaded = (password: string) =>
+      eventually(
+        "the new password is loaded",
+        async () => (await options.access()).credentials?.[0]?.password === password,
+      );
     await write("two");
-    await pause(600);
+    await untilLoaded("two");
     await cluster.control(["--user", "root:secret", "role", "add", "makes tokens old"]);
     await reads();
     await change("two");
     await reads();
     await change("three");
     await write("three");
-    await pause(600);
+    await untilLoaded("three");
     await reads();
     await store.close();
   } finally {
@@ -287,7 +291,7 @@ test("what etcd says without having written is known as that", () => {
 
 /** Writes, reads and watches as a store does. */
 async function worksWith(options: EtcdStoreOptions): Promise<void> {
-  const store = await openEtcdStore(options);
+  const store = await openEtcdStore({ ...options, callTimeoutMs: 5000 });
   try {
     const outcome = await store.compareAndSwap("a", 0, "1", deadline());
     assert.ok(outcome.kind === "succeeded", JSON.stringify(outcome));

@@ -62,10 +62,13 @@ test("reads go on while their region is drained in part, then wholly, and is ope
   const failed: string[] = [];
   let isOver = false;
   const read = async () => {
-    while (!isOver)
+    while (!isOver) {
+      // A response counts for the sample during which its request was sent.
+      const sample = answered;
       await fetch(`http://127.0.0.1:${layout.bind.port}/`)
-        .then(async (response) => (response.ok ? answered : failed).push(await response.text()))
+        .then(async (response) => (response.ok ? sample : failed).push(await response.text()))
         .catch((error: Error) => failed.push(error.message));
+    }
   };
   const sharesOf = async () => {
     // What was under way may still come from where it was sent.

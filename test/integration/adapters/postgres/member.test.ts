@@ -133,7 +133,7 @@ void test("a member outlives its agent, and the next agent adopts it as it is", 
   const before = findTree(lab.treePlace("pg-a"))[0];
   assert.ok(before?.isPostmaster, said);
   const heir = await lab.open("pg-a");
-  const seen = await heir.inspect(1000);
+  const seen = await heir.inspect(5000);
   assert.deepEqual([seen.state, seen.epoch, seen.frozen], ["primary", 4, true]);
   ok(await heir.thaw(within(3000)));
   ok(await heir.promote({ epoch: 4, acknowledgements: 0, standbys: [] }, within(3000)));
@@ -381,13 +381,15 @@ void test("in a planned change nobody is disturbed by vain connections to the me
   // While the old upstream streams it is nobody's to take away.
   c.expect(upstream);
   await pause(200);
-  assert.equal((await c.inspect(1000)).streaming, true);
+  assert.equal((await c.inspect(5000)).streaming, true);
   const stop = a.stopInOrder(within(5000));
   const looks = setInterval(() => void a.inspect(1000), 10);
   const { position: last } = ok(await stop.finally(() => clearInterval(looks)));
   for (const each of [b, c]) await eventually(each, (seen) => last <= seen.position);
   assert.doesNotMatch(logOf("pg-a"), /holdfast@.*the database system is shutting down/);
 
+  // A standby ignores the hint until it has noticed the end of its stream.
+  await eventually(c, ({ state, streaming }) => state === "standby" && !streaming);
   c.expect(upstream);
   await pause(200);
   const before = logOf("pg-c").length;
@@ -400,7 +402,7 @@ void test("in a planned change nobody is disturbed by vain connections to the me
   // Said again, or late, it takes nothing away.
   c.expect(upstream);
   await pause(200);
-  assert.equal((await c.inspect(1000)).streaming, true);
+  assert.equal((await c.inspect(5000)).streaming, true);
   // It is told to be a standby like any other when commits have come through, and receives all the while.
   const arrived = () => logOf("pg-c").slice(before).split("started streaming WAL").at(-1) ?? "";
   await until(
@@ -467,7 +469,7 @@ void test("a server that dies says so at once, and is seen as stopped while it s
   assert.ok(database);
   for (const epoch of [2, 3, 4, 5]) {
     const lost = new Promise<void>((resolve) => database.onLost(resolve));
-    assert.equal((await database.inspect(1000)).state, "primary");
+    assert.equal((await database.inspect(5000)).state, "primary");
     const [postmaster] = readFileSync(lab.treePlace("pg-a").pidFile, "utf8").split("\n");
     process.kill(Number(postmaster), "SIGKILL");
     await lost;
@@ -494,7 +496,7 @@ void test("a server that is late for a look answers the next one: it is not aske
   for (const pid of before) process.kill(pid, "SIGSTOP");
   assert.equal((await database.inspect(100)).state, "hung");
   for (const pid of before) process.kill(pid, "SIGCONT");
-  assert.equal((await database.inspect(1000)).state, "primary");
+  assert.equal((await database.inspect(5000)).state, "primary");
   assert.deepEqual(sessions(), before);
 });
 

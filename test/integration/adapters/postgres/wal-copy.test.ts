@@ -10,7 +10,7 @@ import type { WalCopy } from "../../../../src/core/model/topology.ts";
 import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
 import type { Database } from "../../../../src/ports/database.ts";
 import { installations, Lab, secrets } from "../../../adapters/postgres/lab.ts";
-import { ok, within } from "../../../contract/database.ts";
+import { eventually, ok, within } from "../../../contract/database.ts";
 
 const basis = 7;
 
@@ -50,9 +50,11 @@ for (const { name, binDir } of await installations())
     assert.equal(ok(await rejoin("pg-a", 1)).how, "seeded");
     ok(await a.setQuorum({ epoch: 1, acknowledgements: 1, standbys }, within(5000)));
     const { incarnation } = await copy.inspect(100);
-    const seen = await a.inspect(1000);
+    const seen = await a.inspect(5000);
     assert.deepEqual(seen.waitsFor, { acknowledgements: 1, standbys });
-    assert.ok(seen.replicas.some(({ member, streaming }) => member === walCopy.name && streaming));
+    await eventually(a, ({ replicas }) =>
+      replicas.some(({ member, streaming }) => member === walCopy.name && streaming),
+    );
 
     /** The primary crashes and leads again, so that its next writes are of another timeline. */
     const leadAgain = async (epoch: number) => {
@@ -97,7 +99,7 @@ for (const { name, binDir } of await installations())
     // As a copy of its own it counts for what it had by itself, also after a restart (PROOF-8).
     ok(await b.end(within(5000)));
     assert.ok(ok(await b.startSealed({ basis }, within(30_000))).position <= before);
-    assert.equal((await b.inspect(1000)).position, position);
+    assert.equal((await b.inspect(5000)).position, position);
     ok(await b.promote({ epoch: 5, acknowledgements: 0, standbys: [] }, within(20_000)));
     const reader = await lab.writer("pg-b");
     const found = await reader.keys();
@@ -240,7 +242,7 @@ test("copies whose WAL the primary has removed do not count as streaming while t
   await admin.query("create table missed ()");
   const { rows } = await admin.query("select pg_walfile_name(pg_switch_wal()) as name");
   rmSync(join(lab.member("pg-a").dataDir, "pg_wal", rows[0].name));
-  assert.equal((await standby.inspect(1000)).streaming, false);
+  await eventually(standby, ({ state, streaming }) => state === "standby" && !streaming);
   await admin.query("alter role replicator login");
   await admin.end();
   // One look that finds a copy streaming lets its agent wait anew before it makes a new copy.

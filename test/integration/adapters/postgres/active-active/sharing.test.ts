@@ -77,7 +77,10 @@ test("rows that were there before, and those of an ordinary user, are in every r
   );
 });
 
-test("tables that could not end the same are left alone, with the reason and what helps", () => {
+test("tables that could not end the same are left alone, with the reason and what helps", async () => {
+  await world.until("west reports its tables", () =>
+    (world.viewOf("west")?.tables ?? []).some(({ because }) => because === ""),
+  );
   const view = Object.fromEntries(
     (world.viewOf("west")?.tables ?? []).map(({ name, because }) => [name, because]),
   );

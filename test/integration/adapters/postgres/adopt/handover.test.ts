@@ -8,6 +8,7 @@ import {
   orderHandover,
 } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
 import { inspectRemotePrimary } from "../../../../../src/adapters/postgres/adopt/inspect-remote.ts";
+import { until } from "../../../../../src/adapters/postgres/until.ts";
 import {
   makeOldPrimary,
   missingOf,
@@ -33,6 +34,7 @@ test("a copy of a primary that others run takes over with every acknowledged wri
   const seen = await a.inspect(500);
   assert.deepEqual([seen.state, seen.adoptable, seen.epoch, seen.floor], ["standby", undefined, 0, 0]);
   const writer = new Writer([old.port], from.user);
+  await until(() => 0 < writer.acknowledged.length || undefined, 5, within(20_000));
   await orderHandover(member, "agent");
   const ready = await a.inspect(500);
   assert.deepEqual([ready.state, ready.adoptable, ready.incarnation], ["stopped", true, null]);

@@ -27,6 +27,9 @@ test("a delayed checkpoint is awaited, and a consumer that confirms nothing does
       "START_REPLICATION SLOT feed LOGICAL 0/0 (proto_version '1', publication_names 'everything')",
     ),
   );
+  const activeSlots = async () =>
+    (await admin.query("select from pg_replication_slots where active")).rowCount;
+  await until(async () => (await activeSlots()) === 1 || undefined, 10, within(20_000));
   await admin.query("create table notes as select generate_series(1, 1000) as n");
 
   const { checkpoints } = a;
@@ -41,7 +44,7 @@ test("a delayed checkpoint is awaited, and a consumer that confirms nothing does
   await until(async () => ok(await checkpoints.flush()).isDone || undefined, 0, within(30_000));
   assert.notEqual(checkpoints.progress(), paused);
 
-  assert.equal((await admin.query("select from pg_replication_slots where active")).rowCount, 1);
+  assert.equal(await activeSlots(), 1);
   ok(await a.stopInOrder(within(20_000)));
   await disconnected;
 });

@@ -63,7 +63,7 @@ for (const { name, binDir } of await installations())
 
     ok(await primary.restart({ as: "primary" }, within(20_000)));
     assert.equal(await show("pg-a", "max_connections"), "40");
-    assert.equal((await primary.inspect(1000)).state, "primary");
+    assert.equal((await primary.inspect(5000)).state, "primary");
     const after = await lab.client("pg-a");
     assert.equal((await after.query("select count(*)::int as count from kept")).rows[0].count, 1);
     await pendingOf(standby, "max_connections");

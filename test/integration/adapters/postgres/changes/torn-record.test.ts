@@ -42,6 +42,6 @@ for (const { name, binDir } of await installations())
       assert.ok(fork && position < torn);
       const told = way === "unseen" ? { promotedAt: position, fork } : { promotedAt: null };
       ok(await c.follow({ upstream, ...told }, within(5000)));
-      const { timeline, streaming } = await c.inspect(1000);
+      const { timeline, streaming } = await c.inspect(5000);
       assert.deepEqual({ timeline, streaming }, { timeline: fork.timeline, streaming: true });
     });

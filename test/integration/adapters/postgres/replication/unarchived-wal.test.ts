@@ -49,6 +49,10 @@ for (const [where, shm] of [
     ok(await b.rejoin({ upstream: lab.upstream("pg-a", 1), onProgress }, within(60_000)));
     ok(await a.setQuorum({ epoch: 1, acknowledgements: 1, standbys: ["pg-b"] }, within(5000)));
 
+    // The archiver fails on its oldest pending file, so those of the base backup must be archived first.
+    const statusDir = join(lab.member("pg-a").dataDir, "pg_wal", "archive_status");
+    const isIdle = () => !readdirSync(statusDir).some((name) => name.endsWith(".ready")) || undefined;
+    await until(isIdle, 20, within(20_000));
     writeFileSync(isAway, "");
     const writer = await lab.writer("pg-a");
     const admin = await lab.admin("pg-a");

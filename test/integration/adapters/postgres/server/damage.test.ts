@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
-import { eventually, ok, within } from "../../../../contract/database.ts";
+import { ok, within } from "../../../../contract/database.ts";
 
 /** Bytes in the middle of the first two pages, of the member's own copy: a backup counts none where a file has only one. */
 function damage(lab: Lab, name: string, file: string): void {
@@ -30,8 +30,16 @@ async function fill(lab: Lab, primary: Database, standby: Database): Promise<str
   const file = (await client.query("select pg_relation_filepath('written') as file")).rows[0].file;
   await client.end();
   ok(await primary.prepareStop(within(10_000)));
-  const { position } = await primary.inspect(1000);
-  await eventually(standby, (seen) => position <= seen.position);
+  // A standby writes its pages only for a checkpoint that it has replayed, not merely received.
+  const [onPrimary, onStandby] = [await lab.admin("pg-a"), await lab.admin("pg-b")];
+  const [{ lsn }] = (await onPrimary.query("select checkpoint_lsn::text as lsn from pg_control_checkpoint()"))
+    .rows;
+  const hasReplayed = async () => {
+    const { rows } = await onStandby.query("select $1 < pg_last_wal_replay_lsn() as yes", [lsn]);
+    return rows[0].yes || undefined;
+  };
+  await until(hasReplayed, 10, within(20_000));
+  await Promise.all([onPrimary.end(), onStandby.end()]);
   ok(await standby.prepareStop(within(10_000)));
   return file;
 }
@@ -57,13 +65,13 @@ for (const { name, binDir } of await installations()) {
     const upstream = lab.upstream("pg-a", 1);
     const again = { upstream, onProgress: () => undefined };
     const file = await fill(lab, primary, standby);
-    assert.equal((await standby.inspect(1000)).damaged, undefined);
+    assert.equal((await standby.inspect(5000)).damaged, undefined);
 
     damage(lab, "pg-b", file);
     ok(await standby.end(within(5000)));
     ok(await standby.rejoin(again, within(30_000)));
     assert.equal(await read(lab, "pg-b"), "XX001");
-    const { damaged, incarnation } = await standby.inspect(1000);
+    const { damaged, incarnation } = await standby.inspect(5000);
     assert.ok(damaged && damaged.failures >= 1 && Math.abs(Date.now() - damaged.since) < 60_000);
 
     const remembered = `${lab.member("pg-b").dataDir}.holdfast/member.json`;
@@ -75,21 +83,21 @@ for (const { name, binDir } of await installations()) {
 
     // The next life of PostgreSQL counts from nothing, that of the agent knows nothing.
     ok(await standby.end(within(5000)));
-    const { damaged: stopped } = await standby.inspect(1000);
+    const { damaged: stopped } = await standby.inspect(5000);
     assert.deepEqual(stopped, damaged);
     await standby.close();
     const next = await lab.open("pg-b");
-    assert.deepEqual((await next.inspect(1000)).damaged, damaged);
+    assert.deepEqual((await next.inspect(5000)).damaged, damaged);
     ok(await next.rejoin(again, within(30_000)));
-    assert.deepEqual((await next.inspect(1000)).damaged, damaged);
+    assert.deepEqual((await next.inspect(5000)).damaged, damaged);
 
     const { how } = ok(await next.rejoin({ ...again, replace: true }, within(60_000)));
     assert.equal(how, "seeded");
-    const whole = await next.inspect(1000);
+    const whole = await next.inspect(5000);
     assert.equal(whole.damaged, undefined);
     assert.notEqual(whole.incarnation, incarnation);
     assert.equal(await read(lab, "pg-b"), "1000");
-    assert.equal((await primary.inspect(1000)).damaged, undefined);
+    assert.equal((await primary.inspect(5000)).damaged, undefined);
   });
 
   void test(`${name}: a base backup detects a corrupt page on its upstream, and the standby keeps its old data`, {
@@ -99,7 +107,7 @@ for (const { name, binDir } of await installations()) {
     const [primary, standby] = await lab.cluster(0);
     assert.ok(primary && standby);
     const file = await fill(lab, primary, standby);
-    const { incarnation } = await standby.inspect(1000);
+    const { incarnation } = await standby.inspect(5000);
     damage(lab, "pg-a", file);
     const request = { upstream: lab.upstream("pg-a", 1), replace: true, onProgress: () => undefined };
     const told = await standby.rejoin(request, within(60_000));
@@ -108,8 +116,8 @@ for (const { name, binDir } of await installations()) {
       told.kind === "failed" ? told.because : "",
       /pages of the upstream are damaged: move the primary/,
     );
-    assert.ok((await primary.inspect(1000)).damaged);
-    const kept = await standby.inspect(1000);
+    assert.ok((await primary.inspect(5000)).damaged);
+    const kept = await standby.inspect(5000);
     assert.deepEqual([kept.state, kept.streaming, kept.incarnation], ["standby", true, incarnation]);
     assert.equal(await read(lab, "pg-b"), "1000");
   });

@@ -35,7 +35,7 @@ for (const { name, binDir } of await installations()) {
     };
     const before = await now();
     const waits = { acknowledgements: 1, standbys: ["pg-b"] };
-    assert.deepEqual((await a.inspect(500)).waitsFor, waits);
+    assert.deepEqual((await a.inspect(5000)).waitsFor, waits);
     const wanted = {
       synchronous_standby_names: "''",
       synchronous_commit: "off",
@@ -47,18 +47,21 @@ for (const { name, binDir } of await installations()) {
     await admin.query("select pg_reload_conf()");
     await until(async () => ((await now()).fsync === "off" ? true : undefined), 1, within(5000));
     await seen(a, ({ waitsFor }) => waitsFor?.acknowledgements === 1);
+    // Each session reloads its settings separately.
+    await until(async () => (await now()).fsync === before.fsync || undefined, 10, within(5000));
     assert.deepEqual(await now(), { ...before, work_mem: "7168" });
     const { refused } = await seen(a, (found) => found.refused !== undefined);
     assert.match(
       refused ?? "",
       /ALTER SYSTEM has set work_mem = 7MB on pg-a alone, until its next start: .*spec.settings/,
     );
+    await until(() => said.some((text) => text.includes("changed outside")) || undefined, 10, within(10_000));
     assert.match(said.join("\n"), /settings of pg-a .* were changed outside it.*synchronous_standby_names/);
 
     // A freeze that comes first takes effect all the same.
     await admin.query("alter system set synchronous_standby_names = ''");
     ok(await a.freeze(within(5000)));
-    assert.equal((await a.inspect(500)).frozen, true);
+    assert.equal((await a.inspect(5000)).frozen, true);
     await admin.end();
   });
 
