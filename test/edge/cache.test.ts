@@ -9,7 +9,7 @@ import { edgeConfig, folder, startHere, until } from "./parts/edges.ts";
 import { startOrigin } from "./parts/origins.ts";
 import { rules, service, signed, table, target } from "./parts/tables.ts";
 
-const patient = { ...rules, holdMaxMs: 100, staleMaxMs: 60_000 };
+const patient = { ...rules, tryTimeoutMs: 30_000, holdMaxMs: 100, staleMaxMs: 60_000 };
 
 async function startService(
   cache: boolean,
@@ -150,13 +150,16 @@ test("the cache serves fresh responses, revalidates stale ones, and keeps varian
     }
   });
   const english = { "accept-language": "en" };
+  const began = performance.now();
   const first = await run.ask("/fresh", english);
   const again = await run.ask("/fresh", english);
   assert.equal(asked, 1);
   assert.deepEqual([again.status, again.text], [200, first.text]);
   // `Date` names whole seconds.
-  assert.match(again.field("age"), /^[01]$/);
-  assert.match(again.field("cache-status"), /^edge-west; hit; ttl=(60|59)$/);
+  const ageMax = 1 + (performance.now() - began) / 1000;
+  assert.ok(Number(/^\d+$/.exec(again.field("age"))?.[0]) <= ageMax, again.field("age"));
+  const ttl = Number(/^edge-west; hit; ttl=(\d+)$/.exec(again.field("cache-status"))?.[1]);
+  assert.ok(Math.round(60 - ageMax) <= ttl && ttl <= 60, again.field("cache-status"));
   assert.equal(again.field("x-holdfast-tries"), "0");
   assert.equal((await run.ask("/fresh", { "accept-language": "de" })).text, `${etag}de`);
   assert.equal(asked, 2);

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { RequestSovereignty, TrafficRules } from "../../src/core/model/traffic/traffic.ts";
 import { edgeConfig, folder, startHere, type TestEdge, until } from "./parts/edges.ts";
 import { type Origin, startOrigin } from "./parts/origins.ts";
-import { rules, service, signed, table, target } from "./parts/tables.ts";
+import { patient, service, signed, table, target } from "./parts/tables.ts";
 
 const limits: RequestSovereignty["limits"] = [
   { when: { kind: "header", name: "X-Tenant", value: "acme" }, regions: ["central"] },
@@ -41,7 +41,7 @@ async function startWorld(others: RequestSovereignty["others"] = "allow"): Promi
   const targets = [target("west", west.port), target("central", central.port)];
   const apply: World["apply"] = async (generation, more = {}, traffic = {}) => {
     const orders = service(targets, {
-      rules: { ...rules, holdMaxMs: 300, staleMaxMs: 60_000 },
+      rules: { ...patient, holdMaxMs: 300, staleMaxMs: 60_000 },
       traffic: { sovereignty: { limits, others }, ...traffic },
     });
     const outcome = await edge.apply(signed(table(generation, { services: { orders }, ...more })));

@@ -7,7 +7,7 @@ import type { Level, Levels, TrafficClass } from "../../src/core/model/traffic/d
 import { TableReader } from "../../src/edge/table/table-reader.ts";
 import { accustom, edgeConfig, folder, startHere, until } from "./parts/edges.ts";
 import { startOrigin } from "./parts/origins.ts";
-import { rules, service, signed, table, target } from "./parts/tables.ts";
+import { patient, rules, service, signed, table, target } from "./parts/tables.ts";
 
 const classes: readonly TrafficClass[] = [
   { name: "checkout", priority: "critical", methods: ["POST"], paths: ["/checkout"] },
@@ -67,7 +67,7 @@ async function startShop(more: Partial<ServiceRoute> = {}) {
   /** A table in which this level is ordered, as the core would compile it. */
   const order = async (at: number) => {
     const mode = levels.steps[at - 1]?.mode ?? "rw";
-    const shopRules = { ...rules, holdMaxMs: 3000, staleMaxMs: 60_000 };
+    const shopRules = { ...patient, holdMaxMs: 3000, staleMaxMs: 60_000 };
     const route = service(targets, { rules: shopRules, classes, levels, level: at, mode, ...more });
     const outcome = await edge.apply(signed(table(++generation, { services: { shop: route } })));
     assert.equal(outcome.kind, "applied", outcome.because);

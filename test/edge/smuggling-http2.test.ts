@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { edgeConfig, folder, startHere, until } from "./parts/edges.ts";
 import { type Field, openFrames, plainGet } from "./parts/frames.ts";
 import { isWhole, startHearing } from "./parts/hearing.ts";
-import { service, signed, table, target } from "./parts/tables.ts";
+import { patient, service, signed, table, target } from "./parts/tables.ts";
 
 /** `left-out`: nghttp2 takes the field away, and the request arrives as if it had never been there. */
 type Verdict = "refused" | "passed" | "left-out";
@@ -121,7 +121,9 @@ test(`each of ${corpus.length} ambiguous HTTP/2 header blocks is refused, or arr
   const { heard } = origin;
   const http2 = { ...edgeConfig("").http2, cleartext: true };
   await using edge = await startHere(edgeConfig(state.path, { http2 }));
-  await edge.apply(signed(table(1, { services: { orders: service([target("west", origin.port)]) } })));
+  await edge.apply(
+    signed(table(1, { services: { orders: service([target("west", origin.port)], { rules: patient }) } })),
+  );
   let plain = "";
   {
     await using frames = await openFrames(edge);
@@ -169,7 +171,9 @@ test("a request that is reset in mid-body never arrives as a complete one", asyn
   await using origin = await startHearing();
   const http2 = { ...edgeConfig("").http2, cleartext: true };
   await using edge = await startHere(edgeConfig(state.path, { http2 }));
-  await edge.apply(signed(table(1, { services: { orders: service([target("west", origin.port)]) } })));
+  await edge.apply(
+    signed(table(1, { services: { orders: service([target("west", origin.port)], { rules: patient }) } })),
+  );
   await using frames = await openFrames(edge);
   // NO_ERROR and CANCEL; with a length and without.
   for (const [at, code] of [0, 8, 0, 8].entries()) {

@@ -9,7 +9,7 @@ import { corpus } from "./parts/doubtful-requests.ts";
 import { edgeConfig, folder, startHere, until } from "./parts/edges.ts";
 import { isWhole, startHearing } from "./parts/hearing.ts";
 import { startOrigin } from "./parts/origins.ts";
-import { service, signed, table, target } from "./parts/tables.ts";
+import { patient, service, signed, table, target } from "./parts/tables.ts";
 
 test(`each of ${corpus.length} ambiguous requests is refused, or arrives as exactly one`, async (t) => {
   using state = folder();
@@ -17,7 +17,7 @@ test(`each of ${corpus.length} ambiguous requests is refused, or arrives as exac
   const { heard } = origin;
   const config = edgeConfig(state.path);
   await using edge = await startHere(config);
-  const route = service([target("west", origin.port)]);
+  const route = service([target("west", origin.port)], { rules: patient });
   await edge.apply(signed(table(1, { services: { orders: route } })));
   const port = Number(new URL(edge.http).port);
   for (const [name, bytes, verdict] of corpus) {
@@ -106,7 +106,9 @@ test("valid pipelined requests get their responses in order", async () => {
     response.end(`answer to ${request.url}`);
   });
   await using edge = await startHere(edgeConfig(state.path));
-  await edge.apply(signed(table(1, { services: { orders: service([target("west", west.port)]) } })));
+  await edge.apply(
+    signed(table(1, { services: { orders: service([target("west", west.port)], { rules: patient }) } })),
+  );
   const socket = connect({ host: "127.0.0.1", port: Number(new URL(edge.http).port) });
   let text = "";
   socket.on("data", (chunk) => {

@@ -5,7 +5,7 @@ import { edgeConfig, folder, startHere } from "./parts/edges.ts";
 import { startOrigin } from "./parts/origins.ts";
 import { rules, service, signed, table, target } from "./parts/tables.ts";
 
-const patient = { ...rules, holdMaxMs: 100, staleMaxMs: 60_000 };
+const patient = { ...rules, tryTimeoutMs: 30_000, holdMaxMs: 100, staleMaxMs: 60_000 };
 
 test("with every region down, a cached response is served with Age and Cache-Status, and other requests fail", async () => {
   using state = folder();

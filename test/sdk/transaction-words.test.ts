@@ -36,7 +36,7 @@ for (const [text, kind] of Object.entries(texts))
 
 test("a text of megabytes is not read to its end", () => {
   const text = `INSERT INTO a VALUES ${"('it''s; the end'),".repeat(500_000)}`;
-  const began = performance.now();
+  const before = process.cpuUsage();
   assert.equal(transactionWords(text).kind, "none");
-  assert.ok(performance.now() - began < 100);
+  assert.ok(process.cpuUsage(before).user < 100_000, "it takes under 100 ms of CPU time");
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ServiceRoute, StoreRoute } from "../../../src/core/model/routing.ts";
 import { type EdgeHere, edgeConfig, folder, startHere, until } from "../parts/edges.ts";
-import { service, signed, table, target } from "../parts/tables.ts";
+import { patient, service, signed, table, target } from "../parts/tables.ts";
 import {
   acceptOf,
   askForWebSocket,
@@ -16,7 +16,9 @@ import {
 
 async function startWith(state: string, echo: Echo, more: Parameters<typeof edgeConfig>[1] = {}) {
   const edge = await startHere(edgeConfig(state, more));
-  await edge.apply(signed(table(1, { services: { orders: service([target("west", echo.port)]) } })));
+  await edge.apply(
+    signed(table(1, { services: { orders: service([target("west", echo.port)], { rules: patient }) } })),
+  );
   return edge;
 }
 
@@ -89,7 +91,7 @@ test("an upgrade request is retried in the next region, like any other request",
   await using echo = await startEcho();
   await using edge = await startHere(edgeConfig(state.path));
   const targets = [target("west", 1), target("central", echo.port)];
-  await edge.apply(signed(table(1, { services: { orders: service(targets) } })));
+  await edge.apply(signed(table(1, { services: { orders: service(targets, { rules: patient }) } })));
   using client = askForWebSocket(edge.http);
   await until(() => client.text.includes("hello"), "it is open");
   assert.match(client.text, /x-holdfast-region: central\r\n[\s\S]*x-holdfast-tries: 2\r\n/);

@@ -17,7 +17,7 @@ test("a request reaches the service in the edge's own region, and the response h
   });
   await using central = await startOrigin((_request, response) => response.end("central"));
   await using edge = await startHere(edgeConfig(state.path));
-  const route = service([target("central", central.port), target("west", west.port)]);
+  const route = service([target("central", central.port), target("west", west.port)], { rules: patient });
   assert.equal((await edge.apply(signed(table(3, { services: { orders: route } })))).kind, "applied");
 
   const answer = await fetch(`${edge.http}/orders/1`, {
@@ -82,7 +82,7 @@ test("after a refused connection, a request of any method is retried in the next
   using state = folder();
   await using central = await startOrigin((_request, response) => response.end("central"));
   await using edge = await startHere(edgeConfig(state.path));
-  const route = service([target("west", 1), target("central", central.port)]);
+  const route = service([target("west", 1), target("central", central.port)], { rules: patient });
   await edge.apply(signed(table(1, { services: { orders: route } })));
   const answer = await fetch(edge.http, { method: "POST", body: "no key" });
   assert.equal(await answer.text(), "central");

@@ -1,8 +1,7 @@
 /** Spans of requests as a collector gets them: between the client's and the service's, across regions. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setTimeout as pause } from "node:timers/promises";
-import { edgeConfig, folder, startHere } from "../parts/edges.ts";
+import { edgeConfig, folder, startHere, until } from "../parts/edges.ts";
 import { readAll, startOrigin } from "../parts/origins.ts";
 import { service, signed, table, target } from "../parts/tables.ts";
 
@@ -39,7 +38,7 @@ test("a sampled request gets one span, a child of the client's and the parent of
     ).text();
   const told = await ask("01");
   assert.equal(await ask("00"), `00-${traceId}-b7ad6b7169203331-00`);
-  for (let tries = 0; spans.length === 0 && tries < 100; tries++) await pause(50);
+  await until(() => spans.length > 0, "the collector has a span");
   assert.equal(spans.length, 1);
   const [span] = spans;
   assert.deepEqual([span?.traceId, span?.parentSpanId], [traceId, "b7ad6b7169203331"]);
@@ -66,6 +65,8 @@ test("an unreachable collector fails no request", async () => {
   });
   await edge.apply(signed(table(1, { services: { orders: service([target("west", west.port)]) } })));
   for (let request = 0; request < 20; request++) assert.equal(await (await fetch(edge.http)).text(), "west");
-  await pause(1200);
-  assert.match(await (await fetch(`${edge.admin}/metrics`)).text(), /^holdfast_edge_spans_dropped 20$/m);
+  await until(
+    async () => /^holdfast_edge_spans_dropped 20$/m.test(await edge.metrics()),
+    "all spans are dropped",
+  );
 });

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
 import { edgeConfig, folder, startHere } from "../parts/edges.ts";
 import { type Listener, startOrigin } from "../parts/origins.ts";
-import { service, signed, table, target } from "../parts/tables.ts";
+import { patient, service, signed, table, target } from "../parts/tables.ts";
 
 const ok = "HTTP/1.1 200 OK\r\n";
 const answers = [
@@ -44,7 +44,7 @@ for (const [what, bytes, because] of answers)
       number,
     ];
     await using edge = await startHere(edgeConfig(state.path));
-    const orders = service([target("west", west), target("central", central)]);
+    const orders = service([target("west", west), target("central", central)], { rules: patient });
     await edge.apply(signed(table(1, { services: { orders } })));
     for (let turn = 1; turn <= 4; turn++) {
       const answer = await fetch(edge.http);

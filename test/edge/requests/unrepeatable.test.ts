@@ -19,7 +19,9 @@ test("a non-idempotent request does not reuse a connection that its service may 
     response.setHeader("connection", "keep-alive").end();
   });
   await using edge = await startHere(edgeConfig(state.path));
-  await edge.apply(signed(table(1, { services: { orders: service([target("west", west.port)]) } })));
+  await edge.apply(
+    signed(table(1, { services: { orders: service([target("west", west.port)], { rules: patient }) } })),
+  );
   for (const [method, connections] of [
     ["POST", 1],
     ["GET", 1],

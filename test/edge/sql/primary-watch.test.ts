@@ -5,6 +5,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
 import type { RoutingTable } from "../../../src/core/model/routing.ts";
 import { PrimaryWatch } from "../../../src/edge/sql/primary-watch.ts";
+import { deferred } from "../../../src/host/deferred.ts";
 import { until } from "../parts/edges.ts";
 import { table } from "../parts/tables.ts";
 
@@ -70,8 +71,14 @@ test("a suspected primary counts as failing only from a failed probe until a suc
     100,
   );
   t.after(() => watch.close());
+  // The first probe must not time out.
+  t.mock.timers.enable({ apis: ["setTimeout"] });
   watch.suspect(orders);
-  await until(() => questions === 1, "it is asked");
+  const [probe] = (await once(gate, "connection")) as [Socket];
+  assert.equal(watch.isFailing(orders), false);
+  await once(probe, "close");
+  t.mock.timers.reset();
+  assert.equal(questions, 1);
   isMute = true;
   assert.equal(watch.isFailing(orders), false);
   // The first answer was "open": the next suspicion is a question of its own.
@@ -85,26 +92,40 @@ test("a suspected primary counts as failing only from a failed probe until a suc
   assert.deepEqual(recovered, orders);
 });
 
-test("the probe's timeout grows for a slow primary", async (t) => {
+test("the probe's timeout grows for a slow primary", { timeout: 60_000 }, async (t) => {
   let questions = 0;
   // Each question is a process of PostgreSQL: a crowd of them would keep it as slow as it is.
   const gate = await gateThat(t, (client) => {
     questions++;
-    client.on("data", () => setTimeout(() => client.write("N"), 300));
+    client.resume();
   });
-  const recovered: string[] = [];
+  const recovered = deferred<string>();
   const watch = new PrimaryWatch(
     () => named(gate),
-    (store) => recovered.push(store),
+    (store) => recovered.resolve(store),
     50,
   );
   t.after(() => watch.close());
+  t.mock.timers.enable({ apis: ["setTimeout"] });
   watch.reportFailing(orders);
-  await until(() => recovered.length === 1, "it has answered");
+  const pauseMs = 20;
+  for (const timeoutMs of [50, 100, 200]) {
+    await once(gate, "connection");
+    t.mock.timers.tick(timeoutMs);
+    t.mock.timers.tick(pauseMs);
+  }
+  const [probe] = (await once(gate, "connection")) as [Socket];
+  t.mock.timers.tick(300);
+  opens(probe);
+  await recovered.promise;
   assert.ok(questions <= 4, `it was asked ${questions} times`);
 });
 
-test("a gate that has just responded is not probed again for each reported failure", async (t) => {
+test("a gate that has just responded is not probed again for each reported failure", {
+  timeout: 60_000,
+}, async (t) => {
+  // A response counts as recent for only 500 ms.
+  t.mock.method(performance, "now", () => 0);
   let questions = 0;
   const gate = await gateThat(t, (client) => {
     questions++;
@@ -112,14 +133,16 @@ test("a gate that has just responded is not probed again for each reported failu
   });
   let current = named(gate);
   const recovered: boolean[] = [];
+  const responded = deferred<number>();
   const watch = new PrimaryWatch(
     () => current,
-    (_, wasShut) => recovered.push(wasShut),
+    (_, wasShut) => responded.resolve(recovered.push(wasShut)),
+    600_000,
   );
   t.after(() => watch.close());
   watch.reportFailing(orders);
   assert.equal(watch.isFailing(orders), true, "the first report counts at once");
-  await until(() => recovered.length === 1, "it answers");
+  await responded.promise;
   for (let n = 0; n < 100; n++) watch.reportFailing(orders);
   watch.suspect(orders);
   assert.equal(watch.isFailing(orders), false);

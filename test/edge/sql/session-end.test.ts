@@ -185,7 +185,7 @@ test("a client of another protocol is disconnected at once, without a connection
   const port = edge.tcp["orders-db"]?.port ?? 0;
   using tls = startWireClient(port, Buffer.from([22, 3, 1, 0, 200, 1, 0, 0, 196]));
   using http = startWireClient(port, Buffer.from("GET / HTTP/1.1\r\n\r\n"));
-  await until(() => tls.isClosed && http.isClosed, "both are gone", 1000);
+  await until(() => tls.isClosed && http.isClosed, "both are gone before the hold time of 5 s ends", 4000);
   // Alert, fatal, handshake_failure.
   assert.deepEqual([...Buffer.from(tls.received(), "latin1")], [21, 3, 1, 0, 2, 2, 40]);
   assert.equal(postgres.connections(), 0);

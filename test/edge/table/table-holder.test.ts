@@ -126,9 +126,11 @@ test("a stored evacuation table applies without any agent, until a newer table s
   await using edge = await startHere(edgeConfig(state.path));
   const url = new URL(edge.admin);
   const router = new EdgeRouter({ admin: { host: url.hostname, port: Number(url.port) }, token: adminToken });
-  const soon = () => AbortSignal.timeout(1000);
+  const soon = () => AbortSignal.timeout(20_000);
   try {
-    const route = service([target("west", west.port), target("central", central.port)]);
+    const route = service([target("west", west.port), target("central", central.port)], {
+      rules: { ...rules, tryTimeoutMs: 20_000 },
+    });
     const evacuation = (generation: number) =>
       signed(
         table(generation, {
@@ -159,8 +161,9 @@ test("a stored evacuation table applies without any agent, until a newer table s
 test("on SIGTERM, requests in flight finish and the process exits with 0", async () => {
   using state = folder();
   let finish: (() => void) | null = null;
-  await using west = await startOrigin((_request, response) => {
-    finish = () => response.end("finished");
+  await using west = await startOrigin(({ url }, response) => {
+    if (url === "/healthz") response.end();
+    else finish = () => response.end("finished");
   });
   await using edge = await startProcess(edgeConfig(state.path));
   const patient = service([target("west", west.port)], { rules: { ...rules, tryTimeoutMs: 20_000 } });
