@@ -2,7 +2,8 @@
  * A lock for the processes that share a folder: they apply tables one after another, because each table is judged against the
  * one before it.
  */
-import { readFile, stat, unlink, writeFile } from "node:fs/promises";
+import { readFileSync, rmSync, statSync } from "node:fs";
+import { unlink, writeFile } from "node:fs/promises";
 import { uptime } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -18,7 +19,7 @@ export async function withLock<T>(folder: string, signal: AbortSignal, task: () 
   const path = join(folder, "router.lock");
   while (!(await take(path))) {
     signal.throwIfAborted();
-    await breakIfStale(path);
+    if (!held.has(path)) breakIfStale(path);
     await pause(5, undefined, { signal });
   }
   try {
@@ -41,18 +42,31 @@ async function take(path: string): Promise<boolean> {
   }
 }
 
-/**
- * Removes the lock of a holder that died. Its process id is unused, belongs to another process by now, or was never written.
- */
-async function breakIfStale(path: string): Promise<void> {
-  const made = await stat(path).catch(() => null);
-  if (made === null) return;
-  const ageMs = Date.now() - made.mtimeMs;
-  const pid = Number((await readFile(path, "utf8").catch(() => "")).replaceAll("\0", ""));
+/** Removes the lock of a holder that died. It is synchronous, so that no task of this process takes the lock in between. */
+function breakIfStale(path: string): void {
+  const holder = holderOf(path);
+  const made = statSync(path, { throwIfNoEntry: false });
+  if (made === undefined || !isStale(holder, Date.now() - made.mtimeMs)) return;
+  // A holder that has just exited may have released the lock to another process first.
+  if (holderOf(path) === holder) rmSync(path, { force: true });
+}
+
+/** Empty if the file is gone, or only another account can read it. */
+function holderOf(path: string): string {
+  try {
+    return readFileSync(path, "utf8");
+  } catch {
+    return "";
+  }
+}
+
+/** The holder's process id is unused, belongs to another process by now, or was never written. */
+function isStale(holder: string, ageMs: number): boolean {
+  const pid = Number(holder.replaceAll("\0", ""));
   const isNamed = Number.isInteger(pid) && 0 < pid;
-  const lives = isNamed ? (pid === process.pid ? held.has(path) : isAlive(pid)) : ageMs < writtenWithinMs;
+  const lives = isNamed ? pid !== process.pid && isAlive(pid) : ageMs < writtenWithinMs;
   const isOfThisBoot = ageMs < uptime() * 1000 + clockSetByMaxMs;
-  if (!lives || !isOfThisBoot) await unlink(path).catch(() => undefined);
+  return !lives || !isOfThisBoot;
 }
 
 function isAlive(pid: number): boolean {

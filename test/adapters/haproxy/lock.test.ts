@@ -35,9 +35,10 @@ test("tasks of one process take turns", async (t) => {
   const task = async () => {
     inside += 1;
     most = Math.max(most, inside);
-    await pause(5);
+    await pause(1);
+    assert.ok(existsSync(join(folder, "router.lock")), "a waiter has removed the holder's lock");
     inside -= 1;
   };
-  await Promise.all(Array.from({ length: 10 }, () => withLock(folder, AbortSignal.timeout(20_000), task)));
+  await Promise.all(Array.from({ length: 100 }, () => withLock(folder, AbortSignal.timeout(60_000), task)));
   assert.equal(most, 1);
 });
