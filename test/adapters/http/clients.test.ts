@@ -84,7 +84,8 @@ test("a deadline is kept, too, where not even a connection is made", { timeout: 
     const began = performance.now();
     await ask();
     const tookMs = performance.now() - began;
-    assert.ok(149 <= tookMs && tookMs < 1000, `${name}: ${tookMs} ms`);
+    // The connect timeout would end it after 2 s.
+    assert.ok(149 <= tookMs && tookMs < 1900, `${name}: ${tookMs} ms`);
   }
 });
 

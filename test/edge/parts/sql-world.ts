@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import type { Client } from "pg";
-import { EdgeGate } from "../../../src/adapters/edge/edge-gate.ts";
 import type { SessionMoveSettings } from "../../../src/core/model/session.ts";
 import type { Address } from "../../../src/core/model/topology.ts";
 import type { EdgeConfig } from "../../../src/edge/config.ts";
-import { type EdgeHere, edgeConfig, type Folder, folder, startHere, until } from "./edges.ts";
+import { type EdgeHere, edgeConfig, type Folder, folder, startHere } from "./edges.ts";
 import { clientOf, type Postgres, startPostgres } from "./postgres.ts";
+import { RepeatingGate } from "./repeating-gate.ts";
 import { adminToken, service, signed, table, target } from "./tables.ts";
 
 export interface WorldOptions {
@@ -27,7 +27,7 @@ export class SqlWorld {
   #epoch = 0;
   postgres!: Postgres;
   edge!: EdgeHere;
-  gate!: EdgeGate;
+  gate!: RepeatingGate;
   observer!: Client;
 
   /** `behind`: what stands between the gates and PostgreSQL, given its port. */
@@ -46,7 +46,10 @@ export class SqlWorld {
       }),
     );
     const url = new URL(this.edge.admin);
-    this.gate = new EdgeGate({ admin: { host: url.hostname, port: Number(url.port) }, token: adminToken });
+    this.gate = new RepeatingGate({
+      admin: { host: url.hostname, port: Number(url.port) },
+      token: adminToken,
+    });
     this.observer = clientOf(this.postgres.port, { query_timeout: 30_000 });
     await this.observer.connect();
     await this.observer.query("create role app login password 'secret'");
@@ -122,16 +125,7 @@ export class SqlWorld {
 
   async #order(mode: "open" | "closed"): Promise<void> {
     const forEver = { holdAt: Number.POSITIVE_INFINITY, cutAt: Number.POSITIVE_INFINITY };
-    const order = () => this.gate.order({ member: this.#member, epoch: this.#epoch, mode, ...forEver });
-    // An agent repeats its orders too, if a busy edge does not respond in time.
-    await until(
-      () =>
-        order().then(
-          () => true,
-          (error) => (error.retryable ? false : Promise.reject(error)),
-        ),
-      "the gate has its order",
-    );
+    await this.gate.order({ member: this.#member, epoch: this.#epoch, mode, ...forEver });
   }
 
   async #tell(changing: boolean): Promise<void> {
@@ -164,10 +158,11 @@ export class SqlWorld {
   }
 }
 
-/** As a driver does whose time is up, or psql upon Ctrl-C. Resolves when the edge has taken the request. */
+/** As a driver does whose time is up, or psql upon Ctrl-C. Like libpq, it waits until the server closes the connection. */
 export async function sendCancel({ edge }: SqlWorld, client: Client): Promise<void> {
   const socket = connect(edge.tcp["orders-db"]?.port ?? 0, "127.0.0.1").on("error", () => undefined);
-  await new Promise<void>((resolve) => socket.end(cancelRequestOf(client), resolve));
+  socket.write(cancelRequestOf(client));
+  await new Promise((resolve) => socket.resume().on("close", resolve));
 }
 
 export function cancelRequestOf(client: Client): Buffer {

@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { before, test } from "node:test";
 import { connect as connectByTls } from "node:tls";
 import { AdminClient } from "../../../../src/adapters/edge/admin-client.ts";
-import { EdgeGate } from "../../../../src/adapters/edge/edge-gate.ts";
 import { EdgeRouter } from "../../../../src/adapters/edge/edge-router.ts";
 import {
   type Authority,
@@ -20,6 +19,7 @@ import { agentOf, type Identity } from "../../../../src/host/trust/identity.ts";
 import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
 import { edgeConfig, folder, startHere, type TestEdge, until } from "../../../edge/parts/edges.ts";
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
+import { RepeatingGate } from "../../../edge/parts/repeating-gate.ts";
 import { adminToken, sign, signed, table } from "../../../edge/parts/tables.ts";
 import { done, query, ready, startWireClient, startWireServer } from "../../../edge/parts/wire-server.ts";
 
@@ -95,7 +95,7 @@ test("statements and rows are encrypted between regions", async () => {
   await using primary = await start(west.path, "west", { gates });
   await using edge = await start(north.path, "north", { tcp: { "orders-db": anyPort } });
   await using stack = new AsyncDisposableStack();
-  const gate = stack.adopt(new EdgeGate(adminOf(primary)), (one) => one.close());
+  const gate = stack.adopt(new RepeatingGate(adminOf(primary)), (one) => one.close());
   await gate.order({ member: "pg-west", epoch: 1, mode: "open", holdAt: Infinity, cutAt: Infinity });
   using tap = await startTap(primary.gates["pg-west"]?.port ?? 0);
   const router = stack.adopt(new EdgeRouter(adminOf(edge)), (one) => one.close());
@@ -147,7 +147,7 @@ test("a gate refuses a process that is not an edge, and sends the reason", async
   await using edge = await start(state.path, "west", {
     gates: [{ member: "pg-west", dataStore: null, listen: anyPort, target }],
   });
-  const gate = new EdgeGate(adminOf(edge));
+  const gate = new RepeatingGate(adminOf(edge));
   await gate.order({ member: "pg-west", epoch: 1, mode: "open", holdAt: Infinity, cutAt: Infinity });
   await gate.close();
   const carrier = connect({ host: "127.0.0.1", port: edge.gates["pg-west"]?.port ?? 0 });
@@ -189,7 +189,7 @@ test("an idle plain-text session moves to TLS with its state once all processes 
   await using primary = await start(west.path, "west", { gates }, false);
   await using edge = await start(north.path, "north", { tcp: { "orders-db": anyPort } }, false);
   await using stack = new AsyncDisposableStack();
-  const gate = stack.adopt(new EdgeGate(adminOf(primary)), (one) => one.close());
+  const gate = stack.adopt(new RepeatingGate(adminOf(primary)), (one) => one.close());
   await gate.order({ member: "pg-west", epoch: 1, mode: "open", holdAt: Infinity, cutAt: Infinity });
   using tap = await startTap(primary.gates["pg-west"]?.port ?? 0);
   const writer = { member: "pg-west", region: "west", gate: tap.address };
@@ -229,7 +229,7 @@ test("when a CA is retired, sessions between regions move to new connections wit
   await using primary = await start(west.path, "west", { gates });
   await using edge = await start(north.path, "north", { tcp: { "orders-db": anyPort } });
   await using stack = new AsyncDisposableStack();
-  const gate = stack.adopt(new EdgeGate(adminOf(primary)), (one) => one.close());
+  const gate = stack.adopt(new RepeatingGate(adminOf(primary)), (one) => one.close());
   await gate.order({ member: "pg-west", epoch: 1, mode: "open", holdAt: Infinity, cutAt: Infinity });
   const writer = { member: "pg-west", region: "west", gate: primary.gates["pg-west"] ?? assert.fail() };
   const stores = { "orders-db": { epoch: 1, writer, changing: false } };
@@ -293,7 +293,7 @@ test("if TLS is blocked, one session detects that, and the others are served as 
   const tcp = { "orders-db": anyPort };
   await using edge = await start(north.path, "north", { tcp, tcpHoldMaxMs: 2000 }, false);
   await using stack = new AsyncDisposableStack();
-  const gate = stack.adopt(new EdgeGate(adminOf(primary)), (one) => one.close());
+  const gate = stack.adopt(new RepeatingGate(adminOf(primary)), (one) => one.close());
   await gate.order({ member: "pg-west", epoch: 1, mode: "open", holdAt: Infinity, cutAt: Infinity });
   using tap = await startTap(primary.gates["pg-west"]?.port ?? 0, false);
   const writer = { member: "pg-west", region: "west", gate: tap.address };

@@ -1,7 +1,6 @@
 /** The gate beside a member: what reaches a client, and above all what must not. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { EdgeGate } from "../../../../src/adapters/edge/edge-gate.ts";
 import { monotonicNow } from "../../../../src/host/monotonic.ts";
 import type { GateOrder } from "../../../../src/ports/router.ts";
 import {
@@ -13,6 +12,7 @@ import {
   until,
 } from "../../../edge/parts/edges.ts";
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
+import { RepeatingGate } from "../../../edge/parts/repeating-gate.ts";
 import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
 import {
   chainedCommit,
@@ -35,9 +35,12 @@ function gateConfig(stateDir: string, port: number) {
   return edgeConfig(stateDir, { gates: [gate] });
 }
 
-function gateOf(edge: TestEdge): EdgeGate & AsyncDisposable {
+function gateOf(edge: TestEdge): RepeatingGate & AsyncDisposable {
   const url = new URL(edge.admin);
-  const gate = new EdgeGate({ admin: { host: url.hostname, port: Number(url.port) }, token: adminToken });
+  const gate = new RepeatingGate({
+    admin: { host: url.hostname, port: Number(url.port) },
+    token: adminToken,
+  });
   return Object.assign(gate, { [Symbol.asyncDispose]: () => gate.close() });
 }
 

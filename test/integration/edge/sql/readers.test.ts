@@ -1,10 +1,10 @@
 /** The gate of a standby serves reads until its deadline, and never once the member may be primary. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { EdgeGate } from "../../../../src/adapters/edge/edge-gate.ts";
 import { monotonicNow } from "../../../../src/host/monotonic.ts";
 import { edgeConfig, folder, startHere, until } from "../../../edge/parts/edges.ts";
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
+import { RepeatingGate } from "../../../edge/parts/repeating-gate.ts";
 import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
 
 const anyPort = { host: "127.0.0.1", port: 0 };
@@ -18,7 +18,10 @@ test("a gate serves readers until its agent's deadline, and closes them before i
   }));
   await using standby = await startHere(edgeConfig(state.path, { gates }));
   const url = new URL(standby.admin);
-  const gate = new EdgeGate({ admin: { host: url.hostname, port: Number(url.port) }, token: adminToken });
+  const gate = new RepeatingGate({
+    admin: { host: url.hostname, port: Number(url.port) },
+    token: adminToken,
+  });
   const near = standby.gates["pg-west"] ?? anyPort;
   using other = folder();
   const copies = [{ member: "pg-west", region: "west", gate: near }];

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
-import { EdgeGate } from "../../../../src/adapters/edge/edge-gate.ts";
 import type { StoreRoute } from "../../../../src/core/model/routing.ts";
 import {
   edgeConfig,
@@ -14,6 +13,7 @@ import {
 } from "../../../edge/parts/edges.ts";
 import { startOrigin } from "../../../edge/parts/origins.ts";
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
+import { RepeatingGate } from "../../../edge/parts/repeating-gate.ts";
 import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
 import {
   cancelRequest,
@@ -144,7 +144,7 @@ for (const processes of [1, 2])
     const url = new URL(edge.admin);
     await using stack = new AsyncDisposableStack();
     const admin = { host: url.hostname, port: Number(url.port) };
-    const gate = stack.adopt(new EdgeGate({ admin, token: adminToken }), (one) => one.close());
+    const gate = stack.adopt(new RepeatingGate({ admin, token: adminToken }), (one) => one.close());
     const order = (mode: "open" | "login", epoch: number) =>
       gate.order({ member: "pg-here", epoch, mode, holdAt: Infinity, cutAt: Infinity });
     const named = (epoch: number): StoreRoute => ({
@@ -261,7 +261,10 @@ test("sessions to real PostgreSQL work through edge and gate, drain without an e
     gates: [{ ...gateAddress, target: { host: "127.0.0.1", port: postgres.port } }],
   });
   const url = new URL(edge.admin);
-  const gate = new EdgeGate({ admin: { host: url.hostname, port: Number(url.port) }, token: adminToken });
+  const gate = new RepeatingGate({
+    admin: { host: url.hostname, port: Number(url.port) },
+    token: adminToken,
+  });
   const order = (mode: "open" | "hold" | "closed", epoch: number) =>
     gate.order({
       member: "pg-west",
@@ -379,7 +382,10 @@ test("repeated drains during transactions cause no error and no duplicate row", 
     }),
   );
   const url = new URL(edge.admin);
-  const gate = new EdgeGate({ admin: { host: url.hostname, port: Number(url.port) }, token: adminToken });
+  const gate = new RepeatingGate({
+    admin: { host: url.hostname, port: Number(url.port) },
+    token: adminToken,
+  });
   const order = (mode: "open" | "hold") =>
     gate.order({
       member: "pg-west",
