@@ -6,17 +6,20 @@ import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
 import { deferred } from "../../host/deferred.ts";
+import { raiseOwnPriority } from "../../host/priority.ts";
 import { LoadGenerator } from "./generator.ts";
 import type { LoadOrder, LoadReport, LoadRunConfig } from "./load.ts";
 
 const statsEveryMs = 100;
 
-const { values } = parseArgs({ options: { config: { type: "string" } } });
+const { values } = parseArgs({ options: { config: { type: "string" }, remote: { type: "boolean" } } });
 if (values.config === undefined) {
-  console.error("usage: node load-main.ts --config FILE (JSON, as LoadRunConfig in load.ts)");
+  console.error("usage: node load-main.ts [--remote] --config FILE (JSON, as LoadRunConfig in load.ts)");
   process.exit(2);
 }
 const config = JSON.parse(readFileSync(values.config, "utf8")) as LoadRunConfig;
+// Users on other machines do not wait for the agents and fencers of hosts that start, which raise their own priority.
+if (values.remote) raiseOwnPriority(-15);
 
 // The reader may be gone. The record is written all the same.
 process.stdout.on("error", () => {});

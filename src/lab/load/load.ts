@@ -57,11 +57,12 @@ export function startLoad(request: LoadRequest, surroundings: LoadEnvironment = 
   writeFileSync(configFile, JSON.stringify(config), { mode: 0o600 });
 
   const [command, ...rest] = [...(surroundings.prefix ?? []), process.execPath, main, "--config", configFile];
-  const child = spawn(command ?? process.execPath, rest, {
+  const isRemote = surroundings.prefix !== undefined;
+  const child = spawn(command ?? process.execPath, isRemote ? [...rest, "--remote"] : rest, {
     stdio: ["pipe", "pipe", "inherit"],
     // Linux divides CPU time among sessions, and each PostgreSQL process has its own. After a promotion, the many clients
     // of a network lab would starve in one shared session.
-    detached: surroundings.prefix !== undefined,
+    detached: isRemote,
   });
   // `close` and not `exit`, because the last output may arrive after the exit.
   const exited = once(child, "close");
