@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
+import { getPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -299,4 +299,13 @@ test("percentiles take the nearest rank", () => {
   assert.equal(percentile([1, 2, 3, 4], 0.5), 2);
   assert.equal(percentile([1, 2, 3, 4], 0.99), 4);
   assert.equal(percentile([7], 0.01), 7);
+});
+
+test("only the load of a network lab runs at a higher priority than agents", async () => {
+  await using edge = await startEdge(() => false);
+  await using local = startLoad(request([edge.url]));
+  await using remote = startLoad(request([edge.url]), { prefix: ["env"] });
+  await until("both have started", () => local.latest() !== null && remote.latest() !== null);
+  assert.equal(getPriority(local.pid), getPriority());
+  assert.equal(getPriority(remote.pid), process.getuid?.() === 0 ? -15 : getPriority());
 });
