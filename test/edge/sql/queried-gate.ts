@@ -53,6 +53,7 @@ export const nothing = answerOf(row("user", "test"));
 
 export interface QueriedGate extends AsyncDisposable {
   readonly side: SessionGroup;
+  readonly port: number;
   readonly postgres: WireServer;
   /** Questions so far. */
   readonly asked: readonly string[];
@@ -93,15 +94,16 @@ export async function startQueriedGate({
       }
     });
   };
+  const { port } = gate.address() as AddressInfo;
   return {
     side,
+    port,
     postgres,
     asked,
     order,
     connect: async () => {
       const before = new Set(postgres.sockets);
       const place = { address: "127.0.0.1:1", region: "west" };
-      const { port } = gate.address() as AddressInfo;
       const client = startWireClient(port, withOrigin(startup(), place, { onlyReads: isForReaders }));
       await until(() => client.received().endsWith("I"), "it is let in");
       for (const socket of postgres.sockets) if (!before.has(socket)) listenTo(socket);

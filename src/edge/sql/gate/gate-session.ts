@@ -319,6 +319,7 @@ export class GateSession implements ReportedSession, RespondingSession {
       const { bytes } = this.#client.startupParser;
       // Only a PostgreSQL client gets a connection to PostgreSQL. This may be the greeting of an edge.
       if (!this.#client.speaksPostgres) {
+        this.disconnectServer();
         if (this.#owner.tryAccept(this.#client.socket, bytes, this.#client.tcpSocket)) this.#markClosed();
         else this.destroy();
         return;
@@ -340,6 +341,11 @@ export class GateSession implements ReportedSession, RespondingSession {
     const isReady = this.#server !== null && !this.#server.connecting && !this.#server.writableNeedDrain;
     const mayForward = this.#mayForward();
     if (this.isClosed) return;
+    // Until its first bytes arrive, the connection may be an edge's, which needs no connection to PostgreSQL.
+    if (this.#server === null && this.#client.startupParser.bytes.length === 0) {
+      if (this.#client.socket.readableEnded) this.destroy();
+      return;
+    }
     const mayContinue = mayForward || this.#mayLogIn() || this.#mayCancel();
     if (!mayContinue || !isReady) {
       if (this.#client.startupParser.bytes.length + this.#requests.bufferedBytes > 0) this.#pauseClient();
