@@ -4,13 +4,13 @@ import { resolve } from "node:path";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { seededRandom } from "../../core/model/primitives/random.ts";
 import { linksWithRoundTrip } from "../../lab/net/hub.ts";
-import { drawRound } from "../../lab/scenarios/chaos.ts";
+import { drawRound, withRewindTime } from "../../lab/scenarios/chaos.ts";
 import type { Installed } from "../../lab/scenarios/lab.ts";
 import type { PlayOptions } from "../../lab/scenarios/play.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import type { Verdict } from "../../lab/scenarios/verdict.ts";
 import { alignColumns, type Played, tableOf } from "../../lab/scenarios/verdict-text.ts";
-import { describeResources } from "../../lab/soak/resources.ts";
+import { describeResources, largestWalBytes } from "../../lab/soak/resources.ts";
 import { Soak, type SoakReport } from "../../lab/soak/soak.ts";
 import { exit, exitWith, fail, reportError } from "../exit.ts";
 import { enterOwnNamespaces, inLab, plain, requireLabTools } from "./in-lab.ts";
@@ -60,7 +60,8 @@ export async function chaos(options: ChaosOptions): Promise<void> {
     try {
       await soak?.betweenRounds();
       for (const until = Date.now() + forMs; Date.now() < until; ) {
-        const scenario = drawRound(chance, played.length + 1, topology, links, options.installed);
+        const drawn = drawRound(chance, played.length + 1, topology, links, options.installed);
+        const scenario = withRewindTime(drawn, largestWalBytes(lab));
         say(`--- ${scenario.name}: ${scenario.about}`);
         const verdict = await runAndSaveLogs(options.logs, {
           lab,

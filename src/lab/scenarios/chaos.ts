@@ -1,6 +1,7 @@
 /** Draws rounds of faults from a seed: kind, place, time and duration. Each round has one or two faults, and each fault ends. */
 import { neighbourName, regionNames } from "../layout.ts";
 import type { DiskFault } from "../net/disk.ts";
+import { areLinksPlain, seedThroughHubMegabytesPerSecond } from "../net/hub.ts";
 import type { Scenario, ScenarioFault } from "./scenario.ts";
 
 type Kind = Exclude<
@@ -97,6 +98,13 @@ export function drawRound(
       statusSays: null,
     },
   };
+}
+
+/** pg_rewind copies all of the primary's WAL, which grows during a run, and a lab with distance limits the rate of that copy. */
+export function withRewindTime(scenario: Scenario, walBytes: number): Scenario {
+  if (areLinksPlain(scenario.links)) return scenario;
+  const copyMs = Math.round(walBytes / (seedThroughHubMegabytesPerSecond * 1000));
+  return { ...scenario, expect: { ...scenario.expect, wholeWithin: scenario.expect.wholeWithin + copyMs } };
 }
 
 /** Adds the faults and operations of a lab with zones and a witness, and moves each fault to a host that runs its process. */

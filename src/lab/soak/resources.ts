@@ -80,6 +80,12 @@ function* readDisks({ world, topology }: Lab): Iterable<Reading> {
     if (to.kind === "folder") yield { resource: "archive", of: name, value: diskUse(to.path) };
 }
 
+export function largestWalBytes({ world }: Lab): number {
+  return Math.max(
+    ...world.layout.regions.map(({ member }) => (member ? diskUse(join(member.dataDir, "pg_wal")) : 0)),
+  );
+}
+
 /** Files may disappear during the walk. */
 function diskUse(path: string): number {
   const stat = lstatSync(path, { throwIfNoEntry: false });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { seededRandom } from "../../../src/core/model/primitives/random.ts";
-import { drawRound } from "../../../src/lab/scenarios/chaos.ts";
+import { drawRound, withRewindTime } from "../../../src/lab/scenarios/chaos.ts";
 
 const topology = { profile: "balanced", witness: false, replication: "synchronous", rpo: 1000 } as const;
 const links = { delay: 0, jitter: 0, lossPercent: 0, rateMbit: 0 };
@@ -74,4 +74,13 @@ test("an installed lab also loses whole regions and its witness, and no fault ai
     assert.deepEqual(placesOf(target), new Set(["primary", "standby", "other-standby"]));
   const operations = faults.flatMap((one) => (one.fault === "request" ? one.kind : []));
   assert.deepEqual(new Set(operations), new Set(["switchover", "failback", "restart"]));
+});
+
+test("a round gets the time to copy the WAL only if the lab limits the rate", () => {
+  const limitAt = (delay: number) =>
+    withRewindTime(
+      drawRound(() => 0.9, 1, topology, { ...links, delay }),
+      330e6,
+    ).expect.wholeWithin;
+  assert.deepEqual([limitAt(0), limitAt(35)], [120_000, 285_000]);
 });
