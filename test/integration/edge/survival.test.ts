@@ -229,7 +229,10 @@ test("after a write without a response, an edge probes the primary's gate and ho
   using state = folder();
   await using west = await startOrigin(() => undefined);
   await using edge = await startHere(edgeConfig(state.path));
-  const orders = service([target("west", west.port)], { dataStores: ["orders-db"] });
+  const orders = service([target("west", west.port)], {
+    dataStores: ["orders-db"],
+    rules: { ...rules, answerTimeoutMs: 2000 },
+  });
   const writer = { member: "pg-west", region: "west", gate: { host: "127.0.0.1", port: 1 } };
   const stores = { "orders-db": { epoch: 1, writer, changing: false } };
   await edge.apply(signed(table(1, { services: { orders }, stores })));

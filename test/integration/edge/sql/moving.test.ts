@@ -378,8 +378,10 @@ for (const major of [15, 18]) {
       const running =
         "select 1 from pg_stat_activity where query = 'select pg_sleep(20)' and state = 'active'";
       await until(async () => (await world.observer.query(running)).rows.length > 0, "it sleeps");
-      await sendCancel(world, client);
-      await assert.rejects(asleep, /canceling statement due to user request/);
+      await Promise.all([
+        sendCancel(world, client),
+        assert.rejects(asleep, /canceling statement due to user request/),
+      ]);
       await client.end();
     });
 
