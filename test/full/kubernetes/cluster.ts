@@ -39,7 +39,19 @@ export async function untilHealthy(directory: string, primary?: string): Promise
     if (!views.every((view) => view && isHealthy(view) && (!primary || primaryOf(view) === primary)))
       since = performance.now();
     return since + 3000 < performance.now();
+  }).catch(async (error) => {
+    await printPods();
+    throw error;
   });
+}
+
+/** The next scenario replaces the node, and with it the logs. */
+async function printPods(): Promise<void> {
+  for (const region of Object.keys(addresses)) {
+    const pod = `holdfast-${region}-0`;
+    for (const command of [`exec ${pod} -- holdfast status`, `logs ${pod} --tail 100`])
+      console.log(await kubectl(region, command).catch((error) => error.stdout || error.message));
+  }
 }
 
 /** As the kernel does at the container's memory limit. */
