@@ -4,7 +4,7 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import { hostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
 import { maintenanceOf, notReadyReason } from "../../core/model/shutdown-blockers.ts";
-import type { StatusView } from "../../core/model/status.ts";
+import type { DataStoreView, StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import { type Connection, connect, orNotYet } from "../connect.ts";
 import { order, untilRouted } from "../drains.ts";
@@ -45,6 +45,8 @@ const endMaintenance = { maintenance: true, percent: 0, why: restartMarker };
 const outageMs: SpanMs = 20_000;
 /** For requests in flight, which may still need this edge for their SQL sessions. */
 const drainMs: SpanMs = 3000;
+/** Allows four attempts. Other hosts wait while a failback is pending. */
+const failbackMs: SpanMs = 60_000;
 const retryMs: SpanMs = 2000;
 const pollMs: SpanMs = 250;
 const waiting = "waiting to stop: ";
@@ -170,7 +172,10 @@ export function notResumedReason(view: StatusView, host: string): string | null 
 }
 
 /** Ends the maintenance that the previous container began, once this host's standbys stream, and moves its primaries back. */
-export async function resume({ connection, host, log }: Handover, signal: AbortSignal): Promise<void> {
+export async function resume(handover: Handover, signal: AbortSignal): Promise<void> {
+  const { connection, host, log } = handover;
+  // Outlives an iteration, because an order can take effect although its response is lost.
+  let led: readonly string[] | null = null;
   for (const until = performance.now() + maintenanceMs; performance.now() < until; ) {
     await sleep(4 * pollMs, undefined, { signal });
     const view = await orNotYet(connection.ask((client) => client.status()));
@@ -178,20 +183,41 @@ export async function resume({ connection, host, log }: Handover, signal: AbortS
     const scope = scopeFor(view, host);
     // A service may have no instance here, such as in a standby region.
     if (notReadyReason({ ...view, services: [] }, scope) !== "") continue;
-    if (!isRestarting(view, scope) || signal.aborted) return;
-    if ((await orNotYet(order(connection, scope, endMaintenance))) === null) continue;
-    log(`the maintenance of ${scope} has ended`);
-    const led = maintenanceOf(view, scope)?.maintenance?.led ?? [];
-    for (const { name: dataStore, members } of view.dataStores) {
-      const own = members.find((member) => hostOf(member) === host);
-      if (!own || own.role === "primary" || !led.includes(dataStore)) continue;
-      await sleep(pollMs, undefined, { signal });
-      const target = { toRegion: own.region, ...(scope !== own.region && { toMember: own.name }) };
-      log(
-        (await move(connection, { kind: "failback", dataStore, ...target }, restartMarker)) ||
-          `switched ${dataStore} back`,
-      );
+    if (signal.aborted) return;
+    if (isRestarting(view, scope)) {
+      led = maintenanceOf(view, scope)?.maintenance?.led ?? [];
+      if ((await orNotYet(order(connection, scope, endMaintenance))) === null) continue;
     }
+    if (led === null) return;
+    log(`the maintenance of ${scope} has ended`);
+    for (const store of view.dataStores)
+      if (led.includes(store.name)) await failBack(handover, store, scope, signal);
     return;
+  }
+}
+
+/** Retries, because the primary's agent may not see this host as ready yet. Any change of primary ends the retries. */
+async function failBack(
+  { connection, host, log }: Handover,
+  { name: dataStore, members, epoch }: DataStoreView,
+  scope: Scope,
+  signal: AbortSignal,
+): Promise<void> {
+  const own = members.find((member) => hostOf(member) === host);
+  if (!own || own.role === "primary") return;
+  const target = { dataStore, toRegion: own.region, ...(scope !== own.region && { toMember: own.name }) };
+  const until = performance.now() + failbackMs;
+  for (let delayMs = pollMs; performance.now() + delayMs < until; delayMs *= 4) {
+    await sleep(delayMs, undefined, { signal });
+    try {
+      const { dataStores } = await connection.ask((client) => client.status());
+      if (dataStores.find(({ name }) => name === dataStore)?.epoch !== epoch) return;
+      const refusal = await move(connection, { kind: "failback", ...target }, restartMarker);
+      log(refusal || `switched ${dataStore} back`);
+      if (!refusal) return;
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error;
+      log(`cannot switch ${dataStore} back: ${error.message}`);
+    }
   }
 }
