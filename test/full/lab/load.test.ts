@@ -59,6 +59,9 @@ function request(edges: readonly string[], rest: Partial<LoadRequest> = {}): Loa
     run,
     places: [{ name: "west", edges }],
     recordFile: join(folder, `${run}.json`),
+    // The load never slows down. At the default rates, a busy machine falls behind until requests miss their deadline.
+    ordersPerSecond: 20,
+    readsPerSecond: 40,
     attemptTimeoutMs: 2_000,
     deadlineMs: 6_000,
     ...rest,
