@@ -2,13 +2,12 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { version } from "../src/core/model/version.ts";
-import { Progress, type Stage } from "./release/progress.ts";
-import { outputOf, releaseStages, root } from "./release/stages.ts";
+import { Progress, resultsDirectory, type Stage } from "./release/progress.ts";
+import { installParts, outputOf, releaseStages, root } from "./release/stages.ts";
 
-const headCommit = (): string => outputOf(root, "git", "rev-parse", "HEAD").slice(0, 12);
 const log = (line: string): void => console.error(`release: ${line}`);
-const commit = headCommit();
-const directory = join(root, "release", version);
+const commit = outputOf(root, "git", "rev-parse", "HEAD").slice(0, 12);
+const directory = join(root, resultsDirectory, version);
 const tree = outputOf(root, "git", "ls-tree", "-rz", commit).split("\0");
 const progress = new Progress(join(directory, "stages.json"), { id: commit, tree });
 const stages = releaseStages(directory);
@@ -16,7 +15,9 @@ const usage = `Usage: npm run release [-- STAGE...]
 
 Runs the stages in order, or only those named. Publishes nothing.
 A stage that has passed is skipped until a commit changes a file that it depends on.
-Needs root, and sh scripts/install-test-parts.sh --kubernetes --lifecycle --drivers.
+Commit ${resultsDirectory}/${version}/stages.json to continue in another clone.
+Needs root. Without a STAGE, it first installs what the stages need:
+  sh scripts/install-test-parts.sh --kubernetes --lifecycle --drivers
 
 ${stages.map(({ name, summary }) => `  ${name.padEnd(14)}${summary}`).join("\n")}`;
 
@@ -31,6 +32,12 @@ function release(names: readonly string[]): number {
   if (unknown !== undefined) {
     log(`there is no stage "${unknown}"\n\n${usage}`);
     return 2;
+  }
+  try {
+    if (names.length === 0) installParts();
+  } catch {
+    log("cannot install the programs that the stages need, so no stage has run");
+    return 1;
   }
   mkdirSync(directory, { recursive: true });
   const chosen = stages.filter(({ name }) => names.length === 0 || names.includes(name));
@@ -48,7 +55,9 @@ function release(names: readonly string[]): number {
 /** A stage can take hours, and its result is recorded for the commit on which the command started. */
 function onUnchangedCommit(stage: Stage): Stage {
   const check = (): void => {
-    if (headCommit() !== commit || outputOf(root, "git", "status", "--porcelain") !== "")
+    const inputs = ["--", ".", `:!${resultsDirectory}`];
+    const changed = outputOf(root, "git", "diff", "--name-only", commit, ...inputs);
+    if (changed !== "" || outputOf(root, "git", "status", "--porcelain", ...inputs) !== "")
       throw new Error(`the working tree differs from ${commit}: commit or stash the changes`);
   };
   return {

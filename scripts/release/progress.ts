@@ -8,6 +8,8 @@ export interface Stage {
   readonly summary: string;
   /** Files that cannot change the result. A change to any other file makes the stage run again. */
   readonly ignores?: (path: string) => boolean;
+  /** A file that the stage builds. Without it, as in another clone, the stage runs again. */
+  readonly output?: string;
   /** Throws if the stage fails. */
   run(): void;
 }
@@ -24,6 +26,9 @@ interface Pass {
   readonly seconds: number;
 }
 
+/** Holds the results, of which `stages.json` is committed. No stage depends on it. */
+export const resultsDirectory = "release";
+
 export class Progress {
   readonly #file: string;
   readonly #commit: Commit;
@@ -34,6 +39,7 @@ export class Progress {
   }
 
   hasPassed(stage: Stage): boolean {
+    if (stage.output !== undefined && !existsSync(stage.output)) return false;
     return this.#read()[stage.name]?.inputsHash === this.#inputsHash(stage);
   }
 
@@ -59,7 +65,8 @@ export class Progress {
   }
 
   #inputsHash({ ignores }: Stage): string {
-    const inputs = this.#commit.tree.filter((entry) => !ignores?.(entry.slice(entry.indexOf("\t") + 1)));
+    const isInput = (path: string): boolean => !path.startsWith(`${resultsDirectory}/`) && !ignores?.(path);
+    const inputs = this.#commit.tree.filter((entry) => isInput(entry.slice(entry.indexOf("\t") + 1)));
     return createHash("sha256").update(inputs.join("\0")).digest("hex");
   }
 

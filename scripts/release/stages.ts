@@ -68,9 +68,14 @@ export function releaseStages(directory: string): readonly Stage[] {
     {
       name: "artifacts",
       summary: "npm and Debian packages, the chart, an SBOM and checksums",
+      output: join(directory, "artifacts/SHA256SUMS"),
       run: () => buildArtifacts(join(directory, "artifacts")),
     },
   ];
+}
+
+export function installParts(): void {
+  run(root, "sh", "scripts/install-test-parts.sh", "--kubernetes", "--lifecycle", "--drivers");
 }
 
 function buildArtifacts(directory: string): void {

@@ -1,7 +1,7 @@
 /** The release command stops at a failure, resumes there, and lists what it ships. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -33,7 +33,11 @@ test("a release runs no stage after a failed one, and repeats none that has pass
 test("a commit repeats the stages that depend on the files that it changes", (t) => {
   const directory = mkdtempSync(join(tmpdir(), "release-"));
   t.after(() => rmSync(directory, { recursive: true }));
-  const stages = releaseStages(directory).map((stage) => ({ ...stage, run: () => undefined }));
+  const stages = releaseStages(directory).map((stage) => ({
+    ...stage,
+    output: directory,
+    run: () => undefined,
+  }));
   const file = join(directory, "stages.json");
   new Progress(file, { id: "a", tree: [] }).run(stages, () => undefined);
   const repeatedBy = (path: string) => {
@@ -49,6 +53,19 @@ test("a commit repeats the stages that depend on the files that it changes", (t)
   );
   assert.deepEqual(repeatedBy("docs/benchmarks/figures.md"), ["checks", "fast", "edge-mutants", "artifacts"]);
   assert.ok(repeatedBy("test/full/lifecycle/lifecycle.test.ts").includes("lifecycle"));
+  assert.deepEqual(repeatedBy("release/0.5.0/stages.json"), []);
+});
+
+test("a recorded pass does not count in a clone that lacks the stage's output", (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "release-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const output = join(directory, "SHA256SUMS");
+  const stage = { name: "artifacts", summary: "", output, run: () => writeFileSync(output, "") };
+  const progress = new Progress(join(directory, "stages.json"), { id: "a", tree: [] });
+  progress.run([stage], () => undefined);
+  assert.equal(progress.hasPassed(stage), true);
+  rmSync(output);
+  assert.equal(progress.hasPassed(stage), false);
 });
 
 test("the SBOM has every dependency, and no development tool", () => {
