@@ -3,7 +3,9 @@
  *
  * - TRAIL-1. An act is on this host's disk before its answer leaves, and comes into the chain when the control store takes it. So a store
  *     that is away delays the chain and loses nothing.
- * - TRAIL-2. Each act has an id and is in the chain once, even if several agents write it.
+ * - TRAIL-2. Each act has an id and is in the chain once, even if several agents write it. A waiting act is compared with every entry
+ *     that arrives or was missed, however many there are; a new act, with the newest entries only. If no reachable region has the missed
+ *     entries, the act is written: a duplicate is better than a loss.
  * - TRAIL-3. The store keeps the newest entries alone. A region that was away for longer gets the others from another region.
  */
 
@@ -62,6 +64,8 @@ export class Audit {
   readonly #runtime: Runtime;
   #isLoaded = false;
   #missedFor = 0;
+  /** Missed entries up to this number have been requested for the waiting acts (TRAIL-2). */
+  #checkedUpTo = 0;
   #isDiffering = false;
   readonly #glass = new Map<string, BreakGlassAccess>();
   readonly #endedGlass = new Set<string>();
@@ -195,6 +199,8 @@ export class Audit {
       last = linkOf(last.n + 1, line);
     }
     if (lines.length === 0) return;
+    // TRAIL-2. The next process reads only the newest entries, so it must not find an older one's act waiting. `look` reports a failure.
+    if (this.#isUnsaved) await this.#keepWaiting().catch(() => undefined);
     await this.#parts.copy.append(lines);
     this.#kept = last;
     for (const n of this.#heard.keys()) if (n <= last.n) this.#heard.delete(n);
@@ -214,7 +220,9 @@ export class Audit {
       const before = this.#kept.n;
       for (const line of lines) {
         const entry = entryIn(line);
-        if (entry && isIntact(line, digest) && !this.#heard.has(entry.n)) this.#heard.set(entry.n, line);
+        if (!entry || !isIntact(line, digest) || this.#heard.has(entry.n)) continue;
+        this.#heard.set(entry.n, line);
+        this.#stopWaitingFor(entry.id);
       }
       await this.#write();
       if (this.#heard.size === 0 || this.#kept.n === before) break;
@@ -235,9 +243,10 @@ export class Audit {
   async #bring(): Promise<void> {
     if (!this.#isLoaded) return;
     for (let draft = this.#waiting[0]; draft !== undefined; draft = this.#waiting[0]) {
-      if (!this.#ids.has(draft.id)) {
-        await this.#hearMissed();
-        if (this.#ids.has(draft.id)) continue;
+      await this.#hearMissed();
+      await this.#checkMissed();
+      if (this.#stopping.signal.aborted) return;
+      if (this.#waiting.includes(draft)) {
         const line = lineAfter(this.#head, draft, digest);
         const key = recordKeys.audit(this.#head.n + 1);
         const outcome = await writeUntilKnown(this.#parts, key, 0, line, this.#soon());
@@ -263,9 +272,34 @@ export class Audit {
   async #hearMissed(): Promise<void> {
     const { store } = this.#parts;
     const { n } = this.#head;
-    if (n === 0 || (await store.get(recordKeys.audit(n), this.#soon())) !== null) return;
+    if (0 < n && (await store.get(recordKeys.audit(n), this.#soon())) !== null) return;
     const { records } = await store.list("audit/", this.#soon());
     for (const record of records) this.hear(record);
+  }
+
+  /** TRAIL-2. A waiting act may be among the entries that this agent missed. Unlike `#catchUp`, this works without a disk. */
+  async #checkMissed(): Promise<void> {
+    let after = Math.max(this.#kept.n, this.#checkedUpTo);
+    while (after < this.#head.n) {
+      if (this.#heard.has(after + 1)) {
+        after++;
+        continue;
+      }
+      const lines = await this.#parts.askOthers(after, this.#stopping.signal);
+      const entries = lines.flatMap((line) => (isIntact(line, digest) && entryIn(line)) || []);
+      for (const { id } of entries) this.#stopWaitingFor(id);
+      const last = entries.at(-1)?.n ?? 0;
+      if (last <= after) break;
+      after = last;
+    }
+    this.#checkedUpTo = this.#head.n;
+  }
+
+  /** TRAIL-2. The chain has the act with this id. */
+  #stopWaitingFor(id: string): void {
+    if (!this.#waiting.some((draft) => draft.id === id)) return;
+    this.#waiting = this.#waiting.filter((draft) => draft.id !== id);
+    this.#isUnsaved = true;
   }
 
   /** Any agent may do it, so the outcome does not matter. */
@@ -282,6 +316,7 @@ export class Audit {
     const entry = entryIn(line);
     if (entry) {
       this.#ids.add(entry.id);
+      this.#stopWaitingFor(entry.id);
       this.#foldGlass(entry);
     }
     const old = this.#recent.get(n - this.#storedMax);

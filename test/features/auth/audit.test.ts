@@ -5,7 +5,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { FileAuditCopy } from "../../../src/adapters/adapters.ts";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { entryIn, flawsOf, lateIn, lineAfter } from "../../../src/core/auth/chain.ts";
+import { recordKeys } from "../../../src/core/model/record.ts";
+import { Audit, type AuditParts } from "../../../src/features/auth/audit.ts";
 import type { AuditNote } from "../../../src/ports/audit.ts";
 import { type OpenRegion, openRegion, openSharedStore } from "./region.ts";
 
@@ -58,7 +62,7 @@ async function copyOf(region: OpenRegion, name: string, entries: number) {
 test("agents that write at the same moment make one chain, with each act once", async (t) => {
   const { start } = await scene(t);
   const [west, central] = [await start("west"), await start("central")];
-  // These agents remember the ids of only 20 entries, so neither may get further ahead than that.
+  // The store keeps only 20 entries here. Batches keep both agents within them; a longer lag has its own tests.
   for (let first = 0; first < 20; first += 5) {
     await Promise.all(
       Array.from({ length: 5 }, (_, at) => first + at).map((n) =>
@@ -238,3 +242,64 @@ test("an agent that missed more than the store remembers never gives a number tw
   const { records } = await store.list("audit/", AbortSignal.timeout(5000));
   assert.ok(records.every(({ key }) => 20 < Number(key.split("/")[1])));
 });
+
+/** West has written "shared" and 30 later entries, 10 more than its window. No agent watches the store. */
+async function laggingScene(t: TestContext) {
+  const { root, store } = await scene(t);
+  const start = async (region: string, askOthers: AuditParts["askOthers"]) => {
+    const copy = new FileAuditCopy(join(root, region, "audit.jsonl"));
+    const log = () => undefined;
+    const audit = new Audit({ region, store, clock: systemClock, copy, log, askOthers, storedMax: 20 });
+    await audit.open();
+    return audit;
+  };
+  const settle = async (audit: Audit) => {
+    for (let round = 0; round < 3; round++) await audit.look();
+  };
+  const west = await start("west", async () => []);
+  west.loaded();
+  await west.note(act("first"));
+  await west.note(act("shared", { id: "shared" }));
+  for (let n = 1; n <= 30; n++) await west.note(act(`db-${n}`));
+  await settle(west);
+  const stored = async () => (await store.list("audit/", AbortSignal.timeout(5000))).records;
+  return {
+    settle,
+    stored,
+    lines: await west.read(0, 100),
+    startCentral: (isWestReachable = true) =>
+      start("central", async (after) => (isWestReachable ? await west.read(after, 1) : [])),
+    /** The subjects of the entries after west's 32. */
+    added: async () =>
+      (await stored())
+        .flatMap(({ value }) => entryIn(value) ?? [])
+        .filter(({ n }) => 32 < n)
+        .map(({ on }) => on),
+  };
+}
+
+for (const lag of ["late", "missed", "all-missed", "fetched", "restarted", "unreachable"] as const) {
+  const expected = lag === "unreachable" ? ["shared", "own"] : ["own"];
+  test(`an agent that lags by more than its window adds only ${expected.join(" and ")}: ${lag}`, async (t) => {
+    const { settle, stored, lines, startCentral, added } = await laggingScene(t);
+    let central = await startCentral(lag !== "unreachable");
+    await central.note(act("shared", { id: "shared" }));
+    await central.note(act("own"));
+    const heard = lag === "late" ? lines : lag === "all-missed" ? [] : lines.slice(0, 1);
+    for (const [at, value] of heard.entries())
+      central.hear({ key: recordKeys.audit(at + 1), value, revision: at + 1 });
+    if (lag === "fetched" || lag === "restarted") {
+      for (const record of await stored()) central.hear(record);
+      await central.look();
+      await central.look();
+      assert.equal(central.end, 32);
+    }
+    if (lag === "restarted") {
+      await central.close();
+      central = await startCentral();
+    }
+    central.loaded();
+    await settle(central);
+    assert.deepEqual(await added(), expected);
+  });
+}
