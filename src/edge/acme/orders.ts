@@ -61,6 +61,8 @@ interface Order {
   readonly file: string;
   /** Wall-clock time of the next attempt, like the dates of certificates. A value of 0 means immediately. */
   nextAt: number;
+  /** Set by a reload, and overrides `nextAt` once. It is separate because a running check overwrites `nextAt`. */
+  isRetryPending: boolean;
   failures: number;
 }
 
@@ -81,7 +83,8 @@ export class CertificateOrders {
     const byFile = new Map<string, Order>();
     for (const listener of ["tls", "tcpTls"] as const) {
       const [file, settings] = [managedCertificateFile(config, listener), config[listener]?.acme];
-      if (file && settings) byFile.set(file, { settings, file, nextAt: 0, failures: 0 });
+      if (file && settings)
+        byFile.set(file, { settings, file, nextAt: 0, isRetryPending: false, failures: 0 });
     }
     this.#orders = [...byFile.values()];
     this.#accountKey = config.acmeAccount;
@@ -105,9 +108,9 @@ export class CertificateOrders {
     await this.#check();
   }
 
-  /** Retries failed orders at once. */
+  /** Retries failed orders at once, or right after the check that is running. */
   retry(): void {
-    for (const order of this.#orders) order.nextAt = 0;
+    for (const order of this.#orders) order.isRetryPending = true;
     void this.#check();
   }
 
@@ -120,13 +123,16 @@ export class CertificateOrders {
   #check(): Promise<void> {
     this.#checking ??= this.#orderAll().finally(() => {
       this.#checking = null;
+      if (this.#orders.some(({ isRetryPending }) => isRetryPending)) void this.#check();
     });
     return this.#checking;
   }
 
   async #orderAll(): Promise<void> {
     for (const order of this.#orders) {
-      if (Date.now() < order.nextAt || this.#abortController.signal.aborted) continue;
+      const isDue = order.isRetryPending || order.nextAt <= Date.now();
+      order.isRetryPending = false;
+      if (!isDue || this.#abortController.signal.aborted) continue;
       const stored = await readStored(order);
       order.nextAt = stored?.renewAt ?? 0;
       if (Date.now() < order.nextAt) order.failures = 0;
