@@ -55,18 +55,25 @@ export class LinkMonitor {
       ),
     );
     for (const probe of previous) if (!this.#probes.includes(probe)) probe.close();
-    // `setImmediate` lets responses be read first that arrived while this process was busy.
-    this.#timer ??= setInterval(() => setImmediate(() => this.#probeAll()), probeEveryMs).unref();
+    if (this.#timer === undefined) this.#scheduleProbes();
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    clearTimeout(this.#timer);
     for (const probe of this.#probes) probe.close();
     this.#probes = [];
   }
 
+  /** Each probe counts as a whole interval of silence, so the interval starts when the previous probes were sent, however late. */
+  #scheduleProbes(): void {
+    // `setImmediate` lets responses be read first that arrived while this process was busy.
+    this.#timer = setTimeout(() => setImmediate(() => this.#probeAll()), probeEveryMs).unref();
+  }
+
   #probeAll(): void {
     for (const probe of this.#probes) probe.probe();
+    if (this.#probes.length === 0) this.#timer = undefined;
+    else this.#scheduleProbes();
     const view = choosePaths(this.#probes);
     if (isSameJson(view, this.view)) return;
     const { cut: downRegions, detours: relaysByRegion } = view;

@@ -130,7 +130,8 @@ function isHostReachable({ host, port }: Address): Promise<boolean> {
     };
     const socket = connect({ host, port, timeout: connectTimeoutMs })
       .on("connect", () => finish(true))
-      .on("timeout", () => finish(false))
+      // `setImmediate` lets a connection be noticed first that succeeded while this process was stalled.
+      .on("timeout", () => setImmediate(finish, false))
       .on("error", (error) => finish(!isUnreachable(error)));
   });
 }

@@ -16,6 +16,8 @@ const windowProbes = 100;
 /** A third region must notice a dead region well before this edge counts its own link as cut. */
 const unreliableAfterProbes = 10;
 
+/** Longer than a round trip between continents. Higher: a stall during the first probe delays the detection of silence more. */
+const longestRouteMs: SpanMs = 500;
 /** More than any two round trips, so a path with a bad link comes after all others. */
 const badLinkMs: SpanMs = 10_000;
 
@@ -38,8 +40,10 @@ export function afterProbe(link: LinkHealth): LinkHealth {
 }
 
 export function afterResponse(link: LinkHealth, roundTripMs: SpanMs, inFlight: number): LinkHealth {
-  // Time in which this process sent no probes was its own stall.
-  const ms = Math.min(roundTripMs, (inFlight + 1) * probeEveryMs);
+  // Time in which this process sent no probes was its own stall. Subtracting it must not yield a new shortest round trip,
+  // because all later responses would be overdue by that measure.
+  const shortestMs = Math.min(...link.roundTripsMs, longestRouteMs);
+  const ms = Math.min(roundTripMs, Math.max((inFlight + 1) * probeEveryMs, shortestMs));
   return {
     ...link,
     roundTripsMs: [...link.roundTripsMs, ms].slice(-windowProbes),

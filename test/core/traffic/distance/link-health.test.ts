@@ -50,6 +50,28 @@ test("loss causes a detour, but a firewall, a stall or a longer route does not",
   assert.deepEqual(pathsWith(probed(good, 200, () => 250)), directPaths);
 });
 
+test("responses that are read together after a stall do not make a long link look silent", () => {
+  for (const before of [probed(unknownLink, 100, () => 320), unknownLink]) {
+    let link = before;
+    for (const inFlight of [3, 2, 1, 0]) link = afterResponse(link, 2000 + 100 * inFlight, inFlight);
+    link = probed(link, 1, () => 320);
+    assert.deepEqual(pathsWith(afterProbe(link)), directPaths);
+    assert.equal(linkCostMs(probed(link, 20, () => 320)), 320);
+  }
+});
+
+test("a dead region is found within a bounded number of probes, although every response was read after a stall", () => {
+  for (const [before, probes] of [
+    [good, 4],
+    [unknownLink, 10],
+  ] as const) {
+    let link = before;
+    for (let at = 0; at < 200; at++) link = afterResponse(afterProbe(link), 60_000, 0);
+    assert.deepEqual(pathsWith(probed(link, probes, () => null)).silent, ["west"]);
+    assert.deepEqual(pathsWith(probed(link, 30, () => null)).cut, ["west"]);
+  }
+});
+
 test("a lossy second path is better than a cut link, but not than a lossy one", () => {
   const lossy = probed(good, 100, (at) => (at % 4 ? 70 : 240));
   const reaches = { west: linkCostMs(lossy)! };
