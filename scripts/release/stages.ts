@@ -61,7 +61,10 @@ export function releaseStages(directory: string): readonly Stage[] {
     ...shards,
     testsIn("test/full/kubernetes/", "kubelet", "the image and the chart on a kubelet"),
     testsIn("test/full/lifecycle/", "lifecycle", "hosts with systemd, from installation to removal"),
-    script("edge-mutants", "bugs injected into the SQL path", "edge:mutants"),
+    {
+      ...script("edge-mutants", "bugs injected into the SQL path", "edge:mutants"),
+      ignores: (path) => resultPages.includes(path),
+    },
     chaos("chaos-sync", "an hour of random faults", "--for", "1h"),
     chaos("chaos-async", "half an hour with asynchronous replication", "--for", "30m", "--rpo", "2s"),
     running([], script("upgrade", "from the last release and back", "bench", ...upgrade)),

@@ -51,7 +51,7 @@ test("a commit repeats the stages that depend on the files that it changes", (t)
     repeatedBy("test/edge/parts/edges.ts"),
     all.filter((name) => !name.startsWith("chaos-")),
   );
-  assert.deepEqual(repeatedBy("docs/benchmarks/figures.md"), ["checks", "fast", "edge-mutants", "artifacts"]);
+  assert.deepEqual(repeatedBy("docs/benchmarks/figures.md"), ["checks", "fast", "artifacts"]);
   assert.ok(repeatedBy("test/full/lifecycle/lifecycle.test.ts").includes("lifecycle"));
   assert.deepEqual(repeatedBy("release/0.5.0/stages.json"), []);
 });
