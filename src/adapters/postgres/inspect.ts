@@ -11,6 +11,7 @@ import { stagedRestoreOf } from "./archive/restored.ts";
 import { RetainedData } from "./changes/retained-data.ts";
 import { LocalTimeline } from "./replication/local-timeline.ts";
 import { ReplayWatch, settingsToRaise } from "./replication/replay.ts";
+import { onePerMember } from "./replication/replicas.ts";
 import { Slots } from "./replication/slots.ts";
 import { UnarchivedWal } from "./replication/unarchived-wal.ts";
 import { lastRecordEnd, RecordEnds } from "./replication/wal-files.ts";
@@ -277,7 +278,7 @@ export class Inspector {
     // PostgreSQL has no function for the timeline of a standby; the files in its data folder show it.
     this.#lastTimeline = row.timeline ?? this.#timeline.at(this.#lastPosition);
     const isFrozen = !row.standby && row.names === blockAllCommitsNames;
-    const replicas = (row.replicas ?? []).flatMap((each) => this.#replica(each));
+    const replicas = onePerMember((row.replicas ?? []).flatMap((each) => this.#replica(each)));
     const following = `${state.incarnation} ${state.epoch} ${state.sealedBasis}`;
     const streaming =
       row.standby &&

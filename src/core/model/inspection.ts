@@ -16,7 +16,7 @@ export interface MemberInspection extends MemberFacts {
   /** The revision that the member is sealed against, which survives restarts; 0 once it follows a primary again. */
   readonly sealedBasis: Revision;
   readonly sealedPosition: Lsn;
-  /** The standbys that stream from this member, if it is the primary. */
+  /** The standbys that stream from this member, if it is the primary. Each is listed once. */
   readonly replicas: readonly ReplicaInspection[];
   /** The standbys that commits wait for, if this member is the primary. */
   readonly waitsFor: { readonly acknowledgements: number; readonly standbys: readonly MemberName[] } | null;
