@@ -58,6 +58,8 @@ const longestMs = 15_000;
 const apartMs = 6000;
 /** During two faults there may be no member that can write. So this covers both faults and the time of a failover after them. */
 const resumesWithinMs = 30_000;
+/** On two busy cores, a killed host took up to 38 s to load its programs from the sources, and three at once took 50 s. */
+const hostStartMaxMs = 60_000;
 
 /**
  * The expectations of every round: no lost write (or none older than the RPO), no doubled write, never two writers, and full
@@ -76,7 +78,6 @@ export function drawRound(
   const faults = isInstalled ? drawn.flatMap((fault) => fitToInstallation(fault, chance)) : drawn;
   // TLS, edge workers, archives and the relay that adds the distance take their share of two cores.
   const rate = isInstalled ? 10 : 30;
-  const overAfterMs = Math.max(...faults.map((fault) => fault.after + fault.for));
   return {
     name: `round-${round}`,
     about: faults.map(describe).join("; "),
@@ -88,7 +89,7 @@ export function drawRound(
     expect: {
       promotion: "allowed",
       leaderChangesMax: 2 * faults.length + 1,
-      writeGapMax: overAfterMs + resumesWithinMs,
+      writeGapMax: plannedMs(faults) + resumesWithinMs,
       oldPrimaryAcksMax: null,
       // Not judged, only reported, because two faults may leave no way to answer a request.
       safeFailedMax: Number.MAX_SAFE_INTEGER,
@@ -105,6 +106,18 @@ export function withRewindTime(scenario: Scenario, walBytes: number): Scenario {
   if (areLinksPlain(scenario.links)) return scenario;
   const copyMs = Math.round(walBytes / (seedThroughHubMegabytesPerSecond * 1000));
   return { ...scenario, expect: { ...scenario.expect, wholeWithin: scenario.expect.wholeWithin + copyMs } };
+}
+
+/** A killed host is back when its processes run, which is later than planned. `lastedMs`: from the first fault until then. */
+export function withHostStartTime(scenario: Scenario, lastedMs: number): Scenario {
+  const { faults, expect } = scenario;
+  if (!faults.some(({ fault }) => fault === "region-kill")) return scenario;
+  const startMs = Math.min(hostStartMaxMs, Math.max(0, Math.round(lastedMs - plannedMs(faults))));
+  return { ...scenario, expect: { ...expect, writeGapMax: expect.writeGapMax + startMs } };
+}
+
+function plannedMs(faults: readonly ScenarioFault[]): number {
+  return Math.max(...faults.map((fault) => fault.after + fault.for));
 }
 
 /** Adds the faults and operations of a lab with zones and a witness, and moves each fault to a host that runs its process. */

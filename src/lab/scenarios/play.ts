@@ -13,6 +13,7 @@ import { type Load, startLoad } from "../load/load.ts";
 import type { LoadHistory } from "../load/record.ts";
 import type { StoredOrders } from "../oracle/evidence.ts";
 import { readOrders } from "../oracle/rows.ts";
+import { withHostStartTime } from "./chaos.ts";
 import { etcdLeader, moveEtcdLeader } from "./etcd-leader.ts";
 import { type InjectedFault, injectFault, regionOf } from "./inject-fault.ts";
 import type { Lab } from "./lab.ts";
@@ -106,15 +107,16 @@ export async function play(options: PlayOptions): Promise<Verdict> {
     const [{ faults, healedAt, loadAverage, said }, { stalls, written }] = [injected, finished];
     const stored = await readOrders(world.databaseUrl(primary.ports.gate, primary.host));
     options.onOrders?.(histories, stored);
+    const faultAt = Math.min(...faults.map(({ at }) => at));
     return judge({
-      ...{ scenario, healedAt, epoch, loadAverage, stalls },
+      scenario: options.isRandom ? withHostStartTime(scenario, healedAt - faultAt) : scenario,
+      ...{ faultAt, healedAt, epoch, loadAverage, stalls },
       groups: histories.map((history, at) => ({ inside: clients[at]?.inside ?? null, history })),
       stored,
       recoveredCommits: world.layout.regions.flatMap(({ name }) =>
         recoveredCommitsIn(readFileSync(world.one(name, "edge").spec.logFile, "utf8"), name),
       ),
       regionOf: regionByMember,
-      faultAt: Math.min(...faults.map(({ at }) => at)),
       wholeAt: redundantAt,
       statusSaid: await said,
       ...(scenario.expect.logSays !== undefined && { logs: logsOf(lab) }),

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { seededRandom } from "../../../src/core/model/primitives/random.ts";
-import { drawRound, withRewindTime } from "../../../src/lab/scenarios/chaos.ts";
+import { drawRound, withHostStartTime, withRewindTime } from "../../../src/lab/scenarios/chaos.ts";
 
 const topology = { profile: "balanced", witness: false, replication: "synchronous", rpo: 1000 } as const;
 const links = { delay: 0, jitter: 0, lossPercent: 0, rateMbit: 0 };
@@ -83,4 +83,17 @@ test("a round gets the time to copy the WAL only if the lab limits the rate", ()
       330e6,
     ).expect.wholeWithin;
   assert.deepEqual([limitAt(0), limitAt(35)], [120_000, 285_000]);
+});
+
+test("the time that a killed host takes to start is added to the write gap, up to a minute", () => {
+  const round = drawRound(() => 0.9, 1, topology, links);
+  const addedMs = (fault: "region-kill" | "blackhole", lastedMs: number) => {
+    const faults = [{ fault, at: "primary", after: 1000, for: 2000 }];
+    return withHostStartTime({ ...round, faults }, lastedMs).expect.writeGapMax - round.expect.writeGapMax;
+  };
+  assert.deepEqual(
+    [2000, 43_000, 180_000].map((lastedMs) => addedMs("region-kill", lastedMs)),
+    [0, 40_000, 60_000],
+  );
+  assert.equal(addedMs("blackhole", 43_000), 0);
 });
