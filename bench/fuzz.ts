@@ -3,7 +3,7 @@
  * edge must survive, leak nothing, and forward nothing malformed. It takes about three minutes; `--minutes` is the time limit. Before
  * them come hostile DNS messages, zone files and SQL texts, as many as `--messages` says.
  *
- * Exits 1 when a target is missed. The same with few requests is a test: test/edge/fuzz.test.ts.
+ * Exits 1 when a target is missed. The same with few requests is a test: test/integration/edge/fuzz.test.ts.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";

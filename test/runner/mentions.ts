@@ -8,7 +8,8 @@ const ownProcess =
 
 /** Whether the file only computes. Such files run in one process, which loads what they share once. */
 export function onlyComputes(root: string, file: string): boolean {
-  return !mentions(root, file, ownProcess);
+  // The files of a job are all thorough, or none is.
+  return !mentions(root, file, ownProcess, new Set(["test/thorough.ts"]));
 }
 
 export function mentions(root: string, file: string, pattern: RegExp, seen = new Set<string>()): boolean {

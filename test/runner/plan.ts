@@ -31,8 +31,11 @@ export function mayBegin(job: Job, others: readonly Job[], atATime: number): boo
 /** The core has no clock and no process: its tests compute only, whatever they name. */
 const pure = /^test\/(core\/|features\/[^/]+\/decisions)/;
 
-/** What is mutated and run in memory would be written down as compiled code, hundreds of megabytes of it. */
+/** These use a whole core, and never wait. */
 const simulated = /^test\/(integration\/|full\/)?sim\//;
+
+/** What is mutated and run in memory would be written down as compiled code, hundreds of megabytes of it. */
+const mutating = /mutants\.test\.ts$/;
 
 const withRegistry = /\/(sdk\/package|cli\/debian-package|kubernetes\/kubelet|lifecycle\/lifecycle)/;
 
@@ -50,22 +53,29 @@ export function planOf(root: string, { files, isThorough }: Selection): readonly
     load: loadOf(root, file),
     network: withRegistry.test(file) ? "machine" : "own",
     timeoutMs: Math.max(900_000, 3000 * secondsOf(file)),
-    startsPrograms: !simulated.test(file),
+    startsPrograms: !mutating.test(file),
     hasProperties: mentions(root, file, /"fast-check"/),
     isThorough,
   });
-  const together = files.filter(
-    (file) => pure.test(file) || (!simulated.test(file) && onlyComputes(root, file)),
-  );
+  const inOneProcess = (name: string, group: readonly string[]): readonly Job[] => {
+    const [first, ...others] = group;
+    if (first === undefined) return [];
+    return [{ ...jobOf(first), name: others.length === 0 ? first : name, files: group, hasProperties: true }];
+  };
+  const computing = files.filter((file) => pure.test(file) || onlyComputes(root, file));
+  const rules = computing.filter((file) => !simulated.test(file));
+  // A short simulation spends most of its time loading and optimizing the code that all of them share.
+  const simulations = isThorough ? [] : computing.filter((file) => file.startsWith("test/sim/"));
   // Deployments follow one another, so they begin first; and no long job is left for the end.
   const jobs = files
-    .filter((file) => !together.includes(file))
+    .filter((file) => !rules.includes(file) && !simulations.includes(file))
     .map(jobOf)
     .sort((a, b) => b.load - a.load || secondsOf(b.name) - secondsOf(a.name));
-  const [first, ...others] = together;
-  if (first === undefined) return jobs;
-  const name = others.length === 0 ? first : "files that only compute, in one process";
-  return [{ ...jobOf(first), name, files: together, load: 1, hasProperties: true }, ...jobs];
+  return [
+    ...inOneProcess("files that only compute, in one process", rules).map((job) => ({ ...job, load: 1 })),
+    ...inOneProcess("simulations, in one process", simulations),
+    ...jobs,
+  ];
 }
 
 function loadOf(root: string, file: string): number {

@@ -42,8 +42,9 @@ export function serve(
   let answered = 0;
   const refusedBy = { critical: 0, standard: 0, sheddable: 0 };
   const last: number[] = [];
+  // Both arrays are sorted by time.
   const freeAt = Array.from({ length: pool.workers }, () => 0);
-  let under: {
+  const under: {
     readonly began: number;
     readonly ends: number;
     readonly among: number;
@@ -53,25 +54,25 @@ export function serve(
   const arrivals = Math.floor((load.forMs * load.perSecond) / 1000);
   for (let n = 0; n < arrivals; n++) {
     const now = load.fromMs + (n * 1000) / load.perSecond;
-    for (const { began, ends, among, dropped } of under.filter(({ ends }) => ends <= now)) {
+    for (let first = under[0]; first && first.ends <= now; first = under[0]) {
+      under.shift();
+      const { began, ends, among, dropped } = first;
       const answer = { now: ends, tookMs: ends - began, inFlight: among, dropped };
       limit = afterResponse(limit, answer, concurrencyRules);
       if (dropped) continue;
       answered++;
       if (untilMs - 1000 <= ends) last.push(ends - began);
     }
-    under = under.filter(({ ends }) => now < ends);
     const priority = typeof load.priority === "function" ? load.priority(n) : load.priority;
     if (!isWithinLimit(limit.limit, under.length, priority)) {
       refusedBy[priority]++;
       continue;
     }
-    const worker = freeAt.indexOf(Math.min(...freeAt));
-    const doneAt = Math.max(now, freeAt[worker] as number) + pool.serviceMs(n);
-    freeAt[worker] = doneAt;
+    const doneAt = Math.max(now, freeAt.shift() as number) + pool.serviceMs(n);
+    freeAt.splice(freeAt.findLastIndex((at) => at <= doneAt) + 1, 0, doneAt);
     const ends = Math.min(doneAt, now + (load.patienceMs ?? Number.POSITIVE_INFINITY));
-    under.push({ began: now, ends, among: under.length + 1, dropped: ends < doneAt });
-    under.sort((a, b) => a.ends - b.ends);
+    const request = { began: now, ends, among: under.length + 1, dropped: ends < doneAt };
+    under.splice(under.findLastIndex((other) => other.ends <= ends) + 1, 0, request);
   }
   return {
     limit,

@@ -4,8 +4,8 @@ import { execFileSync } from "node:child_process";
 import { closeSync, constants, openSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { edgeConfig, folder, startProcess, until } from "../parts/edges.ts";
-import { service, signed, table, target } from "../parts/tables.ts";
+import { edgeConfig, folder, startProcess, until } from "../../../edge/parts/edges.ts";
+import { service, signed, table, target } from "../../../edge/parts/tables.ts";
 
 const tableOf = (generation: number) =>
   signed(table(generation, { services: { orders: service([target("west", 1)]) } }));

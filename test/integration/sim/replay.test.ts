@@ -8,11 +8,11 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
-import type { AgentEventBody } from "../../src/core/machine/event.ts";
-import { transition } from "../../src/core/machine/machine.ts";
-import { encodeEntry, startEntry, stepEntry } from "../../src/core/machine/observers/recording.ts";
-import { initialState } from "../../src/core/machine/state.ts";
-import { plainShape, topologyOf } from "../../src/sim/shapes.ts";
+import type { AgentEventBody } from "../../../src/core/machine/event.ts";
+import { transition } from "../../../src/core/machine/machine.ts";
+import { encodeEntry, startEntry, stepEntry } from "../../../src/core/machine/observers/recording.ts";
+import { initialState } from "../../../src/core/machine/state.ts";
+import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
 
 const hasher = { digest: (text: string) => createHash("sha256").update(text).digest("hex") };
 const folder = mkdtempSync(join(tmpdir(), "holdfast-replay-"));
@@ -40,7 +40,7 @@ function recording(): string[] {
 function replay(lines: readonly string[], ...flags: readonly string[]) {
   const file = join(folder, "recording.jsonl");
   writeFileSync(file, lines.join("\n"));
-  const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
+  const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
   const { status, stdout, stderr } = spawnSync(process.execPath, [cli, "replay", file, ...flags], {
     encoding: "utf8",
   });
@@ -93,7 +93,7 @@ test("a journal that was turned over is run from its first state on, packed or n
   const text = [...steps.slice(0, 2), start, ...steps].join("\n");
   const file = join(folder, "journal.jsonl.3.gz");
   writeFileSync(file, gzipSync(text));
-  const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
+  const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
   const { status, stdout } = spawnSync(process.execPath, [cli, "replay", file], { encoding: "utf8" });
   assert.match(stdout, /skipped 2 steps before the first recorded state\n5 steps gave the same commands/);
   assert.equal(status, 0);

@@ -5,10 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { scenarios } from "./scenarios.ts";
-import { type Modules, play } from "./world.ts";
+import { scenarios } from "../../core/traffic/failover/scenarios.ts";
+import { type Modules, play } from "../../core/traffic/failover/world.ts";
 
-const core = fileURLToPath(new URL("../../../../src/core", import.meta.url));
+const core = fileURLToPath(new URL("../../../src/core", import.meta.url));
 
 /** File, text, its replacement, and the beginning of the name of the scenario that notices. */
 const mutants: readonly (readonly [string, string, string, string])[] = [

@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isThorough } from "../thorough.ts";
-import { alerting } from "./agents/alerts.ts";
-import { archiving } from "./agents/archiving.ts";
-import { crashRun, type Stage } from "./agents/crash-run.ts";
-import { majorUpgrade } from "./agents/major-upgrade.ts";
-import { maintenance, planRun, restoreInPlace, rollout } from "./agents/scenarios.ts";
-import { secretRotation } from "./agents/secrets.ts";
+import { alerting } from "../../sim/agents/alerts.ts";
+import { archiving } from "../../sim/agents/archiving.ts";
+import { crashRun, type Stage } from "../../sim/agents/crash-run.ts";
+import { majorUpgrade } from "../../sim/agents/major-upgrade.ts";
+import { maintenance, planRun, restoreInPlace, rollout } from "../../sim/agents/scenarios.ts";
+import { secretRotation } from "../../sim/agents/secrets.ts";
+import { isThorough } from "../../thorough.ts";
 
 const scenarios = {
   "a restore in place": restoreInPlace,

@@ -7,16 +7,16 @@ import {
   type Authority,
   issueLeaf,
   makeAuthority,
-} from "../../../src/adapters/system/certificate-authority.ts";
-import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { type Api, createApi } from "../../../src/agent/api/api.ts";
-import type { Address } from "../../../src/core/model/topology.ts";
-import { connectorTo } from "../../../src/host/trust/connector.ts";
-import { Credentials } from "../../../src/host/trust/credentials.ts";
-import { agentOf, type Identity } from "../../../src/host/trust/identity.ts";
-import type { ClientCredentials } from "../../../src/host/trust/known-servers.ts";
-import { LiveTrust } from "../../../src/host/trust/live-trust.ts";
-import { fakeHandlers } from "./fake-handlers.ts";
+} from "../../../../src/adapters/system/certificate-authority.ts";
+import { systemClock } from "../../../../src/adapters/system/clock.ts";
+import { type Api, createApi } from "../../../../src/agent/api/api.ts";
+import type { Address } from "../../../../src/core/model/topology.ts";
+import { connectorTo } from "../../../../src/host/trust/connector.ts";
+import { Credentials } from "../../../../src/host/trust/credentials.ts";
+import { agentOf, type Identity } from "../../../../src/host/trust/identity.ts";
+import type { ClientCredentials } from "../../../../src/host/trust/known-servers.ts";
+import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
+import { fakeHandlers } from "../../../agent/api/fake-handlers.ts";
 
 const token = "the-token-of-all-processes";
 const live = new LiveTrust(null);

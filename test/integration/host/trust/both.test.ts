@@ -14,17 +14,17 @@ import {
   issueLeaf,
   makeAuthority,
   revocationList,
-} from "../../../src/adapters/system/certificate-authority.ts";
-import { operatorConnector } from "../../../src/adapters/system/operator.ts";
-import { makeTrust, openCredentials } from "../../../src/adapters/system/trust-directory.ts";
-import { Credentials } from "../../../src/host/trust/credentials.ts";
-import { Dialer } from "../../../src/host/trust/dial.ts";
-import { serveTlsAndPlain, tlsPeerOf } from "../../../src/host/trust/dual-protocol.ts";
-import { agentOf, type Identity } from "../../../src/host/trust/identity.ts";
-import { LiveTrust } from "../../../src/host/trust/live-trust.ts";
-import { overlapOf } from "../../../src/host/trust/overlap.ts";
-import type { ExpectedPeer } from "../../../src/host/trust/peer.ts";
-import { revocationsText } from "../../../src/host/trust/revocations.ts";
+} from "../../../../src/adapters/system/certificate-authority.ts";
+import { operatorConnector } from "../../../../src/adapters/system/operator.ts";
+import { makeTrust, openCredentials } from "../../../../src/adapters/system/trust-directory.ts";
+import { Credentials } from "../../../../src/host/trust/credentials.ts";
+import { Dialer } from "../../../../src/host/trust/dial.ts";
+import { serveTlsAndPlain, tlsPeerOf } from "../../../../src/host/trust/dual-protocol.ts";
+import { agentOf, type Identity } from "../../../../src/host/trust/identity.ts";
+import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
+import { overlapOf } from "../../../../src/host/trust/overlap.ts";
+import type { ExpectedPeer } from "../../../../src/host/trust/peer.ts";
+import { revocationsText } from "../../../../src/host/trust/revocations.ts";
 
 const dayMs = 24 * 3_600_000;
 let authority: Authority;

@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { edgeConfig, folder, startProcess, until } from "./parts/edges.ts";
-import { fuzz } from "./parts/fuzz.ts";
-import { startStrictService } from "./parts/strict-service.ts";
-import { patient, service, signed, table, target } from "./parts/tables.ts";
+import { edgeConfig, folder, startProcess, until } from "../../edge/parts/edges.ts";
+import { fuzz } from "../../edge/parts/fuzz.ts";
+import { startStrictService } from "../../edge/parts/strict-service.ts";
+import { patient, service, signed, table, target } from "../../edge/parts/tables.ts";
 
 test("after 5,000 malformed requests an edge still responds, holds nothing, and has forwarded nothing malformed", async () => {
   using state = folder();

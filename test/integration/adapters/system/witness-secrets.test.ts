@@ -11,21 +11,21 @@ import {
   readReplicatorPassword,
   SecretsDirectory,
   trustDirectoryOf,
-} from "../../../src/adapters/adapters.ts";
-import { restrictedPurpose } from "../../../src/adapters/system/restricted-change.ts";
-import { unseal } from "../../../src/adapters/system/sealed-files.ts";
-import { applyAllowList } from "../../../src/agent/process/keys/upkeep.ts";
+} from "../../../../src/adapters/adapters.ts";
+import { restrictedPurpose } from "../../../../src/adapters/system/restricted-change.ts";
+import { unseal } from "../../../../src/adapters/system/sealed-files.ts";
+import { applyAllowList } from "../../../../src/agent/process/keys/upkeep.ts";
 import {
   readSecretsBundle,
   readSecretsBundleFor,
   writeSecretsBundle,
-} from "../../../src/agent/process/secrets-bundle.ts";
-import { compileTopology } from "../../../src/core/config/spec.ts";
-import { starterText } from "../../../src/core/config/starter.ts";
-import type { SecretName, SecretsRecord } from "../../../src/core/model/secrets.ts";
-import { changeSecrets } from "../../../src/features/secrets/decisions.ts";
-import { digest } from "../../../src/host/digest.ts";
-import { makeToken } from "../../../src/host/token.ts";
+} from "../../../../src/agent/process/secrets-bundle.ts";
+import { compileTopology } from "../../../../src/core/config/spec.ts";
+import { starterText } from "../../../../src/core/config/starter.ts";
+import type { SecretName, SecretsRecord } from "../../../../src/core/model/secrets.ts";
+import { changeSecrets } from "../../../../src/features/secrets/decisions.ts";
+import { digest } from "../../../../src/host/digest.ts";
+import { makeToken } from "../../../../src/host/token.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-witness-"));
 after(() => rmSync(root, { recursive: true, force: true }));

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { test } from "node:test";
-import { edgeConfig, folder, startProcess, until } from "./parts/edges.ts";
-import { startOrigin } from "./parts/origins.ts";
-import { service, signed, table, target } from "./parts/tables.ts";
+import { edgeConfig, folder, startProcess, until } from "../../edge/parts/edges.ts";
+import { startOrigin } from "../../edge/parts/origins.ts";
+import { service, signed, table, target } from "../../edge/parts/tables.ts";
 
 const count = 10_000;
 
