@@ -58,24 +58,21 @@ export function planOf(root: string, { files, isThorough }: Selection): readonly
     isThorough,
   });
   const inOneProcess = (name: string, group: readonly string[]): readonly Job[] => {
-    const [first, ...others] = group;
+    const [first, ...rest] = group;
     if (first === undefined) return [];
-    return [{ ...jobOf(first), name: others.length === 0 ? first : name, files: group, hasProperties: true }];
+    return [{ ...jobOf(first), name: rest.length === 0 ? first : name, files: group, hasProperties: true }];
   };
   const computing = files.filter((file) => pure.test(file) || onlyComputes(root, file));
   const rules = computing.filter((file) => !simulated.test(file));
   // A short simulation spends most of its time loading and optimizing the code that all of them share.
   const simulations = isThorough ? [] : computing.filter((file) => file.startsWith("test/sim/"));
+  const others = files.filter((file) => !rules.includes(file) && !simulations.includes(file));
   // Deployments follow one another, so they begin first; and no long job is left for the end.
-  const jobs = files
-    .filter((file) => !rules.includes(file) && !simulations.includes(file))
-    .map(jobOf)
-    .sort((a, b) => b.load - a.load || secondsOf(b.name) - secondsOf(a.name));
-  return [
-    ...inOneProcess("files that only compute, in one process", rules).map((job) => ({ ...job, load: 1 })),
-    ...inOneProcess("simulations, in one process", simulations),
-    ...jobs,
-  ];
+  const jobs = [...inOneProcess("simulations, in one process", simulations), ...others.map(jobOf)].sort(
+    (a, b) => b.load - a.load || secondsOf(b.name) - secondsOf(a.name),
+  );
+  const shared = inOneProcess("files that only compute, in one process", rules);
+  return [...shared.map((job) => ({ ...job, load: 1 })), ...jobs];
 }
 
 function loadOf(root: string, file: string): number {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { isThorough } from "../../thorough.ts";
 import { topologyArb } from "./arbitrary.ts";
 import { compile, edit, exampleNames, exampleText, topologyOf } from "./text.ts";
 import { writeTopology } from "./write.ts";
@@ -450,7 +451,7 @@ test("any topology, written and compiled, is itself again", () => {
       // Which regions may serve is a set, in the order of the regions.
       assert.deepEqual(compiled, topology);
     }),
-    { numRuns: 200 },
+    { numRuns: isThorough ? 200 : 50 },
   );
 });
 
@@ -520,6 +521,6 @@ test("any mutation of a valid file is taken or told with places in the text; not
         assert.notEqual(message, "");
       }
     }),
-    { numRuns: 100 },
+    { numRuns: isThorough ? 100 : 40 },
   );
 });

@@ -2,14 +2,14 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
-import { faultKinds } from "../../src/sim/fault.ts";
-import { hunt } from "../../src/sim/hunt.ts";
-import type { Plan } from "../../src/sim/plan.ts";
-import { run } from "../../src/sim/run.ts";
-import { scanPlan, scanSize } from "../../src/sim/scan.ts";
-import { sometimes } from "../../src/sim/sometimes.ts";
-import { planFor } from "../../src/sim/swarm.ts";
-import { isThorough } from "../thorough.ts";
+import { faultKinds } from "../../../src/sim/fault.ts";
+import { hunt } from "../../../src/sim/hunt.ts";
+import type { Plan } from "../../../src/sim/plan.ts";
+import { run } from "../../../src/sim/run.ts";
+import { scanPlan, scanSize } from "../../../src/sim/scan.ts";
+import { sometimes } from "../../../src/sim/sometimes.ts";
+import { planFor } from "../../../src/sim/swarm.ts";
+import { isThorough } from "../../thorough.ts";
 
 const seeds = isThorough ? 1500 : 100;
 /** One of so many pairs. */
@@ -62,7 +62,7 @@ test(`one in ${pairsEvery} pairs of faults around a failover breaks no invariant
   );
 });
 
-const kept = new URL("seeds/", import.meta.url);
+const kept = new URL("../../sim/seeds/", import.meta.url);
 for (const file of readdirSync(kept).filter((name) => name.endsWith(".json"))) {
   test(`kept: ${file}`, () => {
     const { plan } = JSON.parse(readFileSync(new URL(file, kept), "utf8")) as { readonly plan: Plan };

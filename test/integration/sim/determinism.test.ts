@@ -1,9 +1,9 @@
 /** The same seed tells the same story, whatever was run before it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Coverage } from "../../src/sim/coverage.ts";
-import { run } from "../../src/sim/run.ts";
-import { planFor } from "../../src/sim/swarm.ts";
+import { Coverage } from "../../../src/sim/coverage.ts";
+import { run } from "../../../src/sim/run.ts";
+import { planFor } from "../../../src/sim/swarm.ts";
 
 test("one seed is one run, to the letter, with its story and without", () => {
   for (let seed = 1; seed <= 12; seed++) {

@@ -1,7 +1,7 @@
 /** Traffic failover on seeded simulated traffic: when it moves, when it must not, and how it returns. */
 import { test } from "node:test";
-import { scenarios } from "./scenarios.ts";
-import { play } from "./world.ts";
+import { scenarios } from "../../core/traffic/failover/scenarios.ts";
+import { play } from "../../core/traffic/failover/world.ts";
 
 const seeds = Number(process.env.SEEDS ?? 1);
 
