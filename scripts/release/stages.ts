@@ -52,11 +52,7 @@ export function releaseStages(directory: string): readonly Stage[] {
     script("fast", "the fast tier", "test"),
     running(
       select(root, "integration", []).files,
-      script(
-        "integration",
-        "the integration tier, with the mutants of the state machine",
-        "test:integration",
-      ),
+      script("integration", "the integration tier", "test:integration"),
     ),
     ...shards,
     testsIn("test/full/kubernetes/", "kubelet", "the image and the chart on a kubelet"),

@@ -11,7 +11,7 @@ const help = `usage: npm test [-- WORD...]                  the fast tier; with 
 
   WORD              only files whose path contains one of the words, such as "edge" or "lab/load"
   --shard K/N       with test:full: the K-th of N parts of what the first two tiers leave out, without the kubelet and lifecycle tests
-  --shard commit    the same in parts of about three minutes, of which the current commit chooses one
+  --shard commit    the same in parts of about two minutes, of which the current commit chooses one
   --list            print the files and run nothing
   --save-durations  record how long each file took; the runner orders and shards files by that
   --help            this text

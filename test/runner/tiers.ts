@@ -51,8 +51,8 @@ export function shardsOf(files: readonly string[], count: number): readonly (rea
   return shards.map((shard) => shard.files.sort());
 }
 
-/** Files overlap, so a shard with this sum of durations takes about three minutes on two cores. */
-const shardSeconds = 210;
+/** Files overlap, so a shard with this sum of durations takes about two minutes on two cores. */
+const shardSeconds = 140;
 
 export function shardCount(files: readonly string[]): number {
   return Math.max(1, Math.ceil(files.reduce((sum, file) => sum + secondsOf(file), 0) / shardSeconds));
