@@ -215,13 +215,8 @@ test("Unbound stops returning a lost region within the TTL plus one second", {
     ports: [westPort, centralPort],
   });
   assert.equal((await addresses(resolver.port)).length, 2);
-  const lost = performance.now();
   await shift("central");
-  await until(
-    async () => (await addresses(resolver.port)).join() === "192.0.2.2",
-    "only central is named",
-    10_000,
-  );
-  const tookMs = performance.now() - lost;
-  assert.ok(tookMs < 6000, `it took ${tookMs} ms with a TTL of 5 s`);
+  // Unbound counts whole seconds, so it can keep a record with a TTL of 5 s for almost 6 s.
+  await pause(6000);
+  assert.deepEqual(await addresses(resolver.port), ["192.0.2.2"]);
 });
