@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { parseArgs } from "node:util";
 import { mentions } from "./mentions.ts";
-import { remainder, type Selection, select, shardCount, shardsOf, tiers } from "./tiers.ts";
+import { ciShardsOf, remainder, type Selection, select, shardsOf, tiers } from "./tiers.ts";
 
 const help = `usage: npm test [-- WORD...]                  the fast tier; with words, matching files of any tier
        npm run test:integration [-- WORD...]  adapters against the real parts, and one end-to-end path for each feature
@@ -11,7 +11,7 @@ const help = `usage: npm test [-- WORD...]                  the fast tier; with 
 
   WORD              only files whose path contains one of the words, such as "edge" or "lab/load"
   --shard K/N       with test:full: the K-th of N parts of what the first two tiers leave out, without the kubelet and lifecycle tests
-  --shard commit    the same in parts of about two minutes, of which the current commit chooses one
+  --shard commit    the same in parts of about two minutes, without longer files; the current commit chooses one
   --list            print the files and run nothing
   --save-durations  record how long each file took; the runner orders and shards files by that
   --help            this text
@@ -62,11 +62,12 @@ function updating(root: string, words: readonly string[]): CommandLine {
 function shardOf(root: string, text: string): { readonly files: readonly string[]; readonly title: string } {
   const all = remainder(root);
   const [, k, n] = /^(\d+)\/(\d+)$/.exec(text) ?? [];
-  const count = text === "commit" ? shardCount(all) : Number(n);
-  const number = text === "commit" ? (commitNumber(root) % count) + 1 : Number(k);
-  if (!(1 <= number && number <= count)) refuse(`--shard takes K/N, such as 2/4, or "commit"; not "${text}"`);
-  const files = shardsOf(all, count)[number - 1] ?? [];
-  return { files, title: [`npm run test:full -- --shard ${number}/${count}`, ...files].join("\n  ") };
+  const isByCommit = text === "commit";
+  if (!isByCommit && !(1 <= Number(k) && Number(k) <= Number(n)))
+    refuse(`--shard takes K/N, such as 2/4, or "commit"; not "${text}"`);
+  const shards = isByCommit ? ciShardsOf(all) : shardsOf(all, Number(n));
+  const files = shards[isByCommit ? commitNumber(root) % shards.length : Number(k) - 1] ?? [];
+  return { files, title: [`npm run test:full -- --shard ${text}`, ...files].join("\n  ") };
 }
 
 function commitNumber(root: string): number {

@@ -54,8 +54,11 @@ export function shardsOf(files: readonly string[], count: number): readonly (rea
 /** Files overlap, so a shard with this sum of durations takes about two minutes on two cores. */
 const shardSeconds = 140;
 
-export function shardCount(files: readonly string[]): number {
-  return Math.max(1, Math.ceil(files.reduce((sum, file) => sum + secondsOf(file), 0) / shardSeconds));
+/** The shards of which CI runs one. A file that is longer than a shard would exceed CI's budget, so it is in none of them. */
+export function ciShardsOf(files: readonly string[]): readonly (readonly string[])[] {
+  const fitting = files.filter((file) => secondsOf(file) <= shardSeconds);
+  const seconds = fitting.reduce((sum, file) => sum + secondsOf(file), 0);
+  return shardsOf(fitting, Math.max(1, Math.ceil(seconds / shardSeconds)));
 }
 
 const durationsFile = new URL("durations.json", import.meta.url);

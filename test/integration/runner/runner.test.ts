@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { giveOwnNetworks } from "../../runner/own-network.ts";
 import { type Job, mayBegin, planOf } from "../../runner/plan.ts";
-import { remainder, select, shardCount, shardsOf, tierOf } from "../../runner/tiers.ts";
+import { ciShardsOf, remainder, secondsOf, select, shardsOf, tierOf } from "../../runner/tiers.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 
@@ -25,8 +25,17 @@ test("every test file is in one tier, and the full tier runs each once", () => {
 
 test("shards hold every remaining file once", () => {
   const files = remainder(root);
-  for (const count of [1, 4, shardCount(files)])
-    assert.deepEqual(shardsOf(files, count).flat().sort(), files);
+  for (const count of [1, 4, 12]) assert.deepEqual(shardsOf(files, count).flat().sort(), files);
+});
+
+test("every shard that CI can pick is short, and only long files are in none", () => {
+  const files = remainder(root);
+  const shards = ciShardsOf(files);
+  for (const shard of shards) assert.ok(shard.reduce((sum, file) => sum + secondsOf(file), 0) <= 150);
+  assert.deepEqual(
+    shards.flat().sort(),
+    files.filter((file) => secondsOf(file) <= 140),
+  );
 });
 
 test("a file that starts a deployment is never planned as a light job", () => {
