@@ -58,7 +58,7 @@ const longestMs = 15_000;
 const apartMs = 6000;
 /** During two faults there may be no member that can write. So this covers both faults and the time of a failover after them. */
 const resumesWithinMs = 30_000;
-/** On two busy cores, a killed host took up to 38 s to load its programs from the sources, and three at once took 50 s. */
+/** On two busy cores, a killed host took up to 38 s to start, and three at once took 50 s. */
 const hostStartMaxMs = 60_000;
 
 /**
