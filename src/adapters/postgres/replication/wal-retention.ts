@@ -1,6 +1,6 @@
 /**
- * Retains WAL within the budget of the disk (`wal-budget.ts`). While a standby is absent or behind, its primary raises `wal_keep_size` to
- * that budget, so that the standby needs no new clone.
+ * Retains WAL within the budget of the disk (`wal-budget.ts`), so that a standby needs no new clone. A primary raises `wal_keep_size` to
+ * that budget while a standby is absent, and to a multiple of the lag while one is behind.
  *
  * A physical slot for each standby would keep it too. But a standby whose slot is missing on a new primary does not connect, and a
  * primary with slots needs a full shutdown at each switchover (`stop.ts`).
@@ -14,6 +14,7 @@ import type { Server } from "../server/server.ts";
 import { autoConfFile } from "../server/settings/configuration.ts";
 import { userSettingsOf } from "../server/settings/settings.ts";
 import { measureWal, slotLimitMb } from "../server/settings/wal-budget.ts";
+import { WalDemand } from "./wal-demand.ts";
 
 /** The lag from which a standby counts as behind. It is far below the default `wal_keep_size`, so that the setting is raised in time. */
 const behindMinBytes = 32 * 2 ** 20;
@@ -25,6 +26,7 @@ export class WalRetention {
   readonly #server: Server;
   readonly #now: () => InstantMs;
   readonly #task: BackgroundTask;
+  readonly #demand = new WalDemand(releaseAfterMs);
   /** The primary's position when all standbys were last current. */
   #caughtUpLsn: Lsn | null = null;
   #laggedAt: InstantMs;
@@ -45,9 +47,11 @@ export class WalRetention {
 
   /** Called with each inspection, and measures in the background. `primary` is null on a standby. */
   refresh(primary: Pick<MemberInspection, "inserted" | "replicas"> | null): void {
+    const demandBeforeMb = this.#demand.megabytes;
     const shouldRetain = primary !== null && this.#needsWal(primary);
     if (primary === null) this.#caughtUpLsn = null;
-    if (shouldRetain !== this.#isRetaining) this.#task.scheduleIn(0);
+    const needsMore = shouldRetain && demandBeforeMb < this.#demand.megabytes;
+    if (shouldRetain !== this.#isRetaining || needsMore) this.#task.scheduleIn(0);
     this.#isRetaining = shouldRetain;
     if (!shouldRetain && this.#server.files.walKeepSizeMb > 0) this.wantedKeepSizeMb = 0;
     this.#task.run(shouldRetain && this.#server.files.walKeepSizeMb === 0 ? 1000 : measureEveryMs, () =>
@@ -62,9 +66,11 @@ export class WalRetention {
       ({ name }) => name !== self.name && responsive.every(({ member }) => member !== name),
     );
     // A flush position of 0 means that it is older than every position that recent inspections recorded.
-    const isLagging = isAbsent || responsive.some(({ flushed }) => flushed + behindMinBytes < inserted);
-    if (isLagging) this.#laggedAt = this.#now();
-    else this.#caughtUpLsn = Math.min(inserted, ...responsive.map(({ flushed }) => flushed));
+    const slowestLsn = Math.min(inserted, ...responsive.map(({ flushed }) => flushed));
+    const lagBytes = isAbsent ? Number.POSITIVE_INFINITY : inserted - slowestLsn;
+    this.#demand.observe(lagBytes, this.#now());
+    if (behindMinBytes < lagBytes) this.#laggedAt = this.#now();
+    else this.#caughtUpLsn = slowestLsn;
     this.#caughtUpLsn ??= inserted;
     return this.#isRetaining
       ? this.#now() < this.#laggedAt + releaseAfterMs
@@ -88,7 +94,7 @@ export class WalRetention {
     const isDefault = configured === undefined && !row.is_altered;
     this.isLimitOutdated = isDefault && differsSignificantly(row.limit_mb, slotLimitMb(budgetMb));
     const limitMb = isDefault || row.limit_mb < 0 ? budgetMb : Math.min(budgetMb, row.limit_mb);
-    const keepSizeMb = Math.max(row.minimum_mb, limitMb);
+    const keepSizeMb = Math.max(row.minimum_mb, Math.min(limitMb, this.#demand.megabytes));
     if (this.#isRetaining && differsSignificantly(files.walKeepSizeMb, keepSizeMb))
       this.wantedKeepSizeMb = keepSizeMb;
   }

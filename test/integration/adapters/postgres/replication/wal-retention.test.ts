@@ -60,12 +60,9 @@ test("a standby behind a slow link goes on streaming while more than wal_keep_si
     const begun = await behind();
     await admin.query("create table big (n int, t text)");
     // The limit is small here, and the load fast: each part waits for the look that it is worth.
-    const isKept = async () => {
-      const { rows } = await admin.query(
-        "select pg_size_bytes(current_setting('wal_keep_size'))::float8 as n",
-      );
-      return ((await behind())?.bytes ?? 0) + 16 * MB < rows[0].n || undefined;
-    };
+    const keepSize = async () =>
+      (await admin.query("select pg_size_bytes(current_setting('wal_keep_size'))::float8 as n")).rows[0].n;
+    const isKept = async () => ((await behind())?.bytes ?? 0) + 16 * MB < (await keepSize()) || undefined;
     for (let part = 0; part < 30 && ((await behind())?.bytes ?? 0) <= 128 * MB; part++) {
       await admin.query(
         "insert into big select n, repeat(md5(n::text), 30) from generate_series(1, 12000) n",
@@ -75,6 +72,8 @@ test("a standby behind a slow link goes on streaming while more than wal_keep_si
     }
     const farthest = await behind();
     assert.ok(farthest && 112 * MB < farthest.bytes, `it is only ${farthest?.bytes} bytes behind`);
+    const kept = await keepSize();
+    assert.ok(kept <= 2048 * MB, `${kept / MB} MB are retained for a standby that streams`);
     // Its connection is lost: what it misses must still be there.
     isFree = true;
     for (const socket of sockets) socket.destroy();
