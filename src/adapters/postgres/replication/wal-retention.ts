@@ -22,6 +22,13 @@ const measureEveryMs: SpanMs = 10_000;
 /** The WAL is released when all standbys have been current for this long. */
 const releaseAfterMs: SpanMs = 60_000;
 
+interface SettingsRow {
+  readonly limit_mb: number;
+  readonly minimum_mb: number;
+  readonly max_wal_mb: number;
+  readonly is_altered: boolean;
+}
+
 export class WalRetention {
   readonly #server: Server;
   readonly #now: () => InstantMs;
@@ -31,6 +38,8 @@ export class WalRetention {
   #caughtUpLsn: Lsn | null = null;
   #laggedAt: InstantMs;
   #isRetaining: boolean;
+  /** A measurement has found the setting that the current demand needs. Until then, each second brings another attempt. */
+  #isInEffect = false;
   /** The `wal_keep_size` to write to the role file, in MB; null if no change is needed. */
   wantedKeepSizeMb: number | null = null;
   /** The default `max_slot_wal_keep_size` no longer fits the free space. */
@@ -51,12 +60,14 @@ export class WalRetention {
     const shouldRetain = primary !== null && this.#needsWal(primary);
     if (primary === null) this.#caughtUpLsn = null;
     const needsMore = shouldRetain && demandBeforeMb < this.#demand.megabytes;
-    if (shouldRetain !== this.#isRetaining || needsMore) this.#task.scheduleIn(0);
+    if (shouldRetain !== this.#isRetaining || needsMore) {
+      this.#isInEffect = false;
+      this.wantedKeepSizeMb = null;
+      this.#task.scheduleIn(0);
+    }
     this.#isRetaining = shouldRetain;
     if (!shouldRetain && this.#server.files.walKeepSizeMb > 0) this.wantedKeepSizeMb = 0;
-    this.#task.run(shouldRetain && this.#server.files.walKeepSizeMb === 0 ? 1000 : measureEveryMs, () =>
-      this.#measure(),
-    );
+    this.#task.run(shouldRetain && !this.#isInEffect ? 1000 : measureEveryMs, () => this.#measure());
   }
 
   #needsWal({ inserted, replicas }: Pick<MemberInspection, "inserted" | "replicas">): boolean {
@@ -85,8 +96,9 @@ export class WalRetention {
     const { wal_keep_size: minimum = "256MB", max_slot_wal_keep_size: configured } = userSettingsOf(
       context.conf,
     );
-    const [row] = await this.#server.query<{ limit_mb: number; minimum_mb: number; is_altered: boolean }>(
-      `select setting::int as limit_mb, (pg_size_bytes($1) >> 20)::int as minimum_mb, sourcefile like '%/${autoConfFile}' as is_altered
+    const [row] = await this.#server.query<SettingsRow>(
+      `select setting::int as limit_mb, (pg_size_bytes($1) >> 20)::int as minimum_mb, sourcefile like '%/${autoConfFile}' as is_altered,
+         (pg_size_bytes(current_setting('max_wal_size')) >> 20)::int as max_wal_mb
        from pg_settings where name = 'max_slot_wal_keep_size'`,
       [/\d$/.test(minimum) ? `${minimum}MB` : minimum],
     );
@@ -94,9 +106,12 @@ export class WalRetention {
     const isDefault = configured === undefined && !row.is_altered;
     this.isLimitOutdated = isDefault && differsSignificantly(row.limit_mb, slotLimitMb(budgetMb));
     const limitMb = isDefault || row.limit_mb < 0 ? budgetMb : Math.min(budgetMb, row.limit_mb);
-    const keepSizeMb = Math.max(row.minimum_mb, Math.min(limitMb, this.#demand.megabytes));
-    if (this.#isRetaining && differsSignificantly(files.walKeepSizeMb, keepSizeMb))
-      this.wantedKeepSizeMb = keepSizeMb;
+    if (!this.#isRetaining) return;
+    // After a failover, `pg_rewind` reads this member's WAL back to an earlier checkpoint, which `max_wal_size` covers.
+    const neededMb = Math.max(row.max_wal_mb, this.#demand.megabytes);
+    const keepSizeMb = Math.max(row.minimum_mb, Math.min(limitMb, neededMb));
+    this.#isInEffect = !differsSignificantly(files.walKeepSizeMb, keepSizeMb);
+    this.wantedKeepSizeMb = this.#isInEffect ? null : keepSizeMb;
   }
 }
 

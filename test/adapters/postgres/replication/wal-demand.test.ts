@@ -6,7 +6,7 @@ import { WalDemand } from "../../../../src/adapters/postgres/replication/wal-dem
 const MB = 2 ** 20;
 
 /** The demand after each second, in which the standbys have the given lag. */
-function demands(lagsMb) {
+function demands(lagsMb: readonly number[]) {
   const demand = new WalDemand(60_000);
   return lagsMb.map((lagMb, second) => {
     demand.observe(lagMb * MB, 1000 * second);
