@@ -117,7 +117,6 @@ export class ScratchServer implements AsyncDisposable {
       environment: noConnections,
       access: { writable: tablespaces ? [place, tablespaces] : [place] },
     });
-    const statusFile = join(dataDir, "postmaster.pid");
     return until(
       async () => {
         if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined)
@@ -125,12 +124,17 @@ export class ScratchServer implements AsyncDisposable {
             readLogTail(this.#logFile, logFrom) ||
             `it exited (${child.signalCode ?? `exit ${child.exitCode}`})`
           );
-        const status = await readFile(statusFile, "utf8").catch(() => "");
-        return status.split("\n")[7]?.trim() === "ready" ? "" : undefined;
+        return (await this.status()) === "ready" ? "" : undefined;
       },
       20,
       signal,
     );
+  }
+
+  /** What the postmaster reports: `starting`, `standby` (it recovers, and accepts no connection), `ready`, `stopping`, or nothing yet. */
+  async status(): Promise<string> {
+    const pidFile = await readFile(join(this.#place.dataDir, "postmaster.pid"), "utf8").catch(() => "");
+    return pidFile.split("\n")[7]?.trim() ?? "";
   }
 
   /** Runs a query in its own session. A query on a user's table needs `readerRole`. */

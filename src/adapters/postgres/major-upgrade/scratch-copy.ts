@@ -87,6 +87,8 @@ export class ScratchCopy {
       if (because !== "") fail(new Error(`the scratch copy stopped: ${because}`));
     }, fail);
     this.#following = this.#follow().catch(fail);
+    // A postmaster deletes a request to promote that it finds while it starts.
+    await this.#until(async () => (await this.#scratch?.status()) === "standby", 20, context.signal);
     context.onProgress("replaying WAL");
     const hasCaughtUp = async () =>
       (await this.memberPosition()) < this.#next + 2 * this.#segmentBytes && (await this.#waiting()) <= 1;

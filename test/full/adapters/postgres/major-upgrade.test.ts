@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import {
   chownSync,
+  globSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -14,9 +15,11 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { retainedDataOf, workspaceOf } from "../../../../src/adapters/postgres/major-upgrade/directories.ts";
 import { toolOptions } from "../../../../src/adapters/postgres/server/client.ts";
 import { hasSandbox } from "../../../../src/adapters/postgres/server/process/landlock.ts";
+import { until } from "../../../../src/adapters/postgres/until.ts";
 import type { Database } from "../../../../src/ports/database.ts";
 import { Lab } from "../../../adapters/postgres/lab.ts";
 import { ok } from "../../../contract/database.ts";
@@ -199,6 +202,29 @@ test(
     assert.deepEqual(await sql(lab, "pg-a", facts), [15, "off", 200_000, 1]);
   },
 );
+
+test("a rehearsal waits for a scratch copy that starts slowly", { ...options, timeout: 60_000 }, async ({
+  signal,
+}) => {
+  await using lab = await Lab.make(programsOf(17), ["pg-a"]);
+  const member = await lab.open("pg-a");
+  ok(await member.initialize({ epoch: 1 }, signal));
+  const pidFiles = join(workspaceOf(lab.member("pg-a").dataDir, "*").oldData, "postmaster.pid");
+  const findPid = () =>
+    globSync(pidFiles).map((file) => Number.parseInt(readFileSync(file, "utf8"), 10))[0] || undefined;
+  async function delayStart() {
+    const pid = await until(findPid, 1, signal);
+    process.kill(pid, "SIGSTOP");
+    await pause(3000);
+    process.kill(pid, "SIGCONT");
+  }
+  const [{ expectedPauseMs }] = await Promise.all([
+    stepsOf(member).rehearse(18, { signal, onProgress() {} }),
+    delayStart(),
+  ]);
+  assert.equal(typeof expectedPauseMs, "number");
+  await stepsOf(member).clean([]);
+});
 
 test(
   "SQL-3: user functions and text search are named, and accepted functions cannot read the host's files",
