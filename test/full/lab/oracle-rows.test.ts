@@ -25,6 +25,9 @@ test("kill -9 of the database under load: the oracle finds nothing lost or doubl
       places: [{ name: "west", edges: [service.url] }],
       recordFile: join(folder, "record.json"),
       unsafeShare: 0.3,
+      // A lab that starts beside this test can starve the generator. At this rate, a minute of overdue requests fits its limit.
+      ordersPerSecond: 60,
+      readsPerSecond: 30,
     });
     const acknowledged = () => load.latest()?.totals.acknowledged ?? 0;
     await until("load", () => acknowledged() > 100);
