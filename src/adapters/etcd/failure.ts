@@ -103,7 +103,9 @@ export function toFailure(error: unknown, url = ""): Failure {
       ...unreachable("check that the endpoint runs and is reachable", false),
       problem: "an endpoint does not respond",
     };
-  if (text.includes("before secure TLS connection was established"))
+  // A member without TLS closes the connection, or resets it if it has not read the whole handshake.
+  const isReset = url.startsWith("https:") && /ECONNRESET|EPIPE/.test(text);
+  if (isReset || text.includes("before secure TLS connection was established"))
     return {
       ...unreachable("check that it runs, and use http:// if it does not serve TLS", false),
       problem: text,
