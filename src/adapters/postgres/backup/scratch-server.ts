@@ -6,7 +6,7 @@
  * - SCRATCH-3. It has no background workers, so no subscription or scheduled job runs.
  * - SCRATCH-4. libpq cannot connect from inside it. That covers postgres_fdw, dblink, and DROP SUBSCRIPTION, which would drop the live slot.
  */
-import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HoldfastError } from "../../../core/model/error-code.ts";
@@ -16,6 +16,7 @@ import type { Binaries } from "../server/process/binaries.ts";
 import { findPostmaster, launch, readLogTail, treePathsOf } from "../server/process/postmaster.ts";
 import { isAlive, killTree } from "../server/process/process-tree.ts";
 import { dropSharedMemory } from "../server/process/shared-memory.ts";
+import { statusOf } from "../server/process/starting.ts";
 import { Session } from "../server/session.ts";
 import { quoteSetting } from "../server/settings/settings.ts";
 import { makePrivateDirectory, writeDurable } from "../server/storage/durable-file.ts";
@@ -118,23 +119,17 @@ export class ScratchServer implements AsyncDisposable {
       access: { writable: tablespaces ? [place, tablespaces] : [place] },
     });
     return until(
-      async () => {
+      () => {
         if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined)
           return (
             readLogTail(this.#logFile, logFrom) ||
             `it exited (${child.signalCode ?? `exit ${child.exitCode}`})`
           );
-        return (await this.status()) === "ready" ? "" : undefined;
+        return statusOf(dataDir) === "ready" ? "" : undefined;
       },
       20,
       signal,
     );
-  }
-
-  /** What the postmaster reports: `starting`, `standby` (it recovers, and accepts no connection), `ready`, `stopping`, or nothing yet. */
-  async status(): Promise<string> {
-    const pidFile = await readFile(join(this.#place.dataDir, "postmaster.pid"), "utf8").catch(() => "");
-    return pidFile.split("\n")[7]?.trim() ?? "";
   }
 
   /** Runs a query in its own session. A query on a user's table needs `readerRole`. */

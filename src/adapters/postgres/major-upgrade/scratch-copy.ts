@@ -15,6 +15,7 @@ import { takeBaseBackup } from "../replication/base-backup.ts";
 import { progressReporter } from "../replication/progress.ts";
 import { segmentSize } from "../replication/wal-files.ts";
 import { findPostmaster } from "../server/process/postmaster.ts";
+import { statusOf } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
 import type { Session } from "../server/session.ts";
 import type { Settings } from "../server/settings/settings.ts";
@@ -88,7 +89,7 @@ export class ScratchCopy {
     }, fail);
     this.#following = this.#follow().catch(fail);
     // A postmaster deletes a request to promote that it finds while it starts.
-    await this.#until(async () => (await this.#scratch?.status()) === "standby", 20, context.signal);
+    await this.#until(() => statusOf(oldData) === "standby", 20, context.signal);
     context.onProgress("replaying WAL");
     const hasCaughtUp = async () =>
       (await this.memberPosition()) < this.#next + 2 * this.#segmentBytes && (await this.#waiting()) <= 1;
@@ -241,7 +242,7 @@ export class ScratchCopy {
     return (await readdir(this.#inbox)).length;
   }
 
-  #until(isDone: () => Promise<boolean>, everyMs: number, signal: AbortSignal): Promise<unknown> {
+  #until(isDone: () => boolean | Promise<boolean>, everyMs: number, signal: AbortSignal): Promise<unknown> {
     const look = async () => {
       this.#closed.signal.throwIfAborted();
       return (await isDone()) || undefined;
