@@ -5,7 +5,7 @@ import { mentions } from "./mentions.ts";
 import { ciShardsOf, remainder, type Selection, select, shardsOf, tiers } from "./tiers.ts";
 
 const help = `usage: npm test [-- WORD...]                  the fast tier; with words, matching files of any tier
-       npm run test:integration [-- WORD...]  adapters against the real parts, and one end-to-end path for each feature
+       npm run test:integration [-- WORD...]  adapters against the real parts, and the main end-to-end paths
        npm run test:full [-- WORD...]         every file, with every PostgreSQL version and all simulator seeds
        npm run test:update [-- WORD...]       regenerate transcripts and generated pages
 

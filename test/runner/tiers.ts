@@ -51,8 +51,8 @@ export function shardsOf(files: readonly string[], count: number): readonly (rea
   return shards.map((shard) => shard.files.sort());
 }
 
-/** Files overlap, so a shard with this sum of durations takes about two minutes on two cores. */
-const shardSeconds = 140;
+/** A shard with this sum of durations takes about two minutes on two slow cores. */
+const shardSeconds = 90;
 
 /** The shards of which CI runs one. A file that is longer than a shard would exceed CI's budget, so it is in none of them. */
 export function ciShardsOf(files: readonly string[]): readonly (readonly string[])[] {

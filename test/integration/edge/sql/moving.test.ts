@@ -6,6 +6,7 @@ import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts"
 import { findBinaries } from "../../../../src/adapters/postgres/server/process/binaries.ts";
 import { until } from "../../../edge/parts/edges.ts";
 import { SqlWorld, sendCancel } from "../../../edge/parts/sql-world.ts";
+import { isThorough } from "../../../thorough.ts";
 
 const pidOf = async (client: Client): Promise<number> =>
   (await client.query("select pg_backend_pid() as pid")).rows[0].pid;
@@ -108,7 +109,7 @@ const ends: Readonly<Record<string, string>> = {
   "PREPARE among other statements": "prepare three as select 3; select 1",
 };
 
-for (const major of [15, 18]) {
+for (const major of isThorough ? [15, 18] : [15]) {
   const found = await findBinaries({ account: findOsUser(undefined), major }).catch(() => null);
   describe(`PostgreSQL ${major}`, { skip: found === null && `there is no PostgreSQL ${major} here` }, () => {
     const world = new SqlWorld();

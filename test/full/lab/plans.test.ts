@@ -15,7 +15,6 @@ import type { PlanView } from "../../../src/core/model/plan.ts";
 import type { RunView } from "../../../src/core/model/run.ts";
 import { holdfast } from "../../cli/run.ts";
 import { DemoProcess, eventually } from "../../lab/demo-process.ts";
-import { thoroughTest } from "../../thorough.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-runs-"));
 const doneFile = join(folder, "done");
@@ -191,54 +190,42 @@ test("each region keeps the plans of all on its disk, for the day on which nobod
   assert.match(stdout, /holdfast traffic drain eu-west/);
 });
 
-thoroughTest(
-  "the agent that does a step is killed in the middle of it, three times, and the run goes on without doing anything twice",
-  {
-    timeout: 240_000,
-  },
-  async () => {
-    const run = await carryOut(["lose-region", "eu-west"], ["agent"], ["stop-import", "move/served", "tell"]);
-    assert.equal(run.ended?.how, "done", JSON.stringify(run.ended));
-    const own = doneTimes().filter((line) => line.includes(run.id));
-    assert.equal(own.length, 1, own.join("\n"));
-    assert.equal(
-      new Set(keys.filter((key) => key.includes(run.id))).size,
-      1,
-      "a repetition has the same key",
-    );
-    const view = JSON.parse(await done("status", "--json"));
-    assert.notEqual(view.dataStores[0].primary.region, "eu-west");
-    assert.match(await done("incidents"), /plan lose-region eu-west, begun by/);
-    assert.match(await done("audit", "list"), /start the plan lose-region eu-west/);
-  },
-);
+test("the agent that does a step is killed in the middle of it, three times, and the run goes on without doing anything twice", {
+  timeout: 240_000,
+}, async () => {
+  const run = await carryOut(["lose-region", "eu-west"], ["agent"], ["stop-import", "move/served", "tell"]);
+  assert.equal(run.ended?.how, "done", JSON.stringify(run.ended));
+  const own = doneTimes().filter((line) => line.includes(run.id));
+  assert.equal(own.length, 1, own.join("\n"));
+  assert.equal(new Set(keys.filter((key) => key.includes(run.id))).size, 1, "a repetition has the same key");
+  const view = JSON.parse(await done("status", "--json"));
+  assert.notEqual(view.dataStores[0].primary.region, "eu-west");
+  assert.match(await done("incidents"), /plan lose-region eu-west, begun by/);
+  assert.match(await done("audit", "list"), /start the plan lose-region eu-west/);
+});
 
-thoroughTest(
-  "a region dies, then the one that carries its plan: the run ends when a majority is back",
-  {
-    timeout: 300_000,
-  },
-  async () => {
-    await done("plan", "run", "return", "eu-west");
-    await done("drill", "run", "region-kill", "--region", "eu-west", "--for", "25s", "--no-wait");
-    await eventually("eu-west is silent", 30_000, async () => {
-      const view = JSON.parse((await command("status", "--json", "--agent", "eu-north")).stdout);
-      return !view.regions[0].agentAlive;
-    });
-    const run = await carryOut(["lose-region", "eu-west"], [], ["tell"]);
-    assert.deepEqual([run.now, run.ended?.how], ["unplanned", "done"], JSON.stringify(run.ended));
-    assert.equal(new Set(keys.filter((key) => key.includes(run.id))).size, 1);
-    const all = JSON.parse(await done("incidents", "--json")) as readonly { id: string; beganAt: string }[];
-    // The newest change of primary before the run had ended is a failover of this test.
-    const [failover] = all
-      .filter(({ id, beganAt }) => id.startsWith("orders-db-") && Date.parse(beganAt) <= (run.ended?.at ?? 0))
-      .toSorted((a, b) => b.beganAt.localeCompare(a.beganAt));
-    await eventually(`the review of ${failover?.id} has the run`, 60_000, async () =>
-      (await command("review", failover?.id ?? "")).stdout.includes("started the plan lose-region eu-west"),
-    );
-    await done("plan", "run", "return", "eu-west");
-  },
-);
+test("a region dies, then the one that carries its plan: the run ends when a majority is back", {
+  timeout: 300_000,
+}, async () => {
+  await done("plan", "run", "return", "eu-west");
+  await done("drill", "run", "region-kill", "--region", "eu-west", "--for", "25s", "--no-wait");
+  await eventually("eu-west is silent", 30_000, async () => {
+    const view = JSON.parse((await command("status", "--json", "--agent", "eu-north")).stdout);
+    return !view.regions[0].agentAlive;
+  });
+  const run = await carryOut(["lose-region", "eu-west"], [], ["tell"]);
+  assert.deepEqual([run.now, run.ended?.how], ["unplanned", "done"], JSON.stringify(run.ended));
+  assert.equal(new Set(keys.filter((key) => key.includes(run.id))).size, 1);
+  const all = JSON.parse(await done("incidents", "--json")) as readonly { id: string; beganAt: string }[];
+  // The newest change of primary before the run had ended is a failover of this test.
+  const [failover] = all
+    .filter(({ id, beganAt }) => id.startsWith("orders-db-") && Date.parse(beganAt) <= (run.ended?.at ?? 0))
+    .toSorted((a, b) => b.beganAt.localeCompare(a.beganAt));
+  await eventually(`the review of ${failover?.id} has the run`, 60_000, async () =>
+    (await command("review", failover?.id ?? "")).stdout.includes("started the plan lose-region eu-west"),
+  );
+  await done("plan", "run", "return", "eu-west");
+});
 
 /** So many comparisons of a sound version in a row: `HOLDFAST_BAKES=50` takes some minutes. */
 const bakes = Number(process.env.HOLDFAST_BAKES ?? 1);
@@ -338,62 +325,54 @@ class TwoVersions implements AsyncDisposable {
   }
 }
 
-thoroughTest(
-  "a new version that fails 5 % of a tenth of the requests is taken back by itself, one without enough requests as undecided, and a sound one gets all",
-  {
-    timeout: 300_000,
-  },
-  async (t) => {
-    await using versions = await TwoVersions.begin();
-    versions.failEvery = 20;
-    const run = await carryOut(["deploy-orders", "eu-west"], [], []);
-    assert.equal(run.ended?.how, "taken-back", JSON.stringify(run, null, 1));
-    assert.match(run.steps.find(({ id }) => id === "bake")?.because ?? "", /requests failed, elsewhere/);
-    assert.ok(versions.failed < 50, `${versions.failed} requests had failed`);
-    t.diagnostic(`taken back after ${versions.failed} failures of ${versions.asked} requests`);
-    const before = versions.asked;
-    await new Promise((resolve) => setTimeout(resolve, 500));
-    assert.equal(versions.asked, before, "nobody gets it any more");
+test("a new version that fails 5 % of a tenth of the requests is taken back by itself, one without enough requests as undecided, and a sound one gets all", {
+  timeout: 300_000,
+}, async (t) => {
+  await using versions = await TwoVersions.begin();
+  versions.failEvery = 20;
+  const run = await carryOut(["deploy-orders", "eu-west"], [], []);
+  assert.equal(run.ended?.how, "taken-back", JSON.stringify(run, null, 1));
+  assert.match(run.steps.find(({ id }) => id === "bake")?.because ?? "", /requests failed, elsewhere/);
+  assert.ok(versions.failed < 50, `${versions.failed} requests had failed`);
+  t.diagnostic(`taken back after ${versions.failed} failures of ${versions.asked} requests`);
+  const before = versions.asked;
+  await new Promise((resolve) => setTimeout(resolve, 500));
+  assert.equal(versions.asked, before, "nobody gets it any more");
 
-    versions.failEvery = Number.POSITIVE_INFINITY;
-    const unseen = await carryOut(["deploy-unseen", "eu-west"], [], []);
-    assert.equal(unseen.ended?.how, "taken-back", JSON.stringify(unseen, null, 1));
-    assert.match(unseen.steps.find(({ id }) => id === "bake")?.because ?? "", /undecided: \d+ of 1000000/);
+  versions.failEvery = Number.POSITIVE_INFINITY;
+  const unseen = await carryOut(["deploy-unseen", "eu-west"], [], []);
+  assert.equal(unseen.ended?.how, "taken-back", JSON.stringify(unseen, null, 1));
+  assert.match(unseen.steps.find(({ id }) => id === "bake")?.because ?? "", /undecided: \d+ of 1000000/);
 
-    const sound = await carryOut(["deploy-orders", "eu-west"], [], []);
-    assert.equal(sound.ended?.how, "done", JSON.stringify(sound, null, 1));
-    const { stdout } = await command("status");
-    assert.match(stdout, /100 % of orders routed to version 2/);
-    await done("undrain", "eu-west", "--service", "orders");
-  },
-);
+  const sound = await carryOut(["deploy-orders", "eu-west"], [], []);
+  assert.equal(sound.ended?.how, "done", JSON.stringify(sound, null, 1));
+  const { stdout } = await command("status");
+  assert.match(stdout, /100 % of orders routed to version 2/);
+  await done("undrain", "eu-west", "--service", "orders");
+});
 
-thoroughTest(
-  "a region dies in the middle of a bake: nobody is sent to the new version, and the run waits until the region is back",
-  {
-    timeout: 300_000,
-  },
-  async (t) => {
-    await using versions = await TwoVersions.begin();
-    const begun = await done("plan", "run", "deploy-slowly", "eu-west", "--no-wait", "--json");
-    const { id } = JSON.parse(begun) as RunView;
-    const bakeIs = (state: string) => async () =>
-      (await runOf(id))?.steps.find((step) => step.id === "bake")?.state === state;
-    await eventually("it bakes", 60_000, bakeIs("ordered"));
-    await eventually("some get the new version", 60_000, () => versions.asked > 5);
-    const beganAt = performance.now();
-    await done("drill", "run", "region-kill", "--region", "eu-north", "--for", "60s", "--no-wait");
-    // By chance, one of 38,000 times.
-    await eventually("of a hundred requests none gets it", 60_000, () => versions.inRow >= 100);
-    t.diagnostic(
-      `a hundred in a row got the old one ${Math.round(performance.now() - beganAt)} ms after the order to kill the region`,
-    );
-    await eventually("the bake waits", 60_000, bakeIs("ready"));
-    const { asked } = versions;
-    assert.match((await command("status")).stdout, /routed to version 2 \(paused until all regions serve\)/);
-    await eventually("eu-north is back, and the trial goes on", 120_000, () => versions.asked > asked);
-    await eventually("the bake begins again", 60_000, bakeIs("ordered"));
-    await done("plan", "answer", id, "stop", "--reason", "seen enough");
-    await done("undrain", "eu-west", "--service", "orders");
-  },
-);
+test("a region dies in the middle of a bake: nobody is sent to the new version, and the run waits until the region is back", {
+  timeout: 300_000,
+}, async (t) => {
+  await using versions = await TwoVersions.begin();
+  const begun = await done("plan", "run", "deploy-slowly", "eu-west", "--no-wait", "--json");
+  const { id } = JSON.parse(begun) as RunView;
+  const bakeIs = (state: string) => async () =>
+    (await runOf(id))?.steps.find((step) => step.id === "bake")?.state === state;
+  await eventually("it bakes", 60_000, bakeIs("ordered"));
+  await eventually("some get the new version", 60_000, () => versions.asked > 5);
+  const beganAt = performance.now();
+  await done("drill", "run", "region-kill", "--region", "eu-north", "--for", "60s", "--no-wait");
+  // By chance, one of 38,000 times.
+  await eventually("of a hundred requests none gets it", 60_000, () => versions.inRow >= 100);
+  t.diagnostic(
+    `a hundred in a row got the old one ${Math.round(performance.now() - beganAt)} ms after the order to kill the region`,
+  );
+  await eventually("the bake waits", 60_000, bakeIs("ready"));
+  const { asked } = versions;
+  assert.match((await command("status")).stdout, /routed to version 2 \(paused until all regions serve\)/);
+  await eventually("eu-north is back, and the trial goes on", 120_000, () => versions.asked > asked);
+  await eventually("the bake begins again", 60_000, bakeIs("ordered"));
+  await done("plan", "answer", id, "stop", "--reason", "seen enough");
+  await done("undrain", "eu-west", "--service", "orders");
+});

@@ -18,7 +18,6 @@ import { judgeRun } from "../../../src/lab/oracle/oracle.ts";
 import { readOrders } from "../../../src/lab/oracle/rows.ts";
 import { holdfast } from "../../cli/run.ts";
 import { DemoProcess, eventually } from "../../lab/demo-process.ts";
-import { thoroughTest } from "../../thorough.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "holdfast-apply-"));
@@ -77,111 +76,96 @@ test("a topology whose endpoints are all wrong reaches one region, and is taken 
   }
 });
 
-thoroughTest(
-  "with its command and an agent killed, it ends with one topology everywhere",
-  {
-    timeout: 90_000,
-  },
-  async () => {
-    writeFileSync(file, first.replace(endpoint, `${endpoint}      weight: 2\n`));
-    const command = spawn(process.execPath, [cli, "apply", file, "--state", demo.stateFile]);
-    let said = "";
-    command.stdout.on("data", (chunk: Buffer) => {
-      said += String(chunk);
-    });
-    await eventually("the second region takes it", 30_000, () => said.includes("(2 of 3)"));
-    command.kill("SIGKILL");
-    const taking = /(eu-\w+) is applying it \(2 of 3\)/.exec(said)?.[1];
-    const agent = demo.state.processes.find(({ role, region }) => role === "agent" && region === taking);
-    assert.ok(agent);
-    process.kill(agent.pid, "SIGKILL");
-    await eventually("one topology is in force everywhere", 60_000, async () => {
-      const all = await views().catch(() => []);
-      const isOver = all.length === 3 && all.every(({ rollout }) => rollout?.ended && rollout.problem === "");
-      return isOver && new Set(all.map(({ digest }) => digest)).size === 1;
-    });
-  },
-);
+test("with its command and an agent killed, it ends with one topology everywhere", {
+  timeout: 90_000,
+}, async () => {
+  writeFileSync(file, first.replace(endpoint, `${endpoint}      weight: 2\n`));
+  const command = spawn(process.execPath, [cli, "apply", file, "--state", demo.stateFile]);
+  let said = "";
+  command.stdout.on("data", (chunk: Buffer) => {
+    said += String(chunk);
+  });
+  await eventually("the second region takes it", 30_000, () => said.includes("(2 of 3)"));
+  command.kill("SIGKILL");
+  const taking = /(eu-\w+) is applying it \(2 of 3\)/.exec(said)?.[1];
+  const agent = demo.state.processes.find(({ role, region }) => role === "agent" && region === taking);
+  assert.ok(agent);
+  process.kill(agent.pid, "SIGKILL");
+  await eventually("one topology is in force everywhere", 60_000, async () => {
+    const all = await views().catch(() => []);
+    const isOver = all.length === 3 && all.every(({ rollout }) => rollout?.ended && rollout.problem === "");
+    return isOver && new Set(all.map(({ digest }) => digest)).size === 1;
+  });
+});
 
-thoroughTest(
-  "another lease profile, a setting, a weight, a service and a SQL port are applied under load, and no request fails",
-  {
-    timeout: 300_000,
-  },
-  async (context) => {
-    const { regions, members } = demo.state;
-    const places = regions.map(({ name, edge }) => ({
-      name,
-      edges: [edge, ...regions.map((other) => other.edge).filter((other) => other !== edge)],
-    }));
-    const recordFile = join(folder, "load.json");
-    await using load = startLoad({
-      run: "apply",
-      places,
-      recordFile,
-      ordersPerSecond: 20,
-      readsPerSecond: 40,
-    });
-    const orders = first.split("\n---\n").find((document) => document.includes("kind: Service"));
-    assert.ok(orders);
-    const [readsPort = 0] = await findFreePorts(1);
-    writeFileSync(
-      file,
-      first
-        .replace("leaseProfile: fast", "leaseProfile: balanced")
-        .replace(endpoint, `${endpoint}      weight: 3\n`)
-        .replace(settings, `${settings}    work_mem: 8MB\n`)
-        .replace(
-          /^( {2}tcp:\n {4}orders-db: (\S+):\d+\n)/m,
-          `$1  tcpReads:\n    orders-db: $2:${readsPort}\n`,
-        )
-        .concat(
-          `\n---\n${orders.replace("name: orders\n", "name: billing\n").replaceAll("path: /orders", "path: /billing")}\n`,
-        ),
-    );
-    let run = await command("apply", file, "--confirm-within", "60s");
-    // On a busy machine a service may be silent for seconds, which is a reason to take it back, and no reason for a request to fail.
-    if (run.code === 1) run = await command("apply", file, "--confirm-within", "60s");
-    assert.match(run.stdout, /Confirm it within 60 s/, run.stdout + run.stderr);
-    run = await command("apply", "--confirm");
-    assert.match(
-      run.stdout,
-      /is in force: agents, members and endpoints work as before, and \S+ confirmed it/,
-      `code ${run.code}: ${run.stderr}`,
-    );
-    assert.equal(new Set((await views()).map(({ digest }) => digest)).size, 1);
-    const status = await command("status");
-    assert.match(status.stdout, /billing .*lease balanced/s);
-    const database = new URL(regions[0]?.database ?? "");
-    database.port = String(readsPort);
-    await eventually("the running edge has opened the new port", 10_000, () => answers(database.href));
-    const history = await load.stop();
-    const stored = await readOrders(members[0]?.direct ?? "", "apply");
-    const { requests, violations, problems } = judgeRun(history, stored, []);
-    context.diagnostic(JSON.stringify(requests));
-    assert.deepEqual({ violations, problems }, { violations: [], problems: [] });
-    assert.deepEqual([requests.safeFailed, requests.unsafeFailed], [0, 0], JSON.stringify(requests.failures));
-    assert.ok(400 < requests.total, `${requests.total} requests`);
-  },
-);
+test("another lease profile, a setting, a weight, a service and a SQL port are applied under load, and no request fails", {
+  timeout: 300_000,
+}, async (context) => {
+  const { regions, members } = demo.state;
+  const places = regions.map(({ name, edge }) => ({
+    name,
+    edges: [edge, ...regions.map((other) => other.edge).filter((other) => other !== edge)],
+  }));
+  const recordFile = join(folder, "load.json");
+  await using load = startLoad({
+    run: "apply",
+    places,
+    recordFile,
+    ordersPerSecond: 20,
+    readsPerSecond: 40,
+  });
+  const orders = first.split("\n---\n").find((document) => document.includes("kind: Service"));
+  assert.ok(orders);
+  const [readsPort = 0] = await findFreePorts(1);
+  writeFileSync(
+    file,
+    first
+      .replace("leaseProfile: fast", "leaseProfile: balanced")
+      .replace(endpoint, `${endpoint}      weight: 3\n`)
+      .replace(settings, `${settings}    work_mem: 8MB\n`)
+      .replace(/^( {2}tcp:\n {4}orders-db: (\S+):\d+\n)/m, `$1  tcpReads:\n    orders-db: $2:${readsPort}\n`)
+      .concat(
+        `\n---\n${orders.replace("name: orders\n", "name: billing\n").replaceAll("path: /orders", "path: /billing")}\n`,
+      ),
+  );
+  let run = await command("apply", file, "--confirm-within", "60s");
+  // On a busy machine a service may be silent for seconds, which is a reason to take it back, and no reason for a request to fail.
+  if (run.code === 1) run = await command("apply", file, "--confirm-within", "60s");
+  assert.match(run.stdout, /Confirm it within 60 s/, run.stdout + run.stderr);
+  run = await command("apply", "--confirm");
+  assert.match(
+    run.stdout,
+    /is in force: agents, members and endpoints work as before, and \S+ confirmed it/,
+    `code ${run.code}: ${run.stderr}`,
+  );
+  assert.equal(new Set((await views()).map(({ digest }) => digest)).size, 1);
+  const status = await command("status");
+  assert.match(status.stdout, /billing .*lease balanced/s);
+  const database = new URL(regions[0]?.database ?? "");
+  database.port = String(readsPort);
+  await eventually("the running edge has opened the new port", 10_000, () => answers(database.href));
+  const history = await load.stop();
+  const stored = await readOrders(members[0]?.direct ?? "", "apply");
+  const { requests, violations, problems } = judgeRun(history, stored, []);
+  context.diagnostic(JSON.stringify(requests));
+  assert.deepEqual({ violations, problems }, { violations: [], problems: [] });
+  assert.deepEqual([requests.safeFailed, requests.unsafeFailed], [0, 0], JSON.stringify(requests.failures));
+  assert.ok(400 < requests.total, `${requests.total} requests`);
+});
 
-thoroughTest(
-  "a topology is in force although a host lacks an extension of it, and a warning names it",
-  {
-    timeout: 180_000,
-  },
-  async () => {
-    const [now] = await views();
-    const databases = "databases: [{ name: orders, owner: app, extensions: [no_such_extension] }]";
-    writeFileSync(file, (now?.text ?? "").replace(dataStore, `${dataStore}  ${databases}\n`));
-    let run = await command("apply", file);
-    // On a busy machine, as above.
-    if (run.code === 1) run = await command("apply", file);
-    assert.equal(run.code, 0, run.stdout + run.stderr);
-    assert.match(run.stdout, /missing on hosts\n {2}the host of pg-west lacks the extension no_such_ext/);
-    assert.match(run.stderr, /^warning: the host of pg-\w+ lacks the extension no_such_extension/m);
-  },
-);
+test("a topology is in force although a host lacks an extension of it, and a warning names it", {
+  timeout: 180_000,
+}, async () => {
+  const [now] = await views();
+  const databases = "databases: [{ name: orders, owner: app, extensions: [no_such_extension] }]";
+  writeFileSync(file, (now?.text ?? "").replace(dataStore, `${dataStore}  ${databases}\n`));
+  let run = await command("apply", file);
+  // On a busy machine, as above.
+  if (run.code === 1) run = await command("apply", file);
+  assert.equal(run.code, 0, run.stdout + run.stderr);
+  assert.match(run.stdout, /missing on hosts\n {2}the host of pg-west lacks the extension no_such_ext/);
+  assert.match(run.stderr, /^warning: the host of pg-\w+ lacks the extension no_such_extension/m);
+});
 
 test("folder and key of a new archive that are not there are in the plan", async () => {
   const archive =

@@ -19,7 +19,6 @@ import { type LabLayout, layOut } from "../../../src/lab/layout.ts";
 import type { World } from "../../../src/lab/world.ts";
 import { eventually } from "../../lab/demo-process.ts";
 import { newWorld } from "../../lab/world.ts";
-import { thoroughTest } from "../../thorough.ts";
 
 const root = mkdtempSync(join(tmpdir(), "hf-"));
 let layout: LabLayout;
@@ -221,31 +220,27 @@ test("a region without the others and without the control store goes on, and is 
   await eventually("another system has all steps", 60_000, async () => followed.get("alone") === added);
 });
 
-thoroughTest(
-  "a region that has lost its data begins anew, and its clients write in another one meanwhile",
-  {
-    timeout: 120_000,
-  },
-  async () => {
-    // It returned last, and may not have all rows yet.
-    const before = await ask("eu-west", cart);
-    const startAgent = world.one("eu-central", "agent").stop();
-    await world.endPostgres("eu-central");
-    const { member } = world.region("eu-central");
-    assert.ok(member);
-    rmSync(member.dataDir, { recursive: true });
-    rmSync(`${member.dataDir}.holdfast`, { recursive: true });
-    startAgent();
-    const served = new Set<unknown>();
-    await eventually("eu-central takes writes again", 60_000, async () => {
-      const rows = await ask("eu-central", where).catch(() => []);
-      if (rows[0]) served.add(rows[0].name);
-      return served.has("pg-central");
-    });
-    assert.ok(1 < served.size, "another region took them while it had no data");
-    await sameEverywhere(before);
-    await add("eu-central", "tea");
-    await sameEverywhere(before.map((row) => (row.product === "tea" ? { ...row, quantity: 4 } : row)));
-    assert.doesNotMatch(await askAgent("eu-west", "/v1/status"), /rows differed/);
-  },
-);
+test("a region that has lost its data begins anew, and its clients write in another one meanwhile", {
+  timeout: 120_000,
+}, async () => {
+  // It returned last, and may not have all rows yet.
+  const before = await ask("eu-west", cart);
+  const startAgent = world.one("eu-central", "agent").stop();
+  await world.endPostgres("eu-central");
+  const { member } = world.region("eu-central");
+  assert.ok(member);
+  rmSync(member.dataDir, { recursive: true });
+  rmSync(`${member.dataDir}.holdfast`, { recursive: true });
+  startAgent();
+  const served = new Set<unknown>();
+  await eventually("eu-central takes writes again", 60_000, async () => {
+    const rows = await ask("eu-central", where).catch(() => []);
+    if (rows[0]) served.add(rows[0].name);
+    return served.has("pg-central");
+  });
+  assert.ok(1 < served.size, "another region took them while it had no data");
+  await sameEverywhere(before);
+  await add("eu-central", "tea");
+  await sameEverywhere(before.map((row) => (row.product === "tea" ? { ...row, quantity: 4 } : row)));
+  assert.doesNotMatch(await askAgent("eu-west", "/v1/status"), /rows differed/);
+});
