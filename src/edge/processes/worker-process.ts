@@ -42,6 +42,8 @@ export class WorkerProcess {
   tableSequence: number | null = null;
   isListening = false;
   hasExited = false;
+  /** The main process killed it because it did not respond in time. */
+  wasTooSlow = false;
   /** Why the worker could not start. */
   failure: WorkerFailure | null = null;
   lastReport: WorkerReport | null = null;

@@ -5,7 +5,8 @@
  *   in the response, and killed after `killLaggingAfterMs`, so that the old table is out of use. Its replacement starts with the
  *   newest table.
  * - WORKER-2. A worker listens only after it has applied the table that was the newest when it started.
- * - WORKER-3. A worker that exits is replaced after a backoff, which grows with each failure.
+ * - WORKER-3. A worker that exits is replaced after a backoff, which grows with each failure. While the edge starts, only a worker
+ *   that was killed for being slow is replaced: a busy host is no reason to exit. Any other exit fails the start.
  * - WORKER-4. A worker without a report for `checksWithoutMessageMax` checks is killed, because its clients get no response. Checks
  *   are counted instead of time, so that a pause of the whole machine kills no worker.
  * - WORKER-5. All workers share the ports: the kernel gives each connection to a worker that is waiting for one.
@@ -341,13 +342,14 @@ export class Workers implements Frontend, WorkerOwner {
     const { index, failure, startedAt } = worker;
     const because = failure === null ? exitReason : `${exitReason}: ${failure.message}`;
     const error = new Error(`${this.#describe(worker)} ended ${because}`);
-    this.#replace(index, monotonicNow() - startedAt, error, failure === null ? error : errorOf(failure));
+    const startupError = failure ? errorOf(failure) : worker.wasTooSlow ? null : error;
+    this.#replace(index, monotonicNow() - startedAt, error, startupError);
   }
 
-  /** WORKER-3. `startupError`: the error to report if no worker has served yet. */
-  #replace(index: number, uptimeMs: number, error: Error, startupError = error): void {
+  /** WORKER-3. `startupError` fails the edge's start, if that is still in progress. */
+  #replace(index: number, uptimeMs: number, error: Error, startupError: Error | null = error): void {
     if (this.#isClosing) return;
-    if (this.#starting) {
+    if (this.#starting && startupError) {
       this.#isClosing = true;
       this.#starting.reject(startupError);
       return;
@@ -408,6 +410,7 @@ export class Workers implements Frontend, WorkerOwner {
 
   #kill(worker: WorkerProcess, because: string): void {
     logError(`${code}: ${this.#describe(worker)} ${because}, so the edge replaces it`);
+    worker.wasTooSlow = true;
     worker.kill();
   }
 

@@ -219,6 +219,39 @@ test("a frozen worker is replaced even if no table arrives", async () => {
   await askThrough(edge, 2);
 });
 
+test("a worker that freezes while the edge starts is replaced, and the edge serves its stored table", {
+  timeout: 30_000,
+}, async () => {
+  await using origin = await startOrigin((_request, response) => response.end("west"));
+  using place = folder();
+  {
+    await using earlier = await start(place.path, { processes: 1 });
+    await earlier.apply(signed(table(1, { services: orders(origin.port) })));
+    earlier.child.kill("SIGTERM");
+    await once(earlier.child, "exit");
+  }
+  const [freezer, marker] = [join(place.path, "freeze.cjs"), join(place.path, "frozen")];
+  writeFileSync(
+    freezer,
+    `const send = process.send;
+    if (send) process.send = (message, ...rest) => {
+      const result = send.call(process, message, ...rest);
+      try {
+        if (message.kind === "up") {
+          require("node:fs").mkdirSync(${JSON.stringify(marker)});
+          process.kill(process.pid, "SIGSTOP");
+        }
+      } catch {} // Only the first worker freezes.
+      return result;
+    };`,
+  );
+  const env = { NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ""} --require ${freezer}` };
+  await using edge = await startProcess(edgeConfig(place.path, { processes: 2 }), "inherit", env);
+  assert.match(await edge.metrics(), /^holdfast_edge_process_restarts_total 1$/m);
+  assert.equal((await pidsOf(edge)).length, 2);
+  await askThrough(edge, 2);
+});
+
 test("a failed fork is retried, however the system reports the error", async (t) => {
   const { complaints: told } = hearLog();
   const worker = (pid?: number) =>
