@@ -31,10 +31,10 @@ test("shards hold every remaining file once", () => {
 test("every shard that CI can pick is short, and only long files are in none", () => {
   const files = remainder(root);
   const shards = ciShardsOf(files);
-  for (const shard of shards) assert.ok(shard.reduce((sum, file) => sum + secondsOf(file), 0) <= 150);
+  for (const shard of shards) assert.ok(shard.reduce((sum, file) => sum + secondsOf(file), 0) <= 100);
   assert.deepEqual(
     shards.flat().sort(),
-    files.filter((file) => secondsOf(file) <= 140),
+    files.filter((file) => secondsOf(file) <= 90),
   );
 });
 
