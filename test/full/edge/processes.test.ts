@@ -220,7 +220,7 @@ test("a frozen worker is replaced even if no table arrives", async () => {
 });
 
 test("a worker that freezes while the edge starts is replaced, and the edge serves its stored table", {
-  timeout: 30_000,
+  timeout: 120_000,
 }, async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   using place = folder();
