@@ -49,7 +49,7 @@ export class SharedGate implements GateControl {
   /** Resolves when the workers have applied the last order that was not a renewal. */
   #applied: Promise<void> = Promise.resolve();
 
-  /** `workers` returns the workers that are initialized and have not exited. */
+  /** `workers` returns the workers that have joined (WORKER-2) and have not exited. */
   constructor(config: GateConfig, metrics: Metrics, workers: () => readonly WorkerProcess[]) {
     this.config = config;
     this.#workers = workers;

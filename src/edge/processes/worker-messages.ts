@@ -30,6 +30,7 @@ export type ToWorker =
       readonly workerShare: WorkerShare;
       readonly table: SequencedTable | null;
     }
+  | { readonly kind: "listen" }
   | ({ readonly kind: "table" } & SequencedTable)
   /** Requests a `WorkerReport`. */
   | { readonly kind: "get-report"; readonly id: number }
@@ -103,6 +104,8 @@ export type FromWorker =
   | { readonly kind: "result"; readonly id: number; readonly value: unknown }
   /** The worker can receive messages. `version`: its Holdfast version. */
   | { readonly kind: "up"; readonly version?: string }
+  /** The worker waits for `listen`. `sequence`: of its table, or 0 without one. */
+  | { readonly kind: "initialized"; readonly sequence: number }
   | { readonly kind: "listening"; readonly addresses: ServingAddresses }
   /** The worker cannot start, and exits. */
   | { readonly kind: "failed"; readonly error: WorkerFailure }

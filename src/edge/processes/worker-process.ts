@@ -16,6 +16,8 @@ import type {
 export interface WorkerOwner {
   /** The worker can receive messages, and has received none yet. */
   started(worker: WorkerProcess, version: string | undefined): void;
+  /** The worker is ready to listen. `sequence`: of its table, or 0 without one. */
+  initialized(worker: WorkerProcess, sequence: number): void;
   listening(worker: WorkerProcess, message: FromWorker & { kind: "listening" }): void;
   tableApplied(worker: WorkerProcess): void;
   loadReported(worker: WorkerProcess): void;
@@ -35,9 +37,10 @@ export class WorkerProcess {
   readonly #unconfirmed = new Set<{ checks: number }>();
   #lastRequestId = 0;
   #checksWithoutMessage = 0;
+  #startChecks = 0;
   /**
-   * The sequence number of the newest table that the worker uses. It is 0 if the worker has no table, and null if the
-   * worker has not received `initialize`.
+   * The sequence number of the oldest table that the worker may serve with. It is 0 if the worker has no table, and null if the
+   * worker has not been sent `listen`.
    */
   tableSequence: number | null = null;
   isListening = false;
@@ -78,6 +81,11 @@ export class WorkerProcess {
       isDisconnected = true;
       finishIfExited();
     });
+  }
+
+  /** Number of checks since the fork, or 0 once the worker listens. */
+  countStartCheck(): number {
+    return this.isListening ? 0 : ++this.#startChecks;
   }
 
   /** Number of checks in a row without a message. A listening worker reports every second. */
@@ -152,6 +160,8 @@ export class WorkerProcess {
     switch (message.kind) {
       case "up":
         return owner.started(this, message.version);
+      case "initialized":
+        return owner.initialized(this, message.sequence);
       case "listening":
         this.isListening = true;
         return owner.listening(this, message);

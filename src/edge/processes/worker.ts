@@ -69,9 +69,12 @@ function findInOtherWorkers<Found>(member: string | null, request: Buffer): Prom
 async function handleMessage(message: ToWorker): Promise<void> {
   switch (message.kind) {
     case "initialize":
-      return initialize(message);
+      return initialize(message).catch(failStart);
+    case "listen":
+      return listen().catch(failStart);
     case "table":
-      return applyTable(message);
+      await applyTable(message);
+      return send({ kind: "table-applied", sequence: message.sequence });
     case "get-report":
       return send({ kind: "report", id: message.id, report: createReport() });
     case "reload":
@@ -120,46 +123,48 @@ async function initialize({ config, workerShare, table }: ToWorker & { kind: "in
       send({ kind: "access-log", text, lines }, sent);
     logForwarder = new LogForwarder(sendLines, accessLog.bufferMaxBytes / workerShare.of, dropped);
   }
-  try {
-    sqlTls = sqlTlsOf(config, metrics);
-    const gates = new WorkerGates(metrics, sqlTls, trust, send, findInOtherWorkers);
-    gatesReady.resolve(gates);
-    serving = new Serving({
-      config,
-      metrics,
-      logSink: logForwarder,
-      sqlTls,
-      trust,
-      workerShare,
-      localGates: (at) => localGateAt(gates.byMember, at),
-      cancelInOtherWorkers: (request) => findInOtherWorkers(null, request),
-    });
-    serving.cache.onInvalidated = (keys) => send({ kind: "cache-invalidated", keys });
-    if (table) await applyTable(table);
-    send({ kind: "listening", addresses: await serving.listen() });
-  } catch (error) {
-    const { name, message } = error as Error;
-    send({ kind: "failed", error: { name, message } }, () => process.exit(1));
-    return;
-  }
+  sqlTls = sqlTlsOf(config, metrics);
+  const gates = new WorkerGates(metrics, sqlTls, trust, send, findInOtherWorkers);
+  gatesReady.resolve(gates);
+  serving = new Serving({
+    config,
+    metrics,
+    logSink: logForwarder,
+    sqlTls,
+    trust,
+    workerShare,
+    localGates: (at) => localGateAt(gates.byMember, at),
+    cancelInOtherWorkers: (request) => findInOtherWorkers(null, request),
+  });
+  serving.cache.onInvalidated = (keys) => send({ kind: "cache-invalidated", keys });
+  if (table) await applyTable(table);
+  send({ kind: "initialized", sequence: table?.sequence ?? 0 });
+}
+
+/** Never resolves, so that no later message is handled. */
+function failStart({ name, message }: Error): Promise<never> {
+  return new Promise(() => send({ kind: "failed", error: { name, message } }, () => process.exit(1)));
+}
+
+async function listen(): Promise<void> {
+  if (!serving) throw new Error("`listen` arrived before `initialize`");
+  send({ kind: "listening", addresses: await serving.listen() });
   setInterval(() => send({ kind: "report", id: null, report: createReport() }), reportEveryMs).unref();
   setInterval(() => {
     if (serving) send({ kind: "load-report", rpsByService: serving.levels.incomingRpsByService });
   }, loadReportEveryMs).unref();
 }
 
-async function applyTable({ bytes, sequence }: SequencedTable): Promise<void> {
+async function applyTable({ bytes }: SequencedTable): Promise<void> {
   const loaded = await tableLoader.read(bytes);
   if (loaded.kind === "malformed")
     throw new Error(`the first process sent an invalid table: ${loaded.because}`);
   loaded.setAsBaseline();
   serving?.applyTable(loaded.signed.table);
-  // Confirms that this worker now uses the table.
-  send({ kind: "table-applied", sequence });
 }
 
 function createReport(): WorkerReport {
-  if (!serving) throw new Error("a message arrived before `begin`");
+  if (!serving) throw new Error("a message arrived before `initialize`");
   return { metrics: metrics.read(), state: serving.state() };
 }
 

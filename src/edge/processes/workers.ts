@@ -4,7 +4,8 @@
  * - WORKER-1. A table is confirmed when all workers use it. A worker that does not confirm within `tableConfirmTimeoutMs` is named
  *   in the response, and killed after `killLaggingAfterMs`, so that the old table is out of use. Its replacement starts with the
  *   newest table.
- * - WORKER-2. A worker listens only after it has applied the table that was the newest when it started.
+ * - WORKER-2. A worker joins the others when it has done the slow part of its start. Until then it has no listener and no gate, so
+ *   nothing waits for it, and its only limit is `startChecksMax`. It applies the newest table before it listens.
  * - WORKER-3. A worker that exits is replaced after a backoff, which grows with each failure. While the edge starts, only a worker
  *   that was killed for being slow is replaced: a busy host is no reason to exit. Any other exit fails the start.
  * - WORKER-4. A worker without a report for `checksWithoutMessageMax` checks is killed, because its clients get no response. Checks
@@ -65,6 +66,8 @@ const reloadTimeoutMs = 5000;
 /** The interval between liveness checks of the workers (WORKER-4). */
 const checkEveryMs = 1000;
 const checksWithoutMessageMax = 10;
+/** WORKER-2. Generous, because on a starved host a replacement would be as slow, and would add to the load. */
+const startChecksMax = 120;
 /** WORKER-7. Three to four seconds, for the same reasons as `killLaggingAfterMs`. */
 const unconfirmedChecksMax = 4;
 /** The backoff before a worker is replaced (WORKER-3). */
@@ -114,7 +117,7 @@ export class Workers implements Frontend, WorkerOwner {
   constructor({ config, processes, metrics, logSink, trust = new LiveTrust(null) }: WorkersOptions) {
     this.#trust = trust;
     trust.onChange(() => {
-      for (const worker of this.#initialized) this.#sendCertificate(worker);
+      for (const worker of this.#joined) this.#sendCertificate(worker);
     });
     this.#config = config;
     this.#processes = processes;
@@ -130,14 +133,14 @@ export class Workers implements Frontend, WorkerOwner {
     return [...this.#running.values()].filter(({ isListening }) => isListening).map(({ pid }) => pid);
   }
 
-  /** The workers that were sent `initialize`. */
-  get #initialized(): readonly WorkerProcess[] {
+  /** The workers that were sent `listen` (WORKER-2). */
+  get #joined(): readonly WorkerProcess[] {
     return [...this.#running.values()].filter(({ tableSequence }) => tableSequence !== null);
   }
 
   /** Makes a gate that every worker runs. */
   shareGate(config: GateConfig): SharedGate {
-    const gate = new SharedGate(config, this.#metrics, () => this.#initialized);
+    const gate = new SharedGate(config, this.#metrics, () => this.#joined);
     this.#gates.set(config.member, gate);
     return gate;
   }
@@ -163,35 +166,35 @@ export class Workers implements Frontend, WorkerOwner {
     const sequence = this.#newestSequence + 1;
     this.#table = { bytes, sequence };
     this.#tables.set(sequence, table);
-    for (const worker of this.#initialized) worker.send({ kind: "table", bytes, sequence });
+    for (const worker of this.#joined) worker.send({ kind: "table", bytes, sequence });
     this.#killIfLagging(sequence);
   }
 
   /** Sent without confirmation. A worker that receives it too late follows the routing table. */
   expectPrimary(store: string, expected: ExpectedPrimary | null): void {
-    for (const worker of this.#initialized) worker.send({ kind: "expect-primary", store, expected });
+    for (const worker of this.#joined) worker.send({ kind: "expect-primary", store, expected });
   }
 
   /** A worker that starts later gets the fault with the next renewal. */
   injectFault(fault: TimedFault): void {
-    for (const worker of this.#initialized) worker.send({ kind: "fault", fault });
+    for (const worker of this.#joined) worker.send({ kind: "fault", fault });
   }
 
   updatePaths(view: PathsView, linkKey: string): void {
     this.#paths = { view, linkKey };
-    for (const worker of this.#initialized) worker.send({ kind: "paths", view, linkKey });
+    for (const worker of this.#joined) worker.send({ kind: "paths", view, linkKey });
   }
 
   async checkServices(): Promise<readonly ServiceCheck[]> {
     const checks = await Promise.all(
-      this.#initialized.map((worker) => worker.checkServices(serviceCheckTimeoutMs)),
+      this.#joined.map((worker) => worker.checkServices(serviceCheckTimeoutMs)),
     );
     return mergeChecks(checks.flat());
   }
 
   refuseClients(isRefusing: boolean): void {
     this.#isRefusing = isRefusing;
-    for (const worker of this.#initialized) worker.send({ kind: "refuse-clients", isRefusing });
+    for (const worker of this.#joined) worker.send({ kind: "refuse-clients", isRefusing });
   }
 
   #sendCertificate(worker: WorkerProcess): void {
@@ -201,14 +204,14 @@ export class Workers implements Frontend, WorkerOwner {
 
   setRoles(store: string, roleKeys: SessionMoveSettings): void {
     this.#roles.set(store, roleKeys);
-    for (const worker of this.#initialized) worker.send({ kind: "roles", store, roleKeys });
+    for (const worker of this.#joined) worker.send({ kind: "roles", store, roleKeys });
   }
 
   async changeSql(addresses: SqlAddresses): Promise<string> {
     const next = await assignFreePorts({ ...this.#config, ...addresses }, this.#ports);
     const { tcp, tcpReads, problems } = await bindableAddresses(this.#config, next);
     this.#config = { ...this.#config, tcp, tcpReads };
-    for (const worker of this.#initialized) worker.send({ kind: "sql", addresses: { tcp, tcpReads } });
+    for (const worker of this.#joined) worker.send({ kind: "sql", addresses: { tcp, tcpReads } });
     // Each worker responds only after it has applied the change.
     await this.#requestAll("get-report", reloadTimeoutMs);
     return [...problems, this.#mergedState().sqlListenError].filter((problem) => problem !== "").join("; ");
@@ -266,7 +269,9 @@ export class Workers implements Frontend, WorkerOwner {
     for (const timer of this.#restarts.values()) clearTimeout(timer);
     this.#restarts.clear();
     if (this.#running.size === 0) return;
-    for (const worker of this.#running.values()) worker.send({ kind: "close" });
+    for (const worker of this.#running.values())
+      if (worker.tableSequence === null) worker.kill();
+      else worker.send({ kind: "close" });
     await this.#waiters.until(() => this.#running.size === 0, this.#config.graceMs + exitTimeoutMs);
     for (const worker of this.#running.values()) worker.kill();
     await this.#waiters.until(() => this.#running.size === 0, exitTimeoutMs);
@@ -284,17 +289,24 @@ export class Workers implements Frontend, WorkerOwner {
       if (this.pids.length === 0) process.kill(process.pid, "SIGTERM");
       return;
     }
-    worker.tableSequence = 0;
     const workerShare = { index: worker.index, of: this.#processes };
+    this.#sendCertificate(worker);
+    worker.send({ kind: "initialize", config: this.#config, workerShare, table: this.#table });
+  }
+
+  /** WORKER-2. Sends the current state, which may have changed since `initialize`. */
+  initialized(worker: WorkerProcess, sequence: number): void {
+    if (this.#isClosing) return;
+    worker.tableSequence = this.#newestSequence;
     // The worker's gates need the certificate as soon as they listen.
     this.#sendCertificate(worker);
-    // WORKER-2. Later messages arrive after this one.
-    worker.send({ kind: "initialize", config: this.#config, workerShare, table: this.#table });
+    if (this.#table && sequence < this.#table.sequence) worker.send({ kind: "table", ...this.#table });
+    worker.send({ kind: "listen" });
+    worker.send({ kind: "sql", addresses: { tcp: this.#config.tcp, tcpReads: this.#config.tcpReads } });
     for (const [store, roleKeys] of this.#roles) worker.send({ kind: "roles", store, roleKeys });
     worker.send({ kind: "paths", ...this.#paths });
     worker.send({ kind: "refuse-clients", isRefusing: this.#isRefusing });
     for (const gate of this.#gates.values()) void gate.openIn(worker);
-    this.#killIfLagging(this.#newestSequence);
   }
 
   listening(_worker: WorkerProcess, { addresses }: FromWorker & { kind: "listening" }): void {
@@ -326,7 +338,7 @@ export class Workers implements Frontend, WorkerOwner {
     const { id, member, request } = message;
     const found =
       member === null
-        ? findSession(this.#initialized, (other, timeoutMs) => other.cancel(request, timeoutMs))
+        ? findSession(this.#joined, (other, timeoutMs) => other.cancel(request, timeoutMs))
         : this.#gates.get(member)?.resolveCancelRequest(request);
     void found?.then((value) => worker.send({ kind: "session-found", id, value: value ?? null }));
   }
@@ -399,10 +411,12 @@ export class Workers implements Frontend, WorkerOwner {
     }, killLaggingAfterMs).unref();
   }
 
-  /** Kills workers that send no reports (WORKER-4), or do not confirm a gate order (WORKER-7). */
+  /** Kills workers that do not start (WORKER-2), send no reports (WORKER-4), or do not confirm a gate order (WORKER-7). */
   #checkWorkers(): void {
     for (const worker of this.#running.values())
-      if (worker.countCheckWithoutMessage() === checksWithoutMessageMax)
+      if (worker.countStartCheck() === startChecksMax)
+        this.#kill(worker, `did not start within ${(startChecksMax * checkEveryMs) / 1000} s`);
+      else if (worker.countCheckWithoutMessage() === checksWithoutMessageMax)
         this.#kill(worker, `did not respond for ${(checksWithoutMessageMax * checkEveryMs) / 1000} s`);
       else if (worker.countUnconfirmedCheck() === unconfirmedChecksMax)
         this.#kill(worker, "did not confirm a gate state change");
@@ -424,7 +438,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 }
 
-/** A worker without `initialize` does not lag, because it serves no clients. */
+/** A worker that has not joined does not lag, because it serves no clients. */
 function lags({ tableSequence }: WorkerProcess, sequence: number): boolean {
   return tableSequence !== null && tableSequence < sequence;
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import cluster from "node:cluster";
 import { EventEmitter, once } from "node:events";
-import { readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { Agent, request } from "node:http";
 import { createServer, type Socket } from "node:net";
 import { join } from "node:path";
@@ -219,9 +219,38 @@ test("a frozen worker is replaced even if no table arrives", async () => {
   await askThrough(edge, 2);
 });
 
-test("a worker that freezes while the edge starts is replaced, and the edge serves its stored table", {
-  timeout: 120_000,
-}, async () => {
+/** Stops the worker that finds no `marker`, as soon as it can receive messages. The marker then holds its process ID. */
+function workerFreezer(directory: string) {
+  const [program, marker] = [join(directory, "freeze.cjs"), join(directory, "frozen")];
+  writeFileSync(
+    program,
+    `const send = process.send;
+    if (send) process.send = (message, ...rest) => {
+      const result = send.call(process, message, ...rest);
+      try {
+        if (message.kind === "up") {
+          require("node:fs").writeFileSync(${JSON.stringify(marker)}, String(process.pid), { flag: "wx" });
+          process.kill(process.pid, "SIGSTOP");
+        }
+      } catch {} // The marker exists.
+      return result;
+    };`,
+  );
+  const read = () => (existsSync(marker) ? Number(readFileSync(marker, "utf8")) : 0);
+  return {
+    marker,
+    env: { NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ""} --require ${program}` },
+    async frozenPid() {
+      await until(() => read() > 0, "a worker is frozen", 60_000);
+      return read();
+    },
+  };
+}
+
+/** Longer than a worker that serves may lag behind a table or a gate order. */
+const beyondLagLimitMs = 4500;
+
+test("a worker that starts slowly is not killed, and the edge serves its stored table", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   using place = folder();
   {
@@ -230,34 +259,82 @@ test("a worker that freezes while the edge starts is replaced, and the edge serv
     earlier.child.kill("SIGTERM");
     await once(earlier.child, "exit");
   }
-  const [freezer, marker] = [join(place.path, "freeze.cjs"), join(place.path, "frozen")];
-  writeFileSync(
-    freezer,
-    `const send = process.send;
-    if (send) process.send = (message, ...rest) => {
-      const result = send.call(process, message, ...rest);
-      try {
-        if (message.kind === "up") {
-          require("node:fs").mkdirSync(${JSON.stringify(marker)});
-          process.kill(process.pid, "SIGSTOP");
-        }
-      } catch {} // Only the first worker freezes.
-      return result;
-    };`,
-  );
-  const env = { NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ""} --require ${freezer}` };
-  await using edge = await startProcess(edgeConfig(place.path, { processes: 2 }), "inherit", env);
-  assert.match(await edge.metrics(), /^holdfast_edge_process_restarts_total 1$/m);
-  assert.equal((await pidsOf(edge)).length, 2);
+  const { env, frozenPid } = workerFreezer(place.path);
+  const starting = startProcess(edgeConfig(place.path, { processes: 2 }), "inherit", env);
+  const slow = await frozenPid();
+  await pause(beyondLagLimitMs);
+  if (isAlive(slow)) process.kill(slow, "SIGCONT");
+  await using edge = await starting;
+  assert.ok((await pidsOf(edge)).includes(slow));
   await askThrough(edge, 2);
+});
+
+test("a replacement that starts slowly delays no table, and never serves an older one", async () => {
+  await using origin = await startOrigin((_request, response) => response.end("west"));
+  using place = folder();
+  const { env, marker, frozenPid } = workerFreezer(place.path);
+  writeFileSync(marker, "");
+  await using edge = await startProcess(edgeConfig(place.path, { processes: 2 }), "inherit", env);
+  await edge.apply(signed(table(1, { services: orders(origin.port) })));
+  const [first = 0, second = 0] = await pidsOf(edge);
+  rmSync(marker);
+  process.kill(first, "SIGKILL");
+  const slow = await frozenPid();
+  try {
+    // The main process has had time to send the first table to the frozen worker.
+    await pause(500);
+    assert.equal((await edge.apply(signed(table(2, { services: orders(origin.port) })))).kind, "applied");
+    await pause(beyondLagLimitMs);
+    assert.ok(isAlive(slow));
+    // From here on only the slow worker can accept the request.
+    process.kill(second, "SIGSTOP");
+    const response = get(edge);
+    process.kill(slow, "SIGCONT");
+    const { status, generation } = await response;
+    assert.deepEqual({ status, generation }, { status: 200, generation: 2 });
+  } finally {
+    for (const pid of [slow, second]) if (isAlive(pid)) process.kill(pid, "SIGCONT");
+  }
+});
+
+/** What a mocked `cluster.fork` returns. A kill adds the process ID to `killed`. */
+function fakeWorker(pid?: number, killed: unknown[] = []) {
+  return Object.assign(new EventEmitter(), {
+    process: { pid, kill: () => killed.push(pid) },
+    isConnected: () => false,
+  });
+}
+
+const end = (worker: EventEmitter) => worker.emit("exit", null, "SIGKILL") && worker.emit("disconnect");
+
+test("a worker that does not listen within two minutes is replaced, also while the edge starts", async (t) => {
+  hearLog();
+  const killed: number[] = [];
+  const worker = (pid: number) => fakeWorker(pid, killed);
+  const [stuck, replacement] = [worker(1), worker(2)];
+  const waiting = [stuck, replacement];
+  t.mock.method(cluster, "fork", () => waiting.shift());
+  t.mock.timers.enable({ apis: ["setInterval"] });
+  const config = edgeConfig("nowhere");
+  const workers = new Workers({ config, processes: 1, metrics: new Metrics(), logSink: null });
+  const listening = workers.listen();
+  await until(() => waiting.length === 1, "the first worker is forked");
+  t.mock.timers.tick(119_000);
+  assert.deepEqual(killed, []);
+  t.mock.timers.tick(1000);
+  assert.deepEqual(killed, [1]);
+  end(stuck);
+  await until(() => waiting.length === 0, "its replacement is forked");
+  replacement.emit("message", { kind: "listening", addresses: { http: anyPort, tcp: {} } });
+  await listening;
+  const closed = workers.close();
+  end(replacement);
+  await closed;
 });
 
 test("a failed fork is retried, however the system reports the error", async (t) => {
   const { complaints: told } = hearLog();
-  const worker = (pid?: number) =>
-    Object.assign(new EventEmitter(), { process: { pid }, isConnected: () => false });
-  const end = (one: EventEmitter) => one.emit("exit", 1, null) && one.emit("disconnect");
-  const [first, unborn, last] = [worker(1), worker(), worker(2)];
+  const [first, unborn, last] = [fakeWorker(1), fakeWorker(), fakeWorker(2)];
   // EAGAIN is told later, ENOMEM is thrown.
   const outcomes = [first, unborn, null, last];
   const fork = t.mock.method(cluster, "fork", () => {
@@ -289,12 +366,7 @@ test("a failed fork is retried, however the system reports the error", async (t)
 test("after an upgrade of the package no process of the new version joins those of the old one", async (t) => {
   const { complaints: told } = hearLog();
   const killed: number[] = [];
-  const worker = (pid: number) =>
-    Object.assign(new EventEmitter(), {
-      process: { pid, kill: () => killed.push(pid) },
-      isConnected: () => false,
-    });
-  const end = (one: EventEmitter) => one.emit("exit", null, "SIGKILL") && one.emit("disconnect");
+  const worker = (pid: number) => fakeWorker(pid, killed);
   const [first, second, newer, newest] = [worker(1), worker(2), worker(3), worker(4)];
   const waiting = [first, second, newer, newest];
   t.mock.method(cluster, "fork", () => waiting.shift());
