@@ -99,16 +99,26 @@ export function regionsByMember({ dataStores }: Topology): Readonly<Record<strin
   );
 }
 
-async function untilAcknowledged(loads: readonly Load[], signal: AbortSignal): Promise<void> {
-  const until = monotonicNow() + 30_000;
-  for (const load of loads)
-    while ((load.latest()?.totals.acknowledged ?? 0) < 20) {
-      if (until < monotonicNow())
+/** Waits for 20 acknowledged orders of each load. The limit is on the time without progress, because a busy machine starts slowly. */
+export async function untilAcknowledged(
+  loads: readonly Pick<Load, "latest">[],
+  signal: AbortSignal,
+  now: () => number = monotonicNow,
+): Promise<void> {
+  for (const load of loads) {
+    let [acknowledged, progressAt] = [0, now()];
+    for (;;) {
+      const totals = load.latest()?.totals;
+      if (totals && acknowledged < totals.acknowledged)
+        [acknowledged, progressAt] = [totals.acknowledged, now()];
+      if (20 <= acknowledged) break;
+      if (progressAt + 30_000 < now())
         throw new Error(
-          `clients got fewer than 20 orders acknowledged within 30 s (${JSON.stringify(load.latest()?.totals ?? "no report")}); see the logs of the services and edges`,
+          `clients got no order acknowledged for 30 s (${JSON.stringify(totals ?? "no report")}); see the logs of the services and edges`,
         );
       await pause(50, signal);
     }
+  }
 }
 
 /** Each place knows all edges, its own first, as DNS would return several addresses; or it has a name and a resolver. */
