@@ -115,7 +115,10 @@ export class HttpListener implements RequestOwner, SessionOwner {
   }
 
   async #listen(server: Server, address: Address, purpose: string): Promise<Address> {
-    const bound = await listen(server, address, purpose);
+    // A worker may start while its edge refuses clients.
+    const isDeferred = this.#isRefusing;
+    if (isDeferred) this.#suspended.add(server);
+    const bound = isDeferred ? address : await listen(server, address, purpose);
     this.#addresses.set(server, bound);
     return bound;
   }

@@ -16,8 +16,8 @@ import type {
 export interface WorkerOwner {
   /** The worker can receive messages, and has received none yet. */
   started(worker: WorkerProcess, version: string | undefined): void;
-  /** The worker is ready to listen. `sequence`: of its table, or 0 without one. */
-  initialized(worker: WorkerProcess, sequence: number): void;
+  /** A worker is ready to listen. */
+  initialized(): void;
   listening(worker: WorkerProcess, message: FromWorker & { kind: "listening" }): void;
   tableApplied(worker: WorkerProcess): void;
   loadReported(worker: WorkerProcess): void;
@@ -43,6 +43,8 @@ export class WorkerProcess {
    * worker has not been sent `listen`.
    */
   tableSequence: number | null = null;
+  /** The sequence number of the table that the worker started with: 0 without one, and null until it is ready to listen. */
+  initialSequence: number | null = null;
   isListening = false;
   hasExited = false;
   /** The main process killed it because it did not respond in time. */
@@ -83,9 +85,10 @@ export class WorkerProcess {
     });
   }
 
-  /** Number of checks since the fork, or 0 once the worker listens. */
+  /** Number of checks since the fork. It is 0 while the worker waits for the others, and once it listens. */
   countStartCheck(): number {
-    return this.isListening ? 0 : ++this.#startChecks;
+    const isWaiting = this.initialSequence !== null && this.tableSequence === null;
+    return this.isListening || isWaiting ? 0 : ++this.#startChecks;
   }
 
   /** Number of checks in a row without a message. A listening worker reports every second. */
@@ -107,7 +110,7 @@ export class WorkerProcess {
 
   /** Requests a report or a reload. Resolves when the worker has responded, or after `timeoutMs`. */
   async request(kind: "get-report" | "reload", timeoutMs: number): Promise<void> {
-    if (this.isListening) await this.#request((id) => ({ kind, id }), timeoutMs);
+    if (this.tableSequence !== null) await this.#request((id) => ({ kind, id }), timeoutMs);
   }
 
   /** Resolves with undefined on timeout. */
@@ -161,7 +164,8 @@ export class WorkerProcess {
       case "up":
         return owner.started(this, message.version);
       case "initialized":
-        return owner.initialized(this, message.sequence);
+        this.initialSequence = message.sequence;
+        return owner.initialized();
       case "listening":
         this.isListening = true;
         return owner.listening(this, message);

@@ -5,7 +5,8 @@
  *   in the response, and killed after `killLaggingAfterMs`, so that the old table is out of use. Its replacement starts with the
  *   newest table.
  * - WORKER-2. A worker joins the others when it has done the slow part of its start. Until then it has no listener and no gate, so
- *   nothing waits for it, and its only limit is `startChecksMax`. It applies the newest table before it listens.
+ *   nothing waits for it, and its only limit is `startChecksMax`. It applies the current state before it listens. At
+ *   the edge's start all workers join together, so that the edge serves no client before it handles signals and gate orders.
  * - WORKER-3. A worker that exits is replaced after a backoff, which grows with each failure. While the edge starts, only a worker
  *   that was killed for being slow is replaced: a busy host is no reason to exit. Any other exit fails the start.
  * - WORKER-4. A worker without a report for `checksWithoutMessageMax` checks is killed, because its clients get no response. Checks
@@ -294,18 +295,24 @@ export class Workers implements Frontend, WorkerOwner {
     worker.send({ kind: "initialize", config: this.#config, workerShare, table: this.#table });
   }
 
-  /** WORKER-2. Sends the current state, which may have changed since `initialize`. */
-  initialized(worker: WorkerProcess, sequence: number): void {
-    if (this.#isClosing) return;
+  initialized(): void {
+    const ready = [...this.#running.values()].filter(({ initialSequence }) => initialSequence !== null);
+    if (this.#isClosing || (this.#starting && ready.length < this.#processes)) return;
+    for (const worker of ready) if (worker.tableSequence === null) this.#join(worker);
+  }
+
+  /** WORKER-2. Any part of the state may have changed since `initialize`, so all of it comes before `listen`. */
+  #join(worker: WorkerProcess): void {
     worker.tableSequence = this.#newestSequence;
-    // The worker's gates need the certificate as soon as they listen.
     this.#sendCertificate(worker);
-    if (this.#table && sequence < this.#table.sequence) worker.send({ kind: "table", ...this.#table });
-    worker.send({ kind: "listen" });
+    if (this.#table && worker.initialSequence !== this.#table.sequence)
+      worker.send({ kind: "table", ...this.#table });
     worker.send({ kind: "sql", addresses: { tcp: this.#config.tcp, tcpReads: this.#config.tcpReads } });
     for (const [store, roleKeys] of this.#roles) worker.send({ kind: "roles", store, roleKeys });
     worker.send({ kind: "paths", ...this.#paths });
     worker.send({ kind: "refuse-clients", isRefusing: this.#isRefusing });
+    void worker.request("reload", reloadTimeoutMs);
+    worker.send({ kind: "listen" });
     for (const gate of this.#gates.values()) void gate.openIn(worker);
   }
 

@@ -11,6 +11,7 @@ import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import { fileURLToPath } from "node:url";
+import { version } from "../../../src/core/model/version.ts";
 import type { EdgeConfig } from "../../../src/edge/config.ts";
 import { Workers } from "../../../src/edge/processes/workers.ts";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
@@ -329,6 +330,39 @@ test("a worker that does not listen within two minutes is replaced, also while t
   await listening;
   const closed = workers.close();
   end(replacement);
+  await closed;
+});
+
+test("starting workers listen together, and only after they have the current state", async (t) => {
+  const sent = new Map<EventEmitter, string[]>();
+  const [early, late] = [1, 2].map((pid) => {
+    const kinds: string[] = [];
+    const worker = Object.assign(fakeWorker(pid), {
+      isConnected: () => true,
+      send: ({ kind }: { kind: string }) => kinds.push(kind),
+    });
+    sent.set(worker, kinds);
+    return worker;
+  });
+  const waiting = [early, late];
+  t.mock.method(cluster, "fork", () => waiting.shift());
+  const config = edgeConfig("nowhere");
+  const workers = new Workers({ config, processes: 2, metrics: new Metrics(), logSink: null });
+  const listening = workers.listen();
+  await until(() => waiting.length === 0, "both are forked");
+  for (const worker of sent.keys()) worker.emit("message", { kind: "up", version });
+  early?.emit("message", { kind: "initialized", sequence: 0 });
+  workers.applyTable(table(1, { services: {} }), Buffer.alloc(0));
+  workers.setRoles("db", { storedKeys: {}, isSynchronous: true });
+  assert.deepEqual([...sent.values()], [["initialize"], ["initialize"]]);
+  late?.emit("message", { kind: "initialized", sequence: 0 });
+  const all = ["initialize", "table", "sql", "roles", "paths", "refuse-clients", "reload", "listen"];
+  assert.deepEqual([...sent.values()], [all, all]);
+  for (const worker of sent.keys())
+    worker.emit("message", { kind: "listening", addresses: { http: anyPort, tcp: {} } });
+  await listening;
+  const closed = workers.close();
+  for (const worker of sent.keys()) end(worker);
   await closed;
 });
 

@@ -32,6 +32,7 @@ export class SqlListeners {
   readonly #draining = new Set<TcpProxy>();
   readonly #roleKeys = new Map<StoreName, SessionMoveSettings>();
   #table: RoutingTable | null = null;
+  #isListening = false;
   /** Why the last change could not open all listeners, or an empty string if it succeeded. */
   listenError = "";
 
@@ -49,6 +50,7 @@ export class SqlListeners {
 
   /** Opens the listeners one after the other, because processes that share ports identify them by their order. */
   async listen(): Promise<Record<"tcp" | "tcpReads", Record<StoreName, Address>>> {
+    this.#isListening = true;
     const tcp: Record<StoreName, Address> = {};
     const tcpReads: Record<StoreName, Address> = {};
     for (const listener of this.#open.values())
@@ -56,7 +58,7 @@ export class SqlListeners {
     return { tcp, tcpReads };
   }
 
-  /** Opens and closes listeners to match `addresses`. Failures are recorded in `listenError`. */
+  /** Opens and closes listeners to match `addresses`. Failures are recorded in `listenError`. Before `listen`, it binds nothing. */
   async change(addresses: SqlAddresses): Promise<void> {
     const wanted = configsOf(addresses);
     // Close first, because a new listener may need the port.
@@ -75,7 +77,7 @@ export class SqlListeners {
       }
       const listener = this.#createListener(desired);
       try {
-        await listener.listen();
+        if (this.#isListening) await listener.listen();
       } catch (error) {
         errors.push((error as Error).message);
         await listener.close();
