@@ -62,6 +62,8 @@ after(async () => {
 test("writes of all regions come once, in the order of each row, with what they are together", async () => {
   await world.user("mid").query("insert into carts values ('a', 1, 'x'), ('b', 1, null)");
   await world.until("both are heard", () => of("a").length + of("b").length === 2);
+  // An event shows only that its sender has the row.
+  await world.sameEverywhere("select id from carts order by id", ({ length }) => length === 3);
   await Promise.all(
     regions.map((name) => world.user(name).query("update carts set quantity = quantity + 1 where id = 'a'")),
   );
