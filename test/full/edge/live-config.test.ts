@@ -33,7 +33,7 @@ async function isServedBy({ host, port }: Address, name: string): Promise<boolea
 }
 
 for (const processes of [1, 2])
-  test(`an edge of ${processes} opens and closes SQL ports without affecting clients on its other ports`, async () => {
+  test(`an edge of ${processes} opens and closes SQL ports without affecting clients on its other ports`, async (t) => {
     using state = folder();
     await using one = await startWireServer("one");
     await using two = await startWireServer("two");
@@ -52,12 +52,14 @@ for (const processes of [1, 2])
 
     let [refused, tried, isOver] = [0, 0, false];
     const trying = (async () => {
-      for (; !isOver; tried++) if (!(await isOpen(orders))) refused++;
+      for (; !isOver && !t.signal.aborted; tried++) if (!(await isOpen(orders))) refused++;
     })();
     const copies = [{ member: "pg-two", region: "west", gate: { host: "127.0.0.1", port: two.port } }];
     const tcp = { "orders-db": orders, "billing-db": billing };
     write({ ...first, tcp, tcpReads: { "orders-db": { listen: reads, copies } } });
-    await until(async () => (await isOpen(billing)) && (await isOpen(reads)), "the new ports are open");
+    // `isOpen` is not enough: the main process briefly binds a new port to test it, before any worker listens.
+    await until(() => isServedBy(billing, "two"), "the new data store's port is open");
+    await until(() => isServedBy(reads, "two"), "the port for reads is open");
     using added = startWireClient(billing.port);
     using reader = startWireClient(reads.port);
     await until(() => added.received().includes("two"), "clients of the new data store are served");
