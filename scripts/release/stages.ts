@@ -9,7 +9,7 @@ import type { Stage } from "./progress.ts";
 import { type Lockfile, type Sbom, withoutDevPackages } from "./sbom.ts";
 
 /** The commit of 0.4.0. */
-const lastRelease = "1e052eff";
+const lastRelease = "63706d80";
 export const root = join(import.meta.dirname, "../..");
 /** With `CI`, a skipped test fails. `install-test-parts.sh` puts helm in that directory. */
 const env = { ...process.env, CI: "true", PATH: `${process.env.PATH}${delimiter}/opt/holdfast-parts/bin` };
