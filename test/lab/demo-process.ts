@@ -6,9 +6,9 @@ import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, readlink
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import type { LabState } from "../../src/lab/net/state-file.ts";
+import { eventually } from "../eventually.ts";
 
 const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
 
@@ -177,20 +177,4 @@ function isOpen(port: number): Promise<boolean> {
     socket.once("connect", () => resolve(true)).once("error", () => resolve(false));
     socket.once("connect", () => socket.destroy());
   });
-}
-
-/** Looks half of the time at most: many a look is a command, whose process would take a processor from those that it asks. */
-export async function eventually(
-  what: string,
-  withinMs: number,
-  holds: () => boolean | Promise<boolean>,
-): Promise<void> {
-  const until = performance.now() + withinMs;
-  for (;;) {
-    const lookedAt = performance.now();
-    if (await holds()) return;
-    const now = performance.now();
-    if (until < now) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await sleep(Math.max(20, now - lookedAt));
-  }
 }

@@ -14,7 +14,7 @@ import {
 import type { Run } from "../../../src/core/model/run.ts";
 import { expandMaintenance, expandPlan } from "../../../src/features/plans/decisions/expand.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 import { seen, topology } from "../plans/decisions/seen.ts";
 import { openRegion, openSharedStore } from "./region.ts";
 

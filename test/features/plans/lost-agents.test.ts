@@ -11,7 +11,7 @@ import { type Runs, startRuns } from "../../../src/features/plans/controller.ts"
 import { runText } from "../../../src/features/plans/record.ts";
 import type { CasOutcome, StoredRecord } from "../../../src/ports/store.ts";
 import type { Ports } from "../../../src/runtime/runtime.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 import { manualRuntime } from "../../runtime/runtimes.ts";
 import { seen } from "./decisions/seen.ts";
 

@@ -18,7 +18,7 @@ import { readRun, runText } from "../../../src/features/plans/record.ts";
 import type { CommandOutcome } from "../../../src/ports/host-commands.ts";
 import type { Store } from "../../../src/ports/store.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
 import { openSharedStore } from "../auth/region.ts";
 import { type Seen, seen } from "./decisions/seen.ts";

@@ -18,7 +18,7 @@ import { createHook } from "../../../src/features/singletons/hooks.ts";
 import { createSupervisor, type SupervisorOptions } from "../../../src/features/singletons/supervisor.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { findSingletons } from "../../../src/host/singleton-processes.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 
 /** A host that allows `script` as the command `job`. The script runs in the host's directory. */
 function newHost(t: TestContext, script: string) {

@@ -9,7 +9,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { layOut } from "../../../src/lab/layout.ts";
 import { breakDisk, makeDisk, removeDisksBelow } from "../../../src/lab/net/disk.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 import { isLeftOut } from "../../lab/net/place-probe.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));

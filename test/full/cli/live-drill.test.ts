@@ -17,7 +17,7 @@ import type { EvidenceItem } from "../../../src/core/review/evidence.ts";
 import { findProgram } from "../../../src/host/find-program.ts";
 import { Hosts, tokensIn } from "../../cli/hosts.ts";
 import { holdfast } from "../../cli/run.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 
 const addresses = { west: "127.0.23.1", east: "127.0.23.2", north: "127.0.23.3" } as const;
 const servicePort = 7490;

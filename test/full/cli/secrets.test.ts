@@ -12,7 +12,7 @@ import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import { exit } from "../../../src/cli/exit.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast } from "../../cli/run.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 

@@ -7,7 +7,8 @@ import { after, before, test } from "node:test";
 import { type Browser, chromium, type Page } from "playwright-core";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { holdfast } from "../../cli/run.ts";
-import { DemoProcess, eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
+import { DemoProcess } from "../../lab/demo-process.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-console-plans-"));
 let demo: DemoProcess;

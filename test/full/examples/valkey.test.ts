@@ -23,7 +23,7 @@ import { untilRedundant } from "../../../src/lab/drill.ts";
 import { layOut } from "../../../src/lab/layout.ts";
 import { Observer } from "../../../src/lab/observer.ts";
 import type { World } from "../../../src/lab/world.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 import { compile, newWorld } from "../../lab/world.ts";
 
 const server = ["valkey-server", "redis-server"]

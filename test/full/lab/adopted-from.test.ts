@@ -9,8 +9,8 @@ import {
   password,
   Writer,
 } from "../../adapters/postgres/adopt/old-primary.ts";
+import { eventually } from "../../eventually.ts";
 import { CopyingRegions, done } from "../../lab/copying-regions.ts";
-import { eventually } from "../../lab/demo-process.ts";
 
 test("holdfast adopt --from copies a primary elsewhere, and --finish hands its writes over", {
   timeout: 240_000,

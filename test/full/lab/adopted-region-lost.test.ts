@@ -5,8 +5,8 @@ import { test } from "node:test";
 import { Client } from "pg";
 import { killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { OldCluster } from "../../adapters/postgres/old-cluster.ts";
+import { eventually } from "../../eventually.ts";
 import { CopyingRegions, done } from "../../lab/copying-regions.ts";
-import { eventually } from "../../lab/demo-process.ts";
 
 const protectedText = /if it fails now, (central|west) takes over/;
 

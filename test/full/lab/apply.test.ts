@@ -17,7 +17,8 @@ import { startLoad } from "../../../src/lab/load/load.ts";
 import { judgeRun } from "../../../src/lab/oracle/oracle.ts";
 import { readOrders } from "../../../src/lab/oracle/rows.ts";
 import { holdfast } from "../../cli/run.ts";
-import { DemoProcess, eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
+import { DemoProcess } from "../../lab/demo-process.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "holdfast-apply-"));

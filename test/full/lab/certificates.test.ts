@@ -22,7 +22,8 @@ import { type Load, startLoad } from "../../../src/lab/load/load.ts";
 import { judgeRun } from "../../../src/lab/oracle/oracle.ts";
 import { readOrders } from "../../../src/lab/oracle/rows.ts";
 import { holdfast } from "../../cli/run.ts";
-import { DemoProcess, eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
+import { DemoProcess } from "../../lab/demo-process.ts";
 import { askGate, askHttp, askPostgres, contextOf, nobody, type Shows } from "../../lab/refusals.ts";
 
 const topology = "orders-demo";

@@ -13,7 +13,7 @@ import { loadOrMakeSecrets } from "../../../src/adapters/adapters.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { inject } from "../../../src/lab/faults.ts";
 import { layOut } from "../../../src/lab/layout.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 import { newWorld } from "../../lab/world.ts";
 
 test("the standby takes over with the writes that no other region had, and events leave none out", {

@@ -17,7 +17,7 @@ import type { StatusView } from "../../../src/core/model/status.ts";
 import { inject } from "../../../src/lab/faults.ts";
 import { type LabLayout, layOut } from "../../../src/lab/layout.ts";
 import type { World } from "../../../src/lab/world.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 import { newWorld } from "../../lab/world.ts";
 
 const root = mkdtempSync(join(tmpdir(), "hf-"));

@@ -11,7 +11,8 @@ import type { StatusView } from "../../../src/core/model/status.ts";
 import type { EvidenceItem } from "../../../src/core/review/evidence.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 import { holdfast } from "../../cli/run.ts";
-import { DemoProcess, eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
+import { DemoProcess } from "../../lab/demo-process.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-evidence-"));
 let demo: DemoProcess;

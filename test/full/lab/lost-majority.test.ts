@@ -14,7 +14,7 @@ import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import type { RunView } from "../../../src/core/model/run.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { holdfast } from "../../cli/run.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 /** The first two have data, the others vote. */

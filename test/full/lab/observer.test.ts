@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Observer } from "../../../src/lab/observer.ts";
 import type { Store, WatchEvent } from "../../../src/ports/store.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 
 function recordOf(region: string, beat: number, revision: number) {
   const rest = { expired: {}, members: {}, sees: {}, applied: 1, topology: "", holding: {} };

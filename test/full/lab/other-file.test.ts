@@ -5,7 +5,8 @@ import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import pg from "pg";
 import { holdfast } from "../../cli/run.ts";
-import { DemoProcess, eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
+import { DemoProcess } from "../../lab/demo-process.ts";
 
 /** Nobody listens there. */
 const nowhere = "http://127.0.0.1:9";

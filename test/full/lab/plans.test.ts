@@ -14,7 +14,8 @@ import { parseAllDocuments } from "yaml";
 import type { PlanView } from "../../../src/core/model/plan.ts";
 import type { RunView } from "../../../src/core/model/run.ts";
 import { holdfast } from "../../cli/run.ts";
-import { DemoProcess, eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
+import { DemoProcess } from "../../lab/demo-process.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-runs-"));
 const doneFile = join(folder, "done");

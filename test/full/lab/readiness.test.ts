@@ -8,7 +8,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Forecast, ReadinessView } from "../../../src/core/model/review/readiness.ts";
 import { startLoad } from "../../../src/lab/load/load.ts";
 import { holdfast } from "../../cli/run.ts";
-import { DemoProcess, eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
+import { DemoProcess } from "../../lab/demo-process.ts";
 
 let demo: DemoProcess;
 const records = mkdtempSync(join(tmpdir(), "holdfast-readiness-"));

@@ -11,7 +11,7 @@ import { untilRedundant } from "../../../src/lab/drill.ts";
 import { dataStoreName, layOut } from "../../../src/lab/layout.ts";
 import { Observer, type Seen } from "../../../src/lab/observer.ts";
 import type { World } from "../../../src/lab/world.ts";
-import { eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
 import { compile, newWorld } from "../../lab/world.ts";
 
 const published = ({ leases }: Seen): readonly string[] =>

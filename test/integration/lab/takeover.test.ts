@@ -10,7 +10,8 @@ import type { Topology } from "../../../src/core/model/topology.ts";
 import { untilRedundant } from "../../../src/lab/drill.ts";
 import { Observer } from "../../../src/lab/observer.ts";
 import { holdfast } from "../../cli/run.ts";
-import { DemoProcess, eventually } from "../../lab/demo-process.ts";
+import { eventually } from "../../eventually.ts";
+import { DemoProcess } from "../../lab/demo-process.ts";
 import { thoroughTest } from "../../thorough.ts";
 
 let demo: DemoProcess;

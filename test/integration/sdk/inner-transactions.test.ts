@@ -4,8 +4,8 @@ import { randomUUID } from "node:crypto";
 import { after, before, test } from "node:test";
 import pg from "pg";
 import { createIdempotency, idempotencyMigration, joinWork, type Work } from "../../../src/sdk/sdk.ts";
+import { eventually } from "../../eventually.ts";
 import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
-import { eventually } from "../../lab/demo-process.ts";
 
 let postgres: TestPostgres;
 let pool: pg.Pool;

@@ -4,7 +4,7 @@ import type { ChildProcess } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LabState } from "../../../src/lab/net/state-file.ts";
-import { eventually } from "../demo-process.ts";
+import { eventually } from "../../eventually.ts";
 
 /** As soon as an agent and a fencer run: the worst moment, in the middle of the start. */
 export async function running(

@@ -10,8 +10,8 @@ import type { FindingKind } from "../../../../src/lab/history/finding.ts";
 import { checkHistory } from "../../../../src/lab/history/history.ts";
 import { runWorkload } from "../../../../src/lab/history/workload.ts";
 import { startWorkload } from "../../../../src/lab/history/workload-process.ts";
+import { eventually } from "../../../eventually.ts";
 import { startPostgres } from "../../../examples/postgres.ts";
-import { eventually } from "../../../lab/demo-process.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "hf-history-"));
 after(() => rmSync(folder, { recursive: true, force: true }));

@@ -28,7 +28,7 @@ import {
   restoreDisk,
 } from "../../../../src/lab/net/disk.ts";
 import { findTool, runTool, tryTool } from "../../../../src/lab/net/tool.ts";
-import { eventually } from "../../../lab/demo-process.ts";
+import { eventually } from "../../../eventually.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
 
 const reaperMain = fileURLToPath(new URL("../../../../src/lab/reaper.ts", import.meta.url));

@@ -10,7 +10,7 @@ import {
   isInUserNamespace,
   processesOf,
 } from "../../../../src/lab/net/user-namespace.ts";
-import { eventually } from "../../../lab/demo-process.ts";
+import { eventually } from "../../../eventually.ts";
 import { isAlive, reaperOf, running } from "../../../lab/net/lab-process.ts";
 import { Person } from "../../../lab/net/person.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { monotonicNow } from "../../../../src/host/monotonic.ts";
 import { breakDisk, makeDisk, removeDisksBelow } from "../../../../src/lab/net/disk.ts";
 import { MachineWatch } from "../../../../src/lab/scenarios/machine-watch.ts";
-import { eventually } from "../../../lab/demo-process.ts";
+import { eventually } from "../../../eventually.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
 
 const standsMs = 800;

@@ -12,7 +12,7 @@ import { digest } from "../../../../src/host/digest.ts";
 import { machineAddress } from "../../../../src/lab/net/network.ts";
 import { tryTool } from "../../../../src/lab/net/tool.ts";
 import { type Lab, startLab } from "../../../../src/lab/scenarios/lab.ts";
-import { eventually } from "../../../lab/demo-process.ts";
+import { eventually } from "../../../eventually.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
 
 const cli = fileURLToPath(new URL("../../../../src/cli/cli.ts", import.meta.url));

@@ -16,9 +16,9 @@ import { checkPlans } from "../../../../src/features/plans/checks.ts";
 import { expandPlan } from "../../../../src/features/plans/decisions/expand.ts";
 import { startDailyChecks } from "../../../../src/features/plans/diagnostics.ts";
 import { createMeasurements } from "../../../../src/features/plans/measurements.ts";
+import { eventually } from "../../../eventually.ts";
 import { openSharedStore } from "../../../features/auth/region.ts";
 import { topology as plain, seen } from "../../../features/plans/decisions/seen.ts";
-import { eventually } from "../../../lab/demo-process.ts";
 import { manualRuntime } from "../../../runtime/runtimes.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-plan-checks-"));

@@ -13,7 +13,7 @@ import { processesIn } from "../../../../src/lab/net/network.ts";
 import { labsDirectory } from "../../../../src/lab/scenarios/labs.ts";
 import type { Played } from "../../../../src/lab/scenarios/verdict-text.ts";
 import { holdfast } from "../../../cli/run.ts";
-import { eventually } from "../../../lab/demo-process.ts";
+import { eventually } from "../../../eventually.ts";
 import { isAlive, reaperOf, running } from "../../../lab/net/lab-process.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
 import { thoroughTest } from "../../../thorough.ts";

@@ -15,7 +15,7 @@ import { revocationsText } from "../../../../../src/host/trust/revocations.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import { installations, Lab, secrets } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
-import { eventually } from "../../../../lab/demo-process.ts";
+import { eventually } from "../../../../eventually.ts";
 
 async function credentialsOf(authority: Authority, name: string, revoked = ""): Promise<Credentials> {
   const identity = { topology: "lab", region: "here", role: "member", name } as const;

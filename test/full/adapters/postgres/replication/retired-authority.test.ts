@@ -10,7 +10,7 @@ import { Credentials } from "../../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../../src/host/trust/live-trust.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
-import { eventually } from "../../../../lab/demo-process.ts";
+import { eventually } from "../../../../eventually.ts";
 
 /** The first one issues. */
 async function credentialsOf(authorities: readonly [Authority, ...Authority[]], name: string) {

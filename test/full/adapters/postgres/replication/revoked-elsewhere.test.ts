@@ -11,7 +11,7 @@ import { Credentials } from "../../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../../src/host/trust/live-trust.ts";
 import { installations, Lab, secrets } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
-import { eventually } from "../../../../lab/demo-process.ts";
+import { eventually } from "../../../../eventually.ts";
 
 test("a connection is closed only if the issuing CA has revoked its certificate", async () => {
   const [installation] = await installations();
