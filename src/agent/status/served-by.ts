@@ -1,6 +1,6 @@
 /** The first line of `holdfast status`: which region serves, and what happens if that region fails now. */
 
-import { drainedRegions } from "../../core/machine/drains.ts";
+import { rankingFacts } from "../../core/machine/reports.ts";
 import type { AgentState, DataStoreState, ObservedAgent } from "../../core/machine/state.ts";
 import type { Timing } from "../../core/machine/timing.ts";
 import { writersOf } from "../../core/model/database/active-active.ts";
@@ -12,13 +12,7 @@ import {
   unresponsiveGateText,
 } from "../../core/model/member-diagnostic.ts";
 import { describeNames, describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
-import {
-  compareCandidates,
-  hasLargeReplayBacklog,
-  isAvoided,
-  locationRank,
-  sealsNeeded,
-} from "../../core/model/promotion.ts";
+import { hasLargeReplayBacklog, rankSuccessors, sealsNeeded } from "../../core/model/promotion.ts";
 import {
   type DataStoreView,
   isBlocked,
@@ -30,7 +24,6 @@ import { hasMultiHostRegion } from "../../core/model/survival.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { whyNotPermitted } from "../../core/model/topology.ts";
 import { countVotes, majorityOf, votersOn } from "../../core/model/voters.ts";
-import { unsuitedRegions } from "../../core/traffic/failover/region-fit.ts";
 import { reportOf } from "./streaming.ts";
 
 export function servedBy(state: AgentState, store: DataStoreView, now: InstantMs): string {
@@ -200,21 +193,13 @@ function standbyTakeoverOf(
       `${nobody}: ${describeNames(silent)} ${silent.length === 1 ? "has a standby, but its agent is silent" : "have standbys, but their agents are silent"}`,
     );
   }
-  const unsuited = unsuitedRegions(state, dataStore, store.primary?.region);
-  const drained = drainedRegions(state);
-  const candidate = ({ name, replayLagBytes }: MemberView) => ({
-    isAvoided: isAvoided({ dataStore, drained }, name, reportOf(state, dataStore, name)),
-    replayBytes: replayLagBytes,
-    // WAL positions are known only after the failure.
-    position: 0,
-    locationRank: locationRank(dataStore, store, unsuited, name),
-    mayLackWrites: isAsynchronous,
-    storeMs: state.agents[hostOfMember(dataStore, name) ?? ""]?.record.storeMs ?? 0,
+  const reports = whole.flatMap(({ name }) => {
+    const report = reportOf(state, dataStore, name);
+    return report ? [[name, report] as const] : [];
   });
   const refused = whole.map(({ name }) => whyNotPermitted(dataStore, regions, name));
-  const [heir] = whole
-    .filter((_, at) => refused[at] === "")
-    .toSorted((a, b) => compareCandidates(candidate(a), candidate(b)));
+  const permitted = whole.filter((_, at) => refused[at] === "");
+  const [heir] = rankSuccessors(rankingFacts(state, dataStore, store, new Map(reports)), permitted);
   const shutOff = tended.find(hasUnresponsiveGate);
   if (!heir && shutOff) return none(`no member can serve clients: ${unresponsiveGateText(shutOff.name)}`);
   const away = store.members.filter(({ name }) => isLeft(name) && !standbys.includes(name));

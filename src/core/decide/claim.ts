@@ -10,15 +10,18 @@
  *   ranks last, and takes over if no other member has a proof.
  * CLAIM-2. A standby with a large replay backlog does not take over, because its promotion would take too long. Of two
  *   standbys with the same proof, the one with less to replay goes first.
- * CLAIM-3. Of the standbys with every write, those in the last primary's region go first. Other regions wait briefly, so that
- *   such a standby can be sealed and fetch the last commits that it missed (PROOF-8).
+ * CLAIM-3. Of the standbys with every write, those on a better host go first (`hostRank`), such as one in the last primary's
+ *   region. The others wait briefly, so that it can be sealed and fetch the last commits that it missed (PROOF-8).
+ * CLAIM-5. The rank decides, not the speed of an agent. A candidate's wait for better ones starts when they have everything
+ *   that a claim needs. A claim that may lose writes waits longer, for each responding standby that has or may have more of
+ *   them. Every wait is bounded, because a responding agent may be unable to claim.
  */
 
 import { hostOfMember } from "../model/hosts.ts";
-import type { Epoch, HostName, MemberName, RegionName, Revision } from "../model/id.ts";
+import type { Epoch, HostName, MemberName, Revision } from "../model/id.ts";
 import type { PendingDecision } from "../model/pending-decision.ts";
 import { describeSize } from "../model/primitives/describe.ts";
-import { compareCandidates, hasLargeReplayBacklog, isAvoided, locationRank } from "../model/promotion.ts";
+import { compareCandidates, hasLargeReplayBacklog, hostRank, type RankingFacts } from "../model/promotion.ts";
 import { diskEpochOf, isSealedAt, type MemberReport } from "../model/record.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
@@ -35,28 +38,25 @@ import {
 import type { RpoFacts } from "./within-rpo.ts";
 import { proofFor } from "./within-rpo.ts";
 
-export interface ClaimFacts extends RpoFacts {
+/** A standby with more writes gets this many times `candidateDelayMs` to take over, which is about two leases (CLAIM-5). */
+const delaysForNewerWrites = 6;
+
+export interface ClaimFacts extends RpoFacts, Omit<RankingFacts, "lease"> {
   readonly revision: Revision;
   readonly mode: PolicyMode;
   /** The local member. */
   readonly member: MemberName;
   /** WAL that the local member fetched after its seal (PROOF-8), or null. */
   readonly fetchedWal: FetchedWal | null;
-  /** Control store write latency by host, where known. */
-  readonly storeMs: ReadonlyMap<HostName, SpanMs>;
   /** Hosts that vote on this lease (VOTER-2). */
   readonly voters: VotersByRegion;
   /** Voters that saw the lease expire at `revision`. */
   readonly votes: ReadonlySet<HostName>;
   /** Hosts without a recent heartbeat. Their members cannot take over. */
   readonly silent: ReadonlySet<HostName>;
-  /** Drained regions. Among otherwise equal candidates, their members rank last. */
-  readonly drained: ReadonlySet<RegionName>;
-  /** Regions that are unsuited to host the primary (CLAIM-4). */
-  readonly unsuited: ReadonlySet<RegionName>;
   /** When this agent first saw the lease expired or vacant. */
   readonly leaseEndedAt: InstantMs;
-  /** When the last vote or seal arrived. A preferred candidate could not start its takeover earlier (CLAIM-3). */
+  /** When the last vote, seal or approval arrived. A better candidate could not start its takeover earlier (CLAIM-5). */
   readonly evidenceAt: InstantMs;
   /** The earliest time for a takeover that loses writes within the RPO (SURVIVE-4). */
   readonly lossAllowedAt: InstantMs;
@@ -178,37 +178,75 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   if (preferred && now < preferredUntil)
     return hold(`waiting for ${preferred} to take over, because its location is preferred`, preferredUntil);
 
-  const betterCandidates = rank(facts, sealedList, trusted).indexOf(member);
-  const claimAt = earliestAt + betterCandidates * facts.candidateDelayMs;
-  if (betterCandidates > 0 && now < claimAt)
-    return hold(`${rank(facts, sealedList, trusted)[0]} is a better candidate`, claimAt);
-
   const provenLoss = maxMs === undefined ? possibleLoss(facts) : { maxMs };
+  const dataLoss = isAcceptedLoss ? {} : provenLoss;
+  const waitsFrom = Math.max(earliestAt, facts.evidenceAt);
+  const unsealed = dataLoss && unsealedCandidate(facts, sealedList, usesTrustedOnly);
+  const unsealedUntil = waitsFrom + delaysForNewerWrites * facts.candidateDelayMs;
+  if (unsealed && now < unsealedUntil)
+    return hold(`waiting for ${unsealed} to report which writes it has`, unsealedUntil);
+
+  const ranked = rank(facts, sealedList, trusted);
+  const claimAt = waitsFrom + delayForBetterCandidates(facts, ranked, dataLoss !== null);
+  if (now < claimAt) return hold(`${ranked[0]?.member} is a better candidate`, claimAt);
+
   const why = outdatedReason === "" ? proof.because : `the control store is outdated: ${outdatedReason}`;
   return {
     kind: "claim",
     epoch: highestEpoch + 1,
-    dataLoss: isAcceptedLoss ? {} : provenLoss,
+    dataLoss,
     because: isAcceptedLoss
       ? `request ${facts.approval?.request} accepts the loss of writes: ${why}`
       : proof.because,
   };
 }
 
-/** Finds a responding standby in a preferred region that may still obtain a proof (CLAIM-3, CLAIM-4). */
+/** How long the local member leaves to the candidates that rank before it (CLAIM-5). */
+function delayForBetterCandidates(
+  facts: ClaimFacts,
+  ranked: readonly SealedMember[],
+  mayLoseWrites: boolean,
+): SpanMs {
+  const index = ranked.findIndex(({ member }) => member === facts.member);
+  const savesWrites = ({ member, position }: SealedMember) =>
+    mayLoseWrites && position !== ranked[index]?.position && isRespondingStandby(facts, member);
+  const delays = ranked
+    .slice(0, index)
+    .reduce((sum, better) => sum + (savesWrites(better) ? delaysForNewerWrites : 1), 0);
+  return delays * facts.candidateDelayMs;
+}
+
+/** Finds a responding standby that may turn out to be the better candidate once its seal arrives (CLAIM-5). */
+function unsealedCandidate(
+  facts: ClaimFacts,
+  sealedList: readonly SealedMember[],
+  usesTrustedOnly: boolean,
+): MemberName | undefined {
+  const candidates = usesTrustedOnly
+    ? standbysAndFollowers(facts.lease.durable).map(({ member }) => member)
+    : [...facts.reports.keys()];
+  return candidates.find(
+    (member) =>
+      isRespondingStandby(facts, member) &&
+      whyNotEligible(facts, member) === "" &&
+      !isSealedAt(facts.reports.get(member), facts.sealRevision) &&
+      !sealedList.some((sealed) => sealed.member === member),
+  );
+}
+
+function isRespondingStandby({ dataStore, reports, overdue }: ClaimFacts, member: MemberName): boolean {
+  return reports.get(member)?.state === "standby" && !overdue.has(hostOfMember(dataStore, member) ?? "");
+}
+
+/** Finds a responding standby on a better host that may still obtain a proof (CLAIM-3, CLAIM-4). */
 function preferredCandidate(facts: ClaimFacts, trusted: readonly SealedMember[]): MemberName | undefined {
-  const { dataStore, lease, unsuited } = facts;
-  const rankOf = (member: MemberName) => locationRank(dataStore, lease, unsuited, member);
+  const { lease } = facts;
   return standbysAndFollowers(lease.durable).find(({ member }) => {
-    if (rankOf(facts.member) <= rankOf(member) || isAvoided(facts, member, facts.reports.get(member)))
-      return false;
-    if (whyNotEligible(facts, member) !== "") return false;
+    if (hostRank(facts, facts.member) <= hostRank(facts, member)) return false;
+    if (whyNotEligible(facts, member) || whyApprovalNeeded(facts, member, "")) return false;
     // A late agent's seal can arrive before its heartbeat. Sealed asynchronous standbys are ranked by position instead.
     if (trusted.some((sealed) => sealed.member === member)) return lease.durable.acknowledgements > 0;
-    return (
-      facts.reports.get(member)?.state === "standby" &&
-      !facts.overdue.has(hostOfMember(dataStore, member) ?? "")
-    );
+    return isRespondingStandby(facts, member);
   })?.member;
 }
 
@@ -353,8 +391,7 @@ function rank(
   facts: ClaimFacts,
   sealedList: readonly SealedMember[],
   trusted: readonly SealedMember[],
-): MemberName[] {
-  const topologyOrder = facts.dataStore.members.map((member) => member.name);
+): SealedMember[] {
   const handoverTarget = facts.lease.handover?.to;
   const highestEpoch = highestKnownEpoch(facts);
   const proofs = new Map(sealedList.map(({ member }) => [member, proofFor(facts, trusted, member)]));
@@ -374,25 +411,13 @@ function rank(
   };
   const diskEpoch = (sealed: SealedMember) =>
     isProven(sealed) ? highestEpoch : diskEpochOf(facts.reports.get(sealed.member));
-  const candidate = (sealed: SealedMember) => ({
-    locationRank: locationRank(facts.dataStore, facts.lease, facts.unsuited, sealed.member),
-    mayLackWrites: isLossBounded || !isProven(sealed) || facts.dataStore.replication === "asynchronous",
-    isAvoided:
-      isProven(sealed) && !isLossBounded && isAvoided(facts, sealed.member, facts.reports.get(sealed.member)),
-    replayBytes: facts.reports.get(sealed.member)?.replay?.behindBytes,
-    position: sealed.position,
-    storeMs: facts.storeMs.get(hostOfMember(facts.dataStore, sealed.member) ?? "") ?? 0,
-  });
+  const mayLackWrites = (sealed: SealedMember) =>
+    isLossBounded || !isProven(sealed) || facts.dataStore.replication === "asynchronous";
   const eligible = sealedList.filter((sealed) => sealed.member === facts.member || mayClaim(sealed));
-  return eligible
-    .sort(
-      (a, b) =>
-        score(a) - score(b) ||
-        diskEpoch(b) - diskEpoch(a) ||
-        compareCandidates(candidate(a), candidate(b)) ||
-        topologyOrder.indexOf(a.member) - topologyOrder.indexOf(b.member),
-    )
-    .map((sealed) => sealed.member);
+  return eligible.sort(
+    (a, b) =>
+      score(a) - score(b) || diskEpoch(b) - diskEpoch(a) || compareCandidates(facts, a, b, mayLackWrites(a)),
+  );
 }
 
 /** Returns the evidence from members' disks that the control store was rolled back, or an empty string. */

@@ -4,6 +4,7 @@ import { hostOf } from "../model/hosts.ts";
 import type { HostName, MemberName, RegionName } from "../model/id.ts";
 import { hasUnresponsiveGate, unresponsiveGateText } from "../model/member-diagnostic.ts";
 import { describeSize } from "../model/primitives/describe.ts";
+import { type RankingFacts, rankSuccessors } from "../model/promotion.ts";
 import {
   type LeaseRecord,
   type MemberReport,
@@ -12,15 +13,12 @@ import {
 } from "../model/record.ts";
 import { isInScope } from "../model/scope.ts";
 import { isTargetOf, standbysAndFollowers, targetName } from "../model/survival.ts";
-import type { DataStore, Member, Region } from "../model/topology.ts";
+import type { Member, Region } from "../model/topology.ts";
 
-export interface SwitchoverFacts {
+export interface SwitchoverFacts extends RankingFacts {
   readonly request: RequestRecord;
   readonly lease: LeaseRecord;
-  readonly dataStore: DataStore;
   readonly regions: readonly Region[];
-  /** Drained regions are chosen only if the request names them, or no other region can take over. */
-  readonly drained: ReadonlySet<RegionName>;
   /** Regions whose hosts may be shut down at any moment. */
   readonly inMaintenance: ReadonlySet<RegionName>;
   /** Excludes unreachable members. */
@@ -45,13 +43,11 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
   const primary = dataStore.members.find((member) => member.name === lease.holder);
   const isRemote = ({ region }: Member) => region !== primary?.region;
   const isDrained = ({ region }: Member) => facts.drained.has(region);
-  const preferred = request.toRegion
-    ? dataStore.members.filter((member) => isTargetOf(request, member))
-    : dataStore.members
-        .filter((member) => member.name !== lease.holder && (isRemote(member) || !isDrained(member)))
-        .sort(
-          (a, b) => Number(isDrained(a)) - Number(isDrained(b)) || Number(isRemote(a)) - Number(isRemote(b)),
-        );
+  const isCandidate = (member: Member) =>
+    request.toRegion
+      ? isTargetOf(request, member)
+      : member.name !== lease.holder && (isRemote(member) || !isDrained(member));
+  const preferred = rankSuccessors(facts, dataStore.members.filter(isCandidate));
   if (preferred.length === 0)
     return refuse(`${dataStore.name} has no member in ${request.toRegion ?? "another region"}`);
   if (preferred.some((member) => member.name === primary?.name))

@@ -7,11 +7,10 @@ import { withoutPromotion } from "../lease/promotion-wal.ts";
 import { hostOfMember } from "../model/hosts.ts";
 import type { HostName, Revision } from "../model/id.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
-import { locationRank, sealsNeeded } from "../model/promotion.ts";
+import { hostRank, sealsNeeded } from "../model/promotion.ts";
 import type { LeaseRecord } from "../model/record.ts";
-import { regionOf, whyNotPermitted } from "../model/topology.ts";
+import { whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
-import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
 import {
   fetchedWalOf,
   heartbeatOf,
@@ -32,12 +31,11 @@ import {
   scheduleWakeUp,
   type TransitionContext,
 } from "./context.ts";
-import { drainedRegions } from "./drains.ts";
 import { disarm } from "./fencing.ts";
 import { killIfHung } from "./follow-primary.ts";
 import { caughtUpBytes } from "./followers.ts";
 import { writeLease } from "./lease-write.ts";
-import { reportsOf } from "./reports.ts";
+import { rankingFacts, reportsOf } from "./reports.ts";
 import { approvalFor } from "./requests.ts";
 import { isRestoring } from "./restore.ts";
 
@@ -158,8 +156,8 @@ function standbyWithMissingWal(
   const { dataStore, member, local } = draft;
   const localMember = trusted.find((sealed) => sealed.member === member);
   if (!localMember || local.failures > 0 || record.durable.final) return undefined;
-  const unsuited = unsuitedFailoverRegions(context, draft, record);
-  const rank = (sealed: SealedMember) => locationRank(dataStore, record, unsuited, sealed.member);
+  const ranking = rankingFacts(context.state, dataStore, record, reportsOf(context, draft));
+  const rank = (sealed: SealedMember) => hostRank(ranking, sealed.member);
   return trusted.find(
     (sealed) =>
       rank(localMember) < rank(sealed) &&
@@ -167,15 +165,6 @@ function standbyWithMissingWal(
       record.durable.standbys.some((standby) => standby.member === sealed.member) &&
       prove(record, trusted, sealed.member).kind === "proven",
   );
-}
-
-/** Regions that lack capacity for the services, or would exceed their latency target. They rank last (CLAIM-4). */
-function unsuitedFailoverRegions(
-  { state }: TransitionContext,
-  { dataStore }: DataStoreDraft,
-  { primary }: LeaseRecord,
-) {
-  return unsuitedRegions(state, dataStore, regionOf(dataStore, primary?.member ?? ""));
 }
 
 export function claimIfEligible(
@@ -202,30 +191,31 @@ export function claimIfEligible(
   const reports = reportsOf(context, draft);
   const sealRevision = sealRevisionOfLease(lease.record, lease.revision);
   if (fetchMissingWal(context, draft, lease, sealRevision)) return;
-  // `evidence` records when the last new vote or seal for this lease revision arrived.
-  const count = votes.size + trustedMembers(lease.record, sealRevision, reports).length;
-  if (draft.evidence?.revision !== lease.revision || draft.evidence.count < count)
-    draft.evidence = { revision: lease.revision, count, since: context.at };
+  // `evidence` records when the last new vote, seal or permission for this lease revision arrived (CLAIM-5).
+  const permissions = [
+    context.state.topology.mode === "auto",
+    approval,
+    approval?.kind === "allow-data-loss",
+  ];
+  const count =
+    votes.size +
+    trustedMembers(lease.record, sealRevision, reports).length +
+    permissions.filter(Boolean).length;
+  const { evidence } = draft;
+  const isNew = evidence?.revision !== lease.revision || evidence.count < count;
+  draft.evidence = { revision: lease.revision, count, since: isNew ? context.at : evidence.since };
   const decision = decideClaim({
-    lease: lease.record,
+    ...rankingFacts(context.state, draft.dataStore, lease.record, reports),
     revision: lease.revision,
     sealRevision,
-    dataStore: draft.dataStore,
     regions: context.state.topology.regions,
     mode: context.state.topology.mode,
     member,
-    reports,
     fetchedWal: fetchedWalOf(local, sealRevision),
     votes,
     voters: votersOn(lease.record, context.state.topology),
-    // Each host's write latency to the control store.
-    storeMs: new Map(
-      Object.entries(context.state.agents).map(([region, { record }]) => [region, record.storeMs ?? 0]),
-    ),
     silent: new Set(votersOf(context.state.topology).filter((region) => !isAlive(context, region))),
     ...overdueHosts(context, draft, lease),
-    unsuited: unsuitedFailoverRegions(context, draft, lease.record),
-    drained: drainedRegions(context.state),
     leaseEndedAt: leaseEndedAt(draft) ?? context.at,
     evidenceAt: draft.evidence.since,
     now: context.at,

@@ -7,8 +7,8 @@ import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import { holderStateOf, inspectionOf, patchHolderState, setWaitReason } from "./accessors.ts";
 import { type DataStoreDraft, isAlive, scheduleWakeUp, type TransitionContext } from "./context.ts";
-import { drainedRegions, regionsInMaintenance } from "./drains.ts";
-import { confirmedReports, reachableReports } from "./reports.ts";
+import { regionsInMaintenance } from "./drains.ts";
+import { confirmedReports, rankingFacts, reachableReports } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
 import type { ObservedRequest } from "./state.ts";
 
@@ -26,15 +26,13 @@ export function evaluateSwitchover(
   request: RequestRecord,
 ): SwitchoverDecision {
   const inspection = inspectionOf(draft.local);
+  // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
+  const reports = inspection?.waitsFor ? confirmedReports(context, draft) : reachableReports(context, draft);
   return decideSwitchover({
+    ...rankingFacts(context.state, draft.dataStore, lease, reports),
     request: { ...request, toRegion: wantedRegion(draft, request) },
-    lease,
-    dataStore: draft.dataStore,
     regions: context.state.topology.regions,
-    drained: drainedRegions(context.state),
     inMaintenance: regionsInMaintenance(context.state),
-    // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
-    reports: inspection?.waitsFor ? confirmedReports(context, draft) : reachableReports(context, draft),
     silent: new Set(draft.dataStore.members.map(hostOf).filter((host) => !isAlive(context, host))),
     position: inspection?.position ?? 0,
     lagMaxBytes,

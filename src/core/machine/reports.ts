@@ -13,11 +13,15 @@
 import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName } from "../model/id.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
+import type { RankingFacts } from "../model/promotion.ts";
 import { type DirectReport, diskEpochOf, type MemberReport } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { membersAndWalCopy } from "../model/topology.ts";
+import { type DataStore, membersAndWalCopy, regionOf } from "../model/topology.ts";
+import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
 import { heartbeatOf, inspectionOf } from "./accessors.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
+import { drainedRegions } from "./drains.ts";
+import type { AgentState } from "./state.ts";
 
 /** Notifies the other agents that the local standby is sealed, or that the local primary has stopped (FOLLOWER-6). */
 export function notifyPeers(
@@ -187,4 +191,21 @@ export function lastHeartbeatAt(
 ): InstantMs {
   if (name === member) return context.at;
   return context.state.agents[hostOfMember(dataStore, name) ?? ""]?.seenAt ?? Number.NEGATIVE_INFINITY;
+}
+
+/** Adds to the reports the other facts by which failovers, switchovers and the status rank the members. */
+export function rankingFacts<Lease extends RankingFacts["lease"]>(
+  state: AgentState,
+  dataStore: DataStore,
+  lease: Lease,
+  reports: ReadonlyMap<MemberName, MemberReport>,
+): RankingFacts & { readonly lease: Lease } {
+  return {
+    dataStore,
+    lease,
+    reports,
+    drained: drainedRegions(state),
+    unsuited: unsuitedRegions(state, dataStore, regionOf(dataStore, lease.primary?.member ?? "")),
+    storeMs: new Map(Object.entries(state.agents).map(([host, { record }]) => [host, record.storeMs ?? 0])),
+  };
 }

@@ -1,6 +1,8 @@
-/** Rules of promotion that both the failover decision and its prediction in status use. */
+/** Rules of promotion, and the one ranking of candidates that failovers, switchovers and the status share. */
 
-import type { MemberName, RegionName } from "./id.ts";
+import { hostOfMember } from "./hosts.ts";
+import type { HostName, MemberName, RegionName } from "./id.ts";
+import { hasUnresponsiveGate } from "./member-diagnostic.ts";
 import { type MemberReport, replayLeftMaxBytes } from "./record.ts";
 import { isInAnyScope } from "./scope.ts";
 import type { SpanMs } from "./time.ts";
@@ -17,55 +19,70 @@ export function hasLargeReplayBacklog(behindBytes = 0): boolean {
   return replayLeftMaxBytes < behindBytes;
 }
 
-export interface Candidate {
-  readonly isAvoided: boolean;
-  readonly replayBytes: number | undefined;
-  /** See `locationRank`. */
-  readonly locationRank: number;
-  /** Whether the standby may lack acknowledged writes. Its WAL position then matters more than its region. */
-  readonly mayLackWrites: boolean;
-  readonly position: number;
-  /** How long a write to the control store takes from its region. A claim and a commit each wait for one. */
-  readonly storeMs: SpanMs;
+export interface RankingFacts {
+  readonly dataStore: DataStore;
+  readonly lease: { readonly primary: { readonly member: MemberName } | null };
+  readonly reports: ReadonlyMap<MemberName, MemberReport>;
+  /** Drained regions, zones and hosts. */
+  readonly drained: ReadonlySet<RegionName>;
+  /** Regions that lack capacity for the services, or are too far from them (CLAIM-4). */
+  readonly unsuited: ReadonlySet<RegionName>;
+  /** Control store write latency by host, where known. A claim and a commit each wait for one write. */
+  readonly storeMs: ReadonlyMap<HostName, SpanMs>;
 }
 
-/** Orders standbys with equal proof: negative if `a` is promoted before `b`. The order of the topology breaks a tie. */
-export function compareCandidates(a: Candidate, b: Candidate): number {
+interface Candidate {
+  readonly member: MemberName;
+  readonly position: number;
+}
+
+/**
+ * Orders standbys with equal proof: negative if `a` is promoted before `b`. If they may lack acknowledged writes, the WAL
+ * position matters more than the host.
+ */
+export function compareCandidates(
+  facts: RankingFacts,
+  a: Candidate,
+  b: Candidate,
+  mayLackWrites: boolean,
+): number {
+  const { dataStore, reports, storeMs } = facts;
+  const by = (key: (member: MemberName) => number) => key(a.member) - key(b.member);
   return (
-    Number(a.isAvoided) - Number(b.isAvoided) ||
-    Number(hasLargeReplayBacklog(a.replayBytes)) - Number(hasLargeReplayBacklog(b.replayBytes)) ||
-    (a.mayLackWrites ? b.position - a.position : 0) ||
-    a.locationRank - b.locationRank ||
+    by((member) => Number(hasLargeReplayBacklog(reports.get(member)?.replay?.behindBytes))) ||
+    (mayLackWrites ? b.position - a.position : 0) ||
+    by((member) => hostRank(facts, member)) ||
     b.position - a.position ||
-    a.storeMs - b.storeMs
+    by((member) => storeMs.get(hostOfMember(dataStore, member) ?? "") ?? 0) ||
+    by((member) => dataStore.members.findIndex(({ name }) => name === member))
   );
 }
 
-/**
- * Whether other standbys are promoted before this one, because its region is drained or its storage is slow. Among asynchronous standbys
- * the furthest comes first regardless, since each byte is a write.
- */
-export function isAvoided(
-  { dataStore, drained }: { readonly dataStore: DataStore; readonly drained: ReadonlySet<RegionName> },
-  member: MemberName,
-  report: MemberReport | undefined,
-): boolean {
-  const isDrained = dataStore.members.some((one) => one.name === member && isInAnyScope(drained, one));
-  const isUnfit = isDrained || report?.storage?.condition === "slow";
-  return isUnfit && dataStore.replication === "synchronous";
+/** Ranks the successors of a running primary, best first. Their WAL positions still change, so they count as equal. */
+export function rankSuccessors<Standby extends { readonly name: MemberName }>(
+  facts: RankingFacts,
+  standbys: readonly Standby[],
+): Standby[] {
+  const candidate = ({ name }: Standby) => ({ member: name, position: 0 });
+  return standbys.toSorted((a, b) => compareCandidates(facts, candidate(a), candidate(b), false));
 }
 
-/**
- * Ranks a member's location (CLAIM-3, CLAIM-4). The rank is 0 in the region of the last primary, 1 in another region, and
- * 2 in a region that lacks capacity or is too far away.
- */
-export function locationRank(
-  dataStore: DataStore,
-  { primary }: { readonly primary: { readonly member: MemberName } | null },
-  unsuited: ReadonlySet<RegionName>,
-  member: MemberName,
-): number {
+/** Ranks a member's host by its condition, and then by its location. Lower is better (CLAIM-3, CLAIM-4). */
+export function hostRank(facts: RankingFacts, member: MemberName): number {
+  return 3 * conditionRank(facts, member) + locationRank(facts, member);
+}
+
+/** The rank is 0 for a healthy host, 1 if it is drained or its storage is slow, and 2 if it could not serve clients. */
+function conditionRank({ dataStore, drained, reports }: RankingFacts, member: MemberName): 0 | 1 | 2 {
+  const report = reports.get(member);
+  if (report?.full || report?.storage?.condition === "stalled" || hasUnresponsiveGate(report)) return 2;
+  const isDrained = dataStore.members.some((one) => one.name === member && isInAnyScope(drained, one));
+  return isDrained || report?.storage?.condition === "slow" ? 1 : 0;
+}
+
+/** The rank is 0 in the region of the last primary, 1 in another region, and 2 in an unsuited region. */
+function locationRank({ dataStore, lease, unsuited }: RankingFacts, member: MemberName): 0 | 1 | 2 {
   const region = regionOf(dataStore, member) ?? "";
-  if (region === regionOf(dataStore, primary?.member ?? "")) return 0;
+  if (region === regionOf(dataStore, lease.primary?.member ?? "")) return 0;
   return unsuited.has(region) ? 2 : 1;
 }

@@ -105,7 +105,7 @@ test("accepted data loss is minimized: standbys get time to seal, and the most a
   check({ ...unpublished }, /waiting for other members/);
   check({ ...unpublished, now: later }, "claim");
   check({ ...unpublished, member: "pg-east", now: later }, /pg-central is a better candidate/);
-  check({ ...unpublished, member: "pg-east", now: later + 2000 }, "claim");
+  check({ ...unpublished, member: "pg-east", now: later + 12_000 }, "claim");
   check(
     { ...unpublished, approval: null, now: later },
     /only pg-west may become primary again.*--allow-data-loss|cannot show that it has/,
@@ -159,9 +159,9 @@ test("a standby in a drained region ranks after other proven standbys", () => {
     ["pg-central", sealed(150, "c#1")],
     ["pg-east", sealed(150, "e#1")],
   ]);
-  check({ reports, drained }, /pg-east is a better candidate/);
+  check({ reports, drained }, /waiting for pg-east to take over/);
   check({ reports, drained, member: "pg-east" }, "claim");
-  check({ reports, drained, now: 3001 }, "claim");
+  check({ reports, drained, now: 4000 }, "claim");
 });
 
 test("candidates rank by WAL position, then by control store latency", () => {
@@ -418,4 +418,43 @@ test("CLAIM-4: an unsuited region waits for a suited one, and then takes over", 
     ["pg-east", sealed(150, "e#1")],
   ]);
   check({ unsuited, reports, member: "pg-east" }, "claim");
+});
+
+/** When the member claims if nothing else happens. */
+function claimsAt(more: Partial<ClaimFacts>, now = more.evidenceAt ?? 1000): number | null {
+  const decision = decideClaim(facts({ ...more, now }));
+  if (decision.kind === "claim") return now;
+  return decision.until === null ? null : claimsAt(more, decision.until);
+}
+
+const withCentral = (report: MemberReport) => new Map([...facts().reports, ["pg-central", report]]);
+
+test("CLAIM-5: the wait for a better candidate starts with the last vote, seal or approval", () => {
+  const late = { reports: withCentral(sealed(150, "c#1")), evidenceAt: 60_000 };
+  assert.equal(claimsAt(late), 60_000);
+  assert.equal(claimsAt({ ...late, member: "pg-east" }), 62_000);
+});
+
+test("CLAIM-5: a claim that may lose writes waits for a standby that may have more, while its agent responds", () => {
+  const asynchronous = {
+    dataStore: { ...facts().dataStore, replication: "asynchronous" },
+    lease: { ...lease, durable: { ...lease.durable, acknowledgements: 0 } },
+  } as const;
+  const behind = { ...asynchronous, member: "pg-east" };
+  const overdue = new Set(["central"]);
+  const unsealed = { ...sealed(100, "c#1"), seal: null };
+  assert.equal(claimsAt(asynchronous), 1000);
+  assert.equal(claimsAt({ ...asynchronous, drained: new Set(["central"]) }), 1000);
+  assert.equal(claimsAt(behind), 13_000);
+  assert.equal(claimsAt({ ...behind, overdue }), 3000);
+  assert.equal(claimsAt({ ...behind, reports: withCentral(unsealed) }), 13_000);
+  assert.equal(claimsAt({ ...behind, reports: withCentral(unsealed), overdue }), 1000);
+  assert.equal(claimsAt({ ...behind, reports: withCentral({ ...unsealed, state: "hung" }) }), 1000);
+  assert.equal(claimsAt({ member: "pg-east", reports: withCentral(unsealed), approval: accepted }), 15_000);
+});
+
+test("a standby that could not serve clients ranks after a drained one, but takes over if no other does", () => {
+  const full = { reports: withCentral({ ...sealed(150, "c#1"), full: true }), drained: new Set(["east"]) };
+  assert.equal(claimsAt({ ...full, member: "pg-east" }), 1000);
+  assert.equal(claimsAt(full), 4000);
 });

@@ -39,6 +39,8 @@ function decide(more: Partial<SwitchoverFacts> = {}, asked: Partial<RequestRecor
     position: 1000,
     lagMaxBytes: 500,
     drained: new Set(),
+    unsuited: new Set(),
+    storeMs: new Map(),
     inMaintenance: new Set(),
     silent: new Set(),
     ...more,
@@ -123,4 +125,12 @@ test("a target without its gate is refused", () => {
 
 test("a request from the previous epoch is refused because its target is already primary", () => {
   refuses(decide({}, { toRegion: "west", ifEpoch: 2 }), /is already pg-west in west/);
+});
+
+test("a request without a region ranks its targets as a failover does", () => {
+  for (const facts of [{ unsuited: new Set(["central"]) }, { storeMs: new Map([["central", 80]]) }]) {
+    const decision = decide(facts, { toRegion: null });
+    assert.equal(decision.kind === "hand-over" && decision.to, "pg-east");
+    assert.equal(decide(facts, { toRegion: "central" }).kind, "hand-over");
+  }
 });
