@@ -1,4 +1,7 @@
-/** Port to what an agent has done in a process of its own, because it takes long and much: nothing of it may disturb a lease. */
+/**
+ * Port to long, resource-intensive archive tasks. They run in a separate process, so that they cannot delay a
+ * lease renewal.
+ */
 
 import type { ArchiveRecord, RestoreRates, RestoreTestResult } from "../core/model/archive.ts";
 import type { Lsn } from "../core/model/database/lsn.ts";
@@ -15,56 +18,56 @@ interface Order {
   readonly keyFile?: string | undefined;
 }
 
-/** Sees to it that there is a base backup that was taken after `dueAfter`, and nothing that is older than it needs to be. */
+/** Ensures that a base backup newer than `dueAfter` exists, and deletes what retention no longer requires. */
 export interface BackUpOrder extends Order {
   readonly kind: "back-up";
   readonly keepMs: SpanMs;
   readonly dueAfter: WallMs;
   /** The archive has no earlier WAL. */
   readonly walFrom: Lsn;
-  /** What the record of the place says, for one that cannot be read. */
+  /** The backups in the destination's record. Used when the destination is write-only. */
   readonly before?: ArchiveRecord["backups"];
 }
 
-/** Restores the archive on trial. */
+/** Runs a restore test of the archive. */
 export interface RestoreTestOrder extends Order {
   readonly kind: "prove";
   readonly to: WallMs;
-  /** Transactions that were committed before that moment, and begun after it. */
+  /** IDs of one transaction that committed before `to`, and of one that began after it. */
   readonly xids: { readonly before: string; readonly after: string };
-  /** What ended before it is not read: a gap that is known may follow it. */
+  /** The test ignores anything that finished before this time, because a known WAL gap may follow it. */
   readonly since: WallMs;
-  /** Removed afterwards. */
+  /** A scratch directory, which the task removes afterwards. */
   readonly folder: string;
 }
 
-/** Restores data beside that of the member in `region`, which begins with it later. */
+/** Restores data beside the data directory of the member in `region`. The member switches to it later. */
 export interface RestoreOrder extends Order {
   readonly kind: "restore";
-  /** Id of the request of a person. */
+  /** The ID of the operator's restore request. */
   readonly request: string;
-  /** null: what the last restore has set aside. */
+  /** The recovery target, or null to return to the data that the last restore replaced. */
   readonly to: WallMs | null;
   /** For data of another major version: the consent of the operator, and what the hosts have installed. */
   readonly versionChange: { readonly isAccepted: boolean; readonly hosts: readonly HostCheck[] };
-  /** The epoch that began with the last restore. Absent: the lease does not say. */
+  /** The epoch that began with the last restore, if the lease records it. */
   readonly restoredAt?: Epoch | undefined;
-  /** Of the last trial restore. Absent: none was made. */
+  /** The rates that the last restore test measured, if one has run. */
   readonly rates?: RestoreRates | undefined;
 }
 
-/** Removes such data, because nobody waits for it any more. */
+/** Removes restored data that no request needs any more. */
 export interface DropOrder extends Order {
   readonly kind: "drop-restored";
 }
 
-/** What the record of the place says from then on. */
+/** The fields to update in the destination's record. */
 export interface ArchiveOutcome {
   readonly backups?: ArchiveRecord["backups"];
   readonly proof?: RestoreTestResult;
 }
 
-/** Rejects with what went wrong. `say`: gets how far it is, for people. */
+/** Runs one task, and rejects if it fails. `onProgress` receives progress messages for the operator. */
 export type RunArchiveTask = (
   order: BackUpOrder | RestoreTestOrder | RestoreOrder | DropOrder,
   signal: AbortSignal,

@@ -1,21 +1,21 @@
-/** Port to a region's copy of the audit trail, and to the acts that have no place in the chain yet. */
+/** Port to a region's copy of the audit log, and to pending entries that are not yet in the hash chain. */
 import type { AuditDraft } from "../core/model/access/audit.ts";
 
 export interface AuditCopy {
-  /** The newest line, and the number of its entry, also of a damaged one; null: there is none. */
+  /** The newest line and its entry number, even if the line is corrupt. Null if the log is empty. */
   readonly last: { readonly n: number; readonly line: string } | null;
   /** Resolves when the lines are on disk. Rejects if they are not. */
   append(lines: readonly string[]): Promise<void>;
-  /** Lines of entries after number `after`, the oldest first, `max` at most. Damaged lines are among them. */
+  /** Returns up to `max` lines after entry number `after`, oldest first, including corrupt lines. */
   read(after: number, max: number): Promise<readonly string[]>;
-  /** Acts that a process before this one did not bring into the chain. */
+  /** Returns the entries that a previous process saved but did not append to the chain. */
   waiting(): readonly AuditDraft[];
-  /** Replaces the acts that wait. Resolves when they are on disk. */
+  /** Replaces the pending entries. Resolves when they are on disk. */
   keepWaiting(drafts: readonly AuditDraft[]): Promise<void>;
 }
 
 export type AuditNote = Omit<AuditDraft, "id" | "at" | "region"> & {
   readonly id?: string;
-  /** Id of an act that makes this one a matter of course. */
+  /** The ID of another entry. If that entry exists, this one is redundant and is skipped. */
   readonly unless?: string;
 };

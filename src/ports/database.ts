@@ -18,17 +18,17 @@ export interface Upstream {
   readonly member: MemberName;
   readonly address: Address;
   readonly epoch: Epoch;
-  /** What it has of the settings of which a standby needs as much. Absent: not known. */
+  /** The upstream's values, if known, of settings that must be at least as high on a standby. */
   readonly coupled?: Readonly<Record<string, number>>;
 }
 
-/** Writes of a returned member that its new primary does not have. */
+/** Writes of a former primary that the new primary does not have. */
 export interface Divergence {
   /** Position up to which both have the same history. */
   readonly forkedAt: Lsn;
   /** End of the member's own WAL. */
   readonly endedAt: Lsn;
-  /** Folder with the saved WAL. */
+  /** The directory that holds the saved WAL. */
   readonly keptIn: string;
   readonly transactions: readonly LostTransaction[];
 }
@@ -38,12 +38,12 @@ export interface LostTransaction {
   readonly lsn: string;
   /** ISO 8601, as PostgreSQL wrote it into the commit record. */
   readonly committedAt: string;
-  /** It is Holdfast's, or of ANALYZE: it has no data of users. */
+  /** Set for transactions of Holdfast or ANALYZE, which contain no user data. */
   readonly isOwn?: true;
 }
 
 export interface ScalarQuery {
-  /** null: the one that the topology names first. */
+  /** Null selects the first database in the topology. */
   readonly database: string | null;
   readonly query: string;
 }
@@ -53,32 +53,37 @@ export type Outcome<T> =
   | {
       readonly kind: "failed";
       readonly because: string;
-      /** Only of `follow`: the copy can never follow that upstream as it is. */
+      /** Set by `follow` when the standby cannot follow this upstream without a rewind or reseed. */
       readonly mustRejoin?: true;
     }
-  /** The operation may have succeeded: inspect the member before you repeat or undo it. */
+  /** The operation may have succeeded: inspect the member before you retry or undo it. */
   | { readonly kind: "unknown"; readonly because: string };
 
 export interface Database {
-  /** Of data that every region writes. Absent: it is none. */
+  /** Set only for active-active data stores. */
   readonly kept?: LostVersionStore | undefined;
-  /** Only of a copy of the WAL. */
+  /** Reads recent WAL. Set only for a WAL copy. */
   readonly readTail?: ReadWalTail;
-  /** The same for a member, within its last timeline. Rejects unless it is a sealed standby. */
+  /** Reads recent WAL from a member's last timeline. Rejects unless the member is a sealed standby. */
   readonly readSealed?: ReadWalTail;
-  /** For archives. Absent: it has none to give. */
+  /** Set if the member can supply WAL for archiving. */
   readonly wal?: MemberWal;
-  /** Absent: it has no database. */
+  /** Not set for a WAL copy, which has no database. */
   readonly majorUpgrade?: MajorUpgrade;
-  /** What its data needs of a host. Rejects unless the member runs. Absent: it has no database. */
+  /** Reads what the data requires of a host. Rejects unless the member is running. Not set for a WAL copy. */
   requirements?(): Promise<ReadRequirements>;
-  /** Inspects the member; never rejects. Without an answer in `timeoutMs` its state is `hung` (processes exist) or `stopped`. */
+  /**
+   * Inspects the member; never rejects. Without a response in `timeoutMs` its state is `hung` (processes
+   * exist) or `stopped`.
+   */
   inspect(timeoutMs: SpanMs): Promise<MemberInspection>;
-  /** Calls `tell` when the connection to the member breaks: it may have crashed, so inspect it at once. */
+  /**
+   * Calls `listener` when the connection to the member breaks: it may have crashed, so inspect it at once.
+   */
   onLost(tell: () => void): void;
   /**
-   * Creates and starts the first primary of an empty data store. Only the agent can connect to it at first. `restores`: begins with the
-   * restored data beside that of the member, which is kept.
+   * Creates and starts the first primary of an empty data store. Only the agent can connect to it at first.
+   * With `restores`, the member switches to the restored data directory and keeps its previous one.
    */
   initialize(
     request: { readonly epoch: Epoch; readonly restores?: true },
@@ -104,7 +109,7 @@ export interface Database {
       readonly divergence: Divergence | null;
     }>
   >;
-  /** Stops the member, keeps its data, and puts the copy `to` from beside it in its place. Idempotent. */
+  /** Stops the member and switches to the data directory `to`. Keeps the previous one. Idempotent. */
   switchData(request: { readonly to: Incarnation }, signal: AbortSignal): Promise<Outcome<object>>;
   /** Starts existing data as a standby without an upstream. */
   startSealed(
@@ -117,18 +122,20 @@ export interface Database {
     signal: AbortSignal,
   ): Promise<Outcome<{ readonly position: Lsn }>>;
   /**
-   * Adds the end of the WAL that a sealed member lacks, as `read` gives it. Resolves with the end of what it has replayed by then, which may
-   * be before `position`: call again.
+   * Fetches the WAL that a sealed member lacks through `read`. Resolves with the replay position. Call it
+   * again if that is still before `position`.
    */
   takeWal(
     request: { readonly basis: number; readonly position: Lsn; readonly read: ReadWalTail },
     signal: AbortSignal,
   ): Promise<Outcome<{ readonly position: Lsn }>>;
   /**
-   * Makes a running standby receive from `upstream`. Fails with `mustRejoin` if their histories differ, or the upstream has no WAL any more from where this copy ends.
-   * `promotedAt`: if not null, the caller knows that this copy is a prefix of the upstream up to that position, so histories are
-   * not compared; PostgreSQL itself refuses to stream from a different history. `fork`: describes the upstream's promotion, so
-   * that the standby asks for the new timeline at once and not for the old one first.
+   * Makes a running standby stream from `upstream`. Fails with `mustRejoin` if their histories differ, or if
+   * the upstream has removed WAL that the standby needs.
+   *
+   * Pass `promotedAt` if the standby is known to be a prefix of the upstream up to that position. Histories
+   * are then not compared; PostgreSQL itself refuses to stream from a different history. `fork` describes the
+   * upstream's promotion, so that the standby requests the new timeline without trying the old one first.
    */
   follow(
     request: { readonly upstream: Upstream; readonly promotedAt: Lsn | null; readonly fork?: TimelineFork },
@@ -161,7 +168,10 @@ export interface Database {
       readonly fork?: TimelineFork;
     }>
   >;
-  /** Sets the standbys that commits wait for; 0 and an empty list: none. Resolves when every WAL sender uses the setting. */
+  /**
+   * Sets the standbys that commits wait for (0 and an empty list for none). Resolves when every WAL sender
+   * uses the setting.
+   */
   setQuorum(
     request: {
       readonly epoch: Epoch;
@@ -175,23 +185,29 @@ export interface Database {
   thaw(signal: AbortSignal): Promise<Outcome<object>>;
   /** Sets the agent's passwords in the database of a primary. */
   renewPasswords(signal: AbortSignal): Promise<Outcome<object>>;
-  /** Who logs in, and whether the database has the passwords of the agent. Waits for no operation; rejects where it does not answer. */
+  /**
+   * Reports which roles are logged in, and whether the database has the agent's passwords. Does not wait for
+   * other operations. Rejects if the member does not respond.
+   */
   logins(timeoutMs: SpanMs): Promise<Omit<MemberLogins, "member" | "dataStore">>;
   /**
-   * What this copy keeps of the passwords of roles that log in and are no administrators: their SCRAM keys (RFC 5802).
-   * Rejects when it does not say.
+   * Reads the SCRAM keys (RFC 5802) of login roles other than administrators. Rejects if the member does not
+   * respond.
    */
   roleKeys(timeoutMs: SpanMs): Promise<RoleKeys>;
-  /** The value that one statement gives, as text; empty: null, or no row. It can change nothing. Rejects when it fails. */
+  /**
+   * Runs one read-only statement and returns its value as text, or "" for NULL or no row. Rejects on failure.
+   */
   answer(question: ScalarQuery, timeoutMs: SpanMs): Promise<string>;
-  /** Absent: the member has no buffers to write. */
+  /** Not set if the member has no buffers to write. */
   readonly checkpoints?: Checkpoints;
   /** Runs a checkpoint, so that the following orderly stop is quick. */
   prepareStop(signal: AbortSignal): Promise<Outcome<object>>;
   /**
-   * Started again as what it is, with the settings that it has by now. A primary has no client any more, and resolves when its
-   * standbys have all that it has; `failed`: it was not stopped, and goes on as before. `atLeast`: the least that a standby starts with
-   * of the settings of which it needs as much as its primary has.
+   * Restarts the member in its current role, with its current settings. A primary must have no clients left,
+   * and the call resolves when its standbys have all of its WAL. After `failed`, the member was not stopped
+   * and keeps running. `atLeast` gives minimum values for settings that must be at least as high on a standby
+   * as on its primary.
    */
   restart(
     request: { readonly as: "standby" | "primary"; readonly atLeast?: Readonly<Record<string, number>> },

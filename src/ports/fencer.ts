@@ -10,7 +10,7 @@ export interface FencerState {
   readonly armed: boolean;
   readonly epoch: Epoch;
   readonly deadline: InstantMs;
-  /** Highest epoch in which it fired; it refuses keepalives for this and lower epochs. 0: none. */
+  /** The highest epoch in which the fencer fired, or 0. It refuses keepalives for this and lower epochs. */
   readonly firedEpoch: Epoch;
   /** How often it killed the member, and the time and reason of the last one. */
   readonly fired: number;
@@ -22,7 +22,10 @@ export interface Fencer {
   keepAlive(request: { readonly epoch: Epoch; readonly deadline: InstantMs }): Promise<boolean>;
   /** Disarms the fencer, for a member without a lease. Refused for a lower epoch than the armed one. */
   disarm(request: { readonly epoch: Epoch }): Promise<boolean>;
-  /** Why the fencer would not kill the existing process of this singleton at the deadline of this epoch; empty: it would (SINGLETON-1). */
+  /**
+   * Returns "" if the fencer will kill this singleton's process at the epoch's deadline, and otherwise the
+   * reason why it will not (SINGLETON-1).
+   */
   whyUnguarded(request: { readonly epoch: Epoch; readonly name: string }): Promise<string>;
   state(timeoutMs: SpanMs): Promise<FencerState>;
   close(): Promise<void>;

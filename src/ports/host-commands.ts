@@ -1,10 +1,13 @@
-/** Port to commands that a host allows by name. Their text is in a file of that host alone. */
+/** Port to the commands that a host allows by name. Only a file on that host has their command lines. */
 
 export type CommandOutcome = { readonly kind: "done" | "failed"; readonly because: string };
 
 export interface HostCommands {
-  /** Why this host would not run it; empty: it would. */
+  /** Returns the reason why this host refuses the command, or "" if it is allowed. */
   whyNot(name: string): string;
-  /** Resolves when it has ended. If the signal aborts, its processes are ended. `told`: of its environment, `key` as HOLDFAST_KEY. */
+  /**
+   * Resolves when the command exits. Aborting the signal kills its processes. `variables` are added to its
+   * environment: `key` becomes HOLDFAST_KEY.
+   */
   run(name: string, told: Readonly<Record<string, string>>, signal: AbortSignal): Promise<CommandOutcome>;
 }

@@ -1,12 +1,12 @@
-/** Port to the versions of rows that lost against another region's, in the database of this region. */
+/** Port to the row versions in this region's database that lost an active-active conflict. */
 import type { LostVersion } from "../core/model/database/active-active.ts";
 
 export interface LostVersionStore {
-  /** The newest first, some hundred at most. */
+  /** Returns at most a few hundred versions, newest first. */
   lost(): Promise<readonly LostVersion[]>;
   /**
-   * Writes the version `id` over the row as it is now, or leaves the row as it is; both settle it. `by`: who decides. Resolves with why not;
-   * empty: it is done.
+   * Resolves a conflict on behalf of the user `by`: either overwrites the current row with version `id`, or
+   * keeps the current row. Returns "" on success, and otherwise the reason for the failure.
    */
   settle(id: string, act: "bring-back" | "leave", by: string): Promise<string>;
 }

@@ -25,7 +25,7 @@ export interface MajorUpgrade {
   replay(position: Lsn, context: StepContext): Promise<void>;
   /** Runs pg_upgrade on the scratch copy. */
   convert(context: StepContext): Promise<StepResult>;
-  /** A piece of the files that `convert` has created; null: there is none. */
+  /** Reads one chunk of the files that `convert` created. Returns null if there is no such chunk. */
   readPiece(index: number): Promise<Buffer | null>;
   /** Upgrades the scratch copy with the result of another member's `convert`. */
   link(read: ReadPiece, context: StepContext): Promise<StepResult>;

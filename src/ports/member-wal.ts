@@ -1,4 +1,4 @@
-/** Port to the WAL of one member on this host, for archives. */
+/** Port for archiving the WAL of one member on this host. */
 
 import type { ArchivedUpTo, WalShipResult } from "../core/model/archive.ts";
 import type { Lsn } from "../core/model/database/lsn.ts";
@@ -7,12 +7,12 @@ import type { Objects } from "./objects.ts";
 
 export interface ShipRequest {
   readonly place: Objects;
-  /** Up to where the place has everything; null: it has nothing. */
+  /** The position up to which the destination is complete, or null if it is empty. */
   readonly upTo: ArchivedUpTo | null;
-  /** The end of what the member has flushed, in the timeline of the primary. */
+  /** The member's flush position, on the primary's timeline. */
   readonly end: Lsn;
   readonly timeline: number;
-  /** The primary whose timeline that is. */
+  /** The primary that writes this timeline. */
   readonly writer: {
     readonly member: MemberName;
     readonly incarnation: Incarnation;
@@ -22,17 +22,20 @@ export interface ShipRequest {
 
 export interface MemberWal {
   /**
-   * Copies to the place what it lacks, for some seconds at most. Rejects if the place does not take it, or WAL cannot be read; what was
-   * copied stays, and the next call goes on.
+   * Uploads missing WAL to the destination, for a few seconds at most. Rejects if an upload fails or WAL
+   * cannot be read. Completed uploads remain, and the next call continues after them.
    */
   ship(request: ShipRequest, signal: AbortSignal): Promise<WalShipResult>;
-  /** What the place lacks of the base backup `name`, or of the WAL from there to `upTo`; empty: nothing, or it cannot be read. */
+  /**
+   * Describes what is missing from base backup `name`, or from the WAL between it and `upTo`. Returns "" if
+   * nothing is missing or the destination cannot be read.
+   */
   findLoss(place: Objects, name: string, upTo: ArchivedUpTo, signal: AbortSignal): Promise<string>;
   /** Commits an empty transaction on the primary, and resolves with its id. */
   mark(primary: MemberName, signal: AbortSignal): Promise<string>;
   /**
-   * Makes PostgreSQL keep its WAL from `position` on, as far as its disk and its settings permit; null: it needs to keep none. Resolves
-   * with what it keeps, in bytes; null: nothing, and it had to let go of some.
+   * Makes PostgreSQL retain WAL from `position` on, as far as its disk and settings permit. A null position
+   * releases all WAL. Resolves with the bytes retained, or with null if needed WAL had to be released.
    */
   keepFrom(position: Lsn | null): Promise<number | null>;
 }

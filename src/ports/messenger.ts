@@ -1,17 +1,20 @@
-/** Port to the channels that tell people of faults: mail, chat, a pager. */
+/** Port to notification channels, such as mail, chat and pagers. */
 
 import type { Alert, AlertRecord, NotificationMessage } from "../core/model/notification.ts";
 import type { WallMs } from "../core/model/time.ts";
 
 export type SendOutcome =
   | { readonly kind: "sent" }
-  /** It may have arrived all the same: send the same notice again. `isPartly`: some of its people have it, and get it only once. */
+  /**
+   * The notification may still have arrived, so retry with the same one. `isPartly` means that some
+   * recipients have it; a retry does not send it to them again.
+   */
   | { readonly kind: "failed"; readonly because: string; readonly isPartly?: boolean };
 
 export interface Messenger {
-  /** Never rejects. Receivers that know the notice's id already show it once. */
+  /** Never rejects. Receivers deduplicate notifications by ID. */
   send(notice: NotificationMessage, signal: AbortSignal): Promise<SendOutcome>;
-  /** Judges what its service posts to an agent. Absent: it posts nothing. */
+  /** Verifies and parses a webhook from the channel's service. Not set if the service sends none. */
   hear?(posted: Posted): SinkFeedback;
 }
 
@@ -19,18 +22,20 @@ export interface Posted {
   readonly body: string;
   readonly headers: Headers;
   readonly topology: string;
-  /** The open one; null: there is none. */
+  /** The open alert, if any. */
   readonly alarm: AlertRecord | null;
 }
 
 export type SinkFeedback =
-  /** `by`: the name that the service knows; empty: none. */
+  /** `by` is the user's name at the service, or "" if unknown. */
   | { readonly kind: "acknowledged"; readonly by: string }
   | { readonly kind: "nothing-to-do" }
   | { readonly kind: "refused"; readonly because: string };
 
 export interface AlertSink {
-  /** All that stands, and what has just ended. Repeated while anything stands. Never rejects. */
+  /**
+   * Posts all firing and recently resolved alerts. Called repeatedly while any alert fires. Never rejects.
+   */
   post(alerts: readonly Alert[], about: AlertContext, signal: AbortSignal): Promise<SendOutcome>;
 }
 
@@ -41,7 +46,9 @@ export interface AlertContext {
   readonly at: WallMs;
 }
 
-/** What a notifier of the topology became: messages for people, or alerts for a system that tells them. */
+/**
+ * An opened notifier. It either notifies users directly, or posts alerts to a system such as Alertmanager.
+ */
 export type OpenChannel =
   | { readonly kind: "messenger"; readonly messenger: Messenger }
   | { readonly kind: "alerts"; readonly sink: AlertSink };

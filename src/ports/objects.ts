@@ -1,32 +1,35 @@
-/** Port to a place that keeps objects for good: each name is written once, and never gets another content. */
+/** Port to a durable, write-once object store: the content under a name never changes. */
 import type { ArchiveKeys } from "../core/model/archive.ts";
 import type { WallMs } from "../core/model/time.ts";
 
 export interface ObjectInfo {
-  /** From the root of the place on, with `/` between its parts. */
+  /** The path from the destination's root, separated by `/`. */
   readonly name: string;
   readonly bytes: number;
   readonly storedAt: WallMs;
 }
 
 export interface Objects {
-  /** For people: `folder /srv/archive` or `bucket acme at https://…`. */
+  /** The display name, such as `folder /srv/archive` or `bucket acme at https://…`. */
   readonly title: string;
   /**
-   * Resolves when the object is safe there. `there`: it has this content already, or may not be compared. `differs`: it has another one,
-   * and keeps it.
+   * Resolves when the object is durable. Returns `there` if it already exists with the same content, or
+   * cannot be read for comparison. Returns `differs` if it exists with other content, which is kept.
    */
   put(name: string, content: Buffer, signal: AbortSignal): Promise<"stored" | "there" | "differs">;
-  /** null: there is certainly no such object. Rejects if the place does not say, or the object is damaged. */
+  /** Returns null only if the object does not exist. Rejects if that is unknown, or the object is corrupt. */
   get(name: string, signal: AbortSignal): Promise<Buffer | null>;
-  /** All whose names begin with `prefix`, in the order of their names. `after`: only those that come after this name. */
+  /** Lists the objects whose names start with `prefix`, sorted by name, optionally starting after `after`. */
   list(prefix: string, signal: AbortSignal, after?: string): Promise<readonly ObjectInfo[]>;
-  /** Whether the place puts another content under a name that is taken, because it ignores or refuses conditional writes. Absent: it does not. */
+  /**
+   * Whether the destination overwrites existing objects, because it ignores or refuses conditional writes.
+   * Defaults to false.
+   */
   replaces?(signal: AbortSignal): Promise<boolean>;
-  /** Whether it takes objects, and refuses to list them. Absent: it does not. */
+  /** Whether the destination accepts uploads but refuses listing. Defaults to false. */
   isWriteOnly?(signal: AbortSignal): Promise<boolean>;
-  /** The keys that this host has now; null or absent: nothing is encrypted. */
+  /** This host's current encryption keys. Null or not set if the destination is not encrypted. */
   keys?(): Promise<ArchiveKeys | null>;
-  /** False: the place refuses, as it does a key that may only write. Rejects if the place does not respond. */
+  /** Returns false if deletion is denied, as with write-only credentials. Rejects if there is no response. */
   remove(name: string, signal: AbortSignal): Promise<boolean>;
 }

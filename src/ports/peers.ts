@@ -5,7 +5,10 @@ import type { Epoch, MemberName, RegionName, Revision, StoreName } from "../core
 import type { DirectReport } from "../core/model/record.ts";
 import type { WalChunk } from "./wal-tail.ts";
 
-/** "I cannot reach the store. Do you see it? If not, promise not to let anyone claim `dataStore` for a lease from now." */
+/**
+ * Sent by a lease holder that cannot reach the control store. It asks a peer that cannot reach the store
+ * either to promise that it will allow no claim of `dataStore` for one lease duration.
+ */
 export interface PeerRequest {
   readonly from: RegionName;
   readonly dataStore: StoreName;
@@ -18,7 +21,7 @@ export type PeerResponse =
   | { readonly kind: "promised" }
   | { readonly kind: "refused"; readonly because: string };
 
-/** Tells that a member is sealed, or has stopped being primary. */
+/** Announces that a member is sealed, or has stopped being primary. */
 export interface SealNotice extends DirectReport {
   readonly member: MemberName;
 }
@@ -34,7 +37,7 @@ export interface Peers {
   /** Keeps a connection to each agent open, so that a message takes only half a round trip. Never rejects. */
   keepNear(signal: AbortSignal): Promise<void>;
   ask(region: RegionName, question: PeerRequest, signal: AbortSignal): Promise<PeerResponse>;
-  /** WAL from the copy beside the agent of `region`. */
+  /** Reads WAL from the copy on the host of `region`. */
   readWal(region: RegionName, question: WalRequest, signal: AbortSignal): Promise<WalChunk>;
   /** See `MajorUpgrade.readPiece`. */
   readUpgradePiece(

@@ -6,28 +6,33 @@ import type { RegionalGroup } from "../core/model/traffic/instances.ts";
 
 export interface Sample {
   readonly ok: boolean;
-  /** Time until the end of the answer or the timeout. */
+  /** Time until the response was complete or timed out. */
   readonly tookMs: SpanMs;
-  /** Reason of a failure, for people; else empty. */
+  /** The error message, or "" on success. */
   readonly problem: string;
 }
 
 export interface DependencySample extends Sample {
-  /** null: it speaks without TLS, or did not come so far. */
+  /** Null if the dependency does not use TLS, or the probe failed before the handshake. */
   readonly certificateEndsAt: WallMs | null;
 }
 
 export interface Prober {
-  /** Sends GET `url`; the sample is ok if the status is 200 to 399 in time. With `group`: if any instance is healthy, at `path` or its own. */
+  /**
+   * Sends GET `url`, and succeeds on a timely status from 200 to 399. With `group`, succeeds if any instance
+   * is healthy at `path`, which defaults to the instance's own health path.
+   */
   http(url: string, timeoutMs: SpanMs, group?: RegionalGroup, path?: string): Promise<Sample>;
-  /** Runs all steps in order through the edge at `base`. With `group`: at a healthy one of its instances. */
+  /**
+   * Runs a synthetic check's steps in order, through the edge at `base` or on a healthy instance of `group`.
+   */
   journey(
     base: string,
     steps: readonly SyntheticCheckStep[],
     timeoutMs: SpanMs,
     group?: RegionalGroup,
   ): Promise<Sample>;
-  /** Looks at something of others; the sample is ok if it answers at all, and not with a fault of its own. */
+  /** Probes an external dependency. Any response other than a server error counts as success. */
   dependency(url: string, timeoutMs: SpanMs): Promise<DependencySample>;
   close(): Promise<void>;
 }

@@ -26,27 +26,34 @@ export interface Router {
   /** Features of a routing table that the data plane supports. */
   readonly abilities: Capabilities;
   apply(table: SignedTable, signal: AbortSignal): Promise<ApplyOutcome>;
-  /** The table that the data plane uses; null: none yet. */
+  /** Returns the table in use, or null if the data plane has none yet. */
   current(signal: AbortSignal): Promise<SignedTable | null>;
-  /** Asks the data plane which table it uses, and whether its state has drifted from it. Changes nothing. Rejects without an answer. */
+  /**
+   * Asks the data plane which table it uses, and whether its state has drifted from it. Changes nothing.
+   * Rejects if there is no response.
+   */
   look(signal: AbortSignal): Promise<DataPlaneInspection>;
-  /** Absent: it counts nothing that we know of. Rejects without an answer. */
+  /** Reads the traffic counters, if the data plane has any. Rejects if there is no response. */
   counts?(signal: AbortSignal): Promise<TrafficCounts>;
-  /** What the services did in the last seconds; null, or absent: it does not measure that. Rejects without an answer. */
+  /**
+   * Reads each service's traffic of the last few seconds. Null or not set if the data plane does not measure
+   * it. Rejects if there is no response.
+   */
   traffic?(signal: AbortSignal): Promise<readonly ServiceTraffic[] | null>;
-  /** For our own edges: sets the trusted authorities. Resolves with the reason if that failed, else with "". */
+  /** Sets the CAs that a Holdfast edge trusts. Resolves with an error message, or "" on success. */
   trust?(notice: SignedTrust, signal: AbortSignal): Promise<string>;
-  /** For our own edges: sets the fault of a drill. Rejects unless the edge has accepted it. */
+  /** Injects a drill's fault into a Holdfast edge. Rejects unless the edge has accepted it. */
   inject?(fault: EdgeFault, signal: AbortSignal): Promise<void>;
-  /** Absent: it serves no SQL clients. */
+  /** Sends the keys and settings for moving SQL sessions. Set only if the data plane serves SQL clients. */
   knowRoles?(store: StoreName, terms: SessionMoveSettings, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
 }
 
 /**
- * Order for the gate in front of a member (LEASE-7). `open` passes traffic; `hold` keeps connections, but passes no answers to
- * clients; `login` is like `hold`, but clients can log in; `closed` ends all connections and accepts none. By its own clock the
- * gate holds after `holdAt` and cuts connections after `cutAt`, even if no further order arrives.
+ * Order for the gate in front of a member (LEASE-7). `open` passes traffic; `hold` keeps connections, but
+ * passes no responses to clients; `login` is like `hold`, but clients can log in; `closed` closes all
+ * connections and accepts none. By its own clock the gate holds after `holdAt` and cuts connections after
+ * `cutAt`, even if no further order arrives.
  */
 export interface GateOrder {
   readonly member: MemberName;
@@ -54,7 +61,7 @@ export interface GateOrder {
   readonly mode: GateMode;
   readonly holdAt: InstantMs;
   readonly cutAt: InstantMs;
-  /** Regions whose agents are silent: the gate ends sessions from there if their edges are silent too. */
+  /** Regions with unresponsive agents. The gate closes their sessions if their edges are unresponsive too. */
   readonly lostRegions?: readonly RegionName[];
 }
 
@@ -62,25 +69,34 @@ export interface GateOrder {
 export interface ReadersOrder {
   readonly member: MemberName;
   readonly epoch: Epoch;
-  /** They may read until then, by the gate's own clock. In the past: their sessions end at once, which is never refused. */
+  /**
+   * Clients may read until this instant on the gate's clock. An instant in the past closes their sessions
+   * immediately, and such an order is never refused.
+   */
   readonly until: InstantMs;
-  /** Each session goes elsewhere as soon as it has nothing under way. With `until` in the past, they have a moment for it. */
+  /**
+   * Moves each session to another member once it is idle. If `until` has passed, sessions get a short grace
+   * period to move.
+   */
   readonly leave: boolean;
 }
 
 export interface Gate {
   /** Resolves with false if the gate has seen a higher epoch and refuses the order. */
   order(order: GateOrder): Promise<boolean>;
-  /** Resolves with true if it was obeyed, or if the gate can have no readers. Rejects if that is not known. Absent: it never has any. */
+  /**
+   * Resolves with true if the gate applied the order or cannot have readers. Rejects if the outcome is
+   * unknown. Not set for a gate that never serves readers.
+   */
   orderReaders?(order: ReadersOrder): Promise<boolean>;
   /**
-   * Before a planned change: lets the edges of its sessions log in at the next primary, one after another. Resolves when they had the time
-   * for that. Absent, or rejected: they log in afterwards.
+   * Before a switchover, lets edges log their sessions in to the next primary, one at a time. Resolves when
+   * they have had time to do so. If this is not set or rejects, they log in after the switchover.
    */
   prepareMoves?(member: MemberName, next: NextPrimary, signal: AbortSignal): Promise<void>;
   /** Waits until no session has an open transaction or the signal aborts. Resolves with the number of open transactions. */
   drain(member: MemberName, signal: AbortSignal): Promise<number>;
-  /** Lists the clients of the member. Rejects if the gate does not answer. */
+  /** Lists the clients of the member. Rejects if the gate does not respond. */
   sessions(member: MemberName, signal: AbortSignal): Promise<readonly SessionInfo[]>;
   close(): Promise<void>;
 }

@@ -1,4 +1,4 @@
-/** The secrets folder of an agent's host, as far as the agent has to do with it: what lies in it never comes through here. */
+/** Port to the secrets directory on an agent's host. It does not return secret values. */
 import type {
   AppLogin,
   RevokedCertificate,
@@ -14,17 +14,17 @@ import type { WallMs } from "../core/model/time.ts";
 
 export interface Secrets {
   readonly folder: string;
-  /** Of the last change by a command that the folder has. */
+  /** The sequence number of the last change that was applied to the directory. */
   readonly number: number;
   readonly login: AppLogin;
-  /** Role of the topology -> the login in use, where it is not the role itself. */
+  /** Maps a role of the topology to its current login role, where the two differ. */
   readonly logins: Readonly<Record<string, string>>;
   readonly alsoBefore: readonly SecretName[];
-  /** Accepted everywhere, and not used yet. */
+  /** Secrets whose next value is accepted everywhere but not yet in use. */
   readonly staged: readonly SecretName[];
-  /** Of the key that signs tables. */
+  /** The ID of the key that signs routing tables. */
   readonly keyId: string;
-  /** Certificates that were revoked on this host alone, while the control store was away. */
+  /** Certificates that were revoked only on this host, while the control store was unavailable. */
   readonly revokedHere: readonly RevokedCertificate[];
   /** Whether topologies, users, sessions and rotations need the admin key's signature. */
   readonly isRestricted: boolean;
@@ -32,16 +32,19 @@ export interface Secrets {
   readonly hasSurplusKeys: boolean;
   /** False if the record lacks a signature that it needs. */
   isAuthentic(record: SecretsRecord): boolean;
-  /** What edges are to accept. */
+  /** Returns the signed trust settings for edges. */
   trust(): SignedTrust;
   sights(): readonly SecretMetadata[];
-  /** Reads again what people have changed by hand. Rejects while it cannot be used: then what was read last stays in use. */
+  /**
+   * Reloads the directory after manual edits. Rejects if it is invalid, and keeps using the previous
+   * contents.
+   */
   look(): Promise<void>;
-  /** Puts a change into the folder, and into use. Rejects with HOLDFAST_SECRET_INVALID, HOLDFAST_FILE_UNWRITABLE. */
+  /** Saves a change and starts using it. Rejects with HOLDFAST_SECRET_INVALID or HOLDFAST_FILE_UNWRITABLE. */
   take(record: SecretsRecord): Promise<void>;
   /**
-   * The record of what `next` makes of the contents; nothing is changed by it here. Rejects with HOLDFAST_FILE_UNWRITABLE where it could not
-   * be taken.
+   * Builds the record for the change that `next` computes, without applying it. Rejects with
+   * HOLDFAST_FILE_UNWRITABLE if this host could not apply it.
    */
   change(
     next: NextSecrets,

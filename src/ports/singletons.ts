@@ -2,13 +2,14 @@
 import type { SpanMs } from "../core/model/time.ts";
 
 export interface Singletons {
-  /** Why this host does not allow the command as a singleton; empty: it does. */
+  /** Returns the reason why this host refuses the command as a singleton, or "" if it is allowed. */
   whyNotAllowed(name: string): string;
   /** `exited`: the command has exited, and `stop` must remove what it left behind. */
   list(): ReadonlyMap<string, "running" | "exited">;
   /**
-   * Creates the process, asks `whyNot`, and runs the command only if that resolves with an empty text. Resolves with the reason why the
-   * command was not started; empty: it was. `variables`: of its environment, `key` as HOLDFAST_KEY.
+   * Creates the process, calls `checkStart`, and runs the command only if that resolves with "". Resolves
+   * with "" if the command started, and otherwise with the reason. `variables` are added to its environment:
+   * `key` becomes HOLDFAST_KEY.
    */
   start(
     name: string,

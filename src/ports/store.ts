@@ -11,13 +11,13 @@ export interface StoredRecord {
 
 export type CasOutcome =
   | { readonly kind: "succeeded"; readonly revision: Revision }
-  /** The value was certainly not written; `current` is the record in the store (null: none). */
+  /** The value was certainly not written; `current` is the record in the store, if any. */
   | { readonly kind: "conflict"; readonly current: StoredRecord | null }
-  /** No clear answer in time: the value may be written now, later or never. */
+  /** No definite response in time: the value may be written now, later or never. */
   | {
       readonly kind: "unknown";
       readonly because: string;
-      /** The same call will come to the same until somebody does something. */
+      /** Retries will fail in the same way until an operator intervenes. */
       readonly lasting?: boolean;
     };
 
@@ -28,15 +28,18 @@ export type StoreChange =
 export type WatchEvent =
   /** Changes in the order of revisions, each exactly once. */
   | { readonly kind: "changes"; readonly changes: readonly StoreChange[]; readonly revision: Revision }
-  /** There is nothing new up to `revision`. Sent at least once per second while the store answers. */
+  /** There is nothing new up to `revision`. Sent at least once per second while the store responds. */
   | { readonly kind: "progress"; readonly revision: Revision }
   /** All records, because the store no longer has the changes before `revision`. Records that are missing here do not exist. */
   | { readonly kind: "snapshot"; readonly records: readonly StoredRecord[]; readonly revision: Revision }
-  /** The store does not answer; the watch continues on its own when it does. */
+  /** The store is not responding. The watch resumes automatically. */
   | { readonly kind: "lost"; readonly because: string };
 
 export interface Store {
-  /** Reads a record; null: it does not exist. Linearizable. Rejects with `StoreError` if the signal aborts before an answer. */
+  /**
+   * Reads a record, or null if it does not exist. Linearizable. Rejects with `StoreError` if the signal
+   * aborts first.
+   */
   get(key: string, signal: AbortSignal): Promise<StoredRecord | null>;
   /** Reads all records whose key starts with `prefix` (empty: all), ordered by the keys' UTF-8 bytes, and the revision of that state. */
   list(
@@ -60,7 +63,10 @@ export interface Store {
   ): Promise<CasOutcome>;
   /** Reports all changes after revision `from` (0: starts with a snapshot). Ends when the signal aborts; never rejects. */
   watch(prefix: string, from: Revision, signal: AbortSignal): AsyncIterable<WatchEvent>;
-  /** Addresses of its members that have not answered for half a minute. For people, never for decisions. Absent: it has no members. */
+  /**
+   * Addresses of cluster members that have not responded for 30 s. For display only, never for decisions. Not
+   * set if the store is not a cluster.
+   */
   silentMembers?(): readonly string[];
   close(): Promise<void>;
 }
@@ -73,7 +79,10 @@ export const storeLimits = {
   valueBytesMax: 1024 * 1024,
 } as const;
 
-/** Why adapters refuse this key or value; null: they accept it. Malformed Unicode would come back changed. */
+/**
+ * Returns why adapters refuse this key or value, or null if it is valid. Malformed Unicode would not survive
+ * a round trip.
+ */
 export function whyNotStorable(key: string, value: string | null): string | null {
   const { keyBytesMax, valueBytesMax } = storeLimits;
   if (key === "") return "the key is empty";
@@ -86,7 +95,7 @@ export function whyNotStorable(key: string, value: string | null): string | null
 }
 
 export type StoreErrorCode =
-  /** No answer before the caller's deadline. */
+  /** No response before the caller's deadline. */
   | "HOLDFAST_STORE_TIMEOUT"
   /** Too many calls are waiting: nothing was tried. */
   | "HOLDFAST_STORE_OVERLOADED"
@@ -94,16 +103,16 @@ export type StoreErrorCode =
   | "HOLDFAST_STORE_CLOSED"
   /** A key or a value outside `storeLimits`, or text that UTF-8 cannot hold. */
   | "HOLDFAST_STORE_REFUSED"
-  /** The place holds the records of another topology. */
+  /** The store holds the records of another topology. */
   | "HOLDFAST_STORE_OTHER_TOPOLOGY"
-  /** The place was written by another version, or is no control store at all. */
+  /** The file or key prefix was written by another version, or is not a control store. */
   | "HOLDFAST_STORE_OTHER_SCHEMA"
   | "HOLDFAST_STORE_CORRUPT"
   | "HOLDFAST_STORE_READ_ONLY"
   | "HOLDFAST_STORE_FULL"
-  /** The file or the endpoints are not there, or not any more. */
+  /** The file is missing, or the endpoints are unreachable. */
   | "HOLDFAST_STORE_UNREACHABLE"
-  /** Wrong certificate, user name, password or right. */
+  /** The certificate, user name or password is wrong, or a permission is missing. */
   | "HOLDFAST_STORE_DENIED"
   /** Anything else; `cause` has what is known. */
   | "HOLDFAST_STORE_FAILED";
@@ -112,7 +121,7 @@ export type StoreErrorCode =
 export class StoreError extends Error {
   override readonly name = "StoreError";
   readonly code: StoreErrorCode;
-  /** True: the same call may succeed later, with nobody doing anything. */
+  /** Whether a retry may succeed without operator action. */
   readonly retryable: boolean;
 
   constructor(code: StoreErrorCode, retryable: boolean, message: string, cause?: unknown) {

@@ -1,17 +1,17 @@
-/** The newest WAL of a data store, as a copy that has nothing else keeps it. */
+/** Port to the most recent WAL of a data store, as a WAL copy retains it. */
 import type { Lsn } from "../core/model/database/lsn.ts";
 
-/** A piece of it. */
+/** A contiguous range of WAL. */
 export interface WalChunk {
-  /** Of the last timeline: the content of its history file; empty for the first. */
+  /** The content of the last timeline's history file. Empty for the first timeline. */
   readonly history: string;
   readonly timeline: number;
-  /** Where the copy begins, and where it ends. */
+  /** `begins` and `end` delimit all WAL that the copy has. */
   readonly begins: Lsn;
   readonly end: Lsn;
-  /** From the position that was asked for; empty: the copy has nothing there. */
+  /** WAL from the requested position on. Empty if the copy has none there. */
   readonly bytes: Buffer;
 }
 
-/** `length`: the most that is wanted. */
+/** Reads at most `length` bytes. */
 export type ReadWalTail = (from: Lsn, length: number, signal: AbortSignal) => Promise<WalChunk>;
