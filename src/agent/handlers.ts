@@ -51,7 +51,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
   };
 
   const databases = () => [...parts.members].filter(([, { database }]) => !database.readTail);
-  const kept = () => [...parts.members.values()].flatMap(({ database }) => database.kept ?? []);
+  const kept = () => [...parts.members.values()].flatMap(({ database }) => database.lostVersions ?? []);
   const status = () => agent.view();
   const complete = (view: StatusView) => withAccount(agent.state().topology, view);
   const live = createLiveView(clock, status, complete);
@@ -161,11 +161,11 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     },
     changeReview: (id, { by, ...body }, signal) => agent.reviews.change(id, body, by, signal),
     checks: () => ({ checks: agent.checks() }),
-    lostVersions: async () => (await Promise.all(kept().map((each) => each.lost()))).flat(),
+    lostVersions: async () => (await Promise.all(kept().map((each) => each.list()))).flat(),
     async settleVersion(id, { act, by }) {
       let because = "this region has no active-active data store";
       for (const each of kept()) {
-        because = await each.settle(id, act, by);
+        because = await each.resolve(id, act, by);
         if (because === "") return "";
       }
       return because;

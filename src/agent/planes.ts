@@ -186,7 +186,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
     async tellRoles(store, terms, signal) {
       await Promise.allSettled(
         watched.map(async ({ router }) => {
-          await router.knowRoles?.(store, terms, clock.timeout(lookTimeoutMs, signal));
+          await router.setRoleKeys?.(store, terms, clock.timeout(lookTimeoutMs, signal));
         }),
       );
     },
@@ -273,7 +273,7 @@ interface Look {
 
 async function look(router: Router, signal: AbortSignal): Promise<Look> {
   try {
-    return { sight: await router.look(signal), because: "" };
+    return { sight: await router.inspect(signal), because: "" };
   } catch (error) {
     return { sight: null, because: (error as Error).message };
   }

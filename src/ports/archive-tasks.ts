@@ -71,5 +71,5 @@ export interface ArchiveOutcome {
 export type RunArchiveTask = (
   order: BackUpOrder | RestoreTestOrder | RestoreOrder | DropOrder,
   signal: AbortSignal,
-  say?: (text: string) => void,
+  onProgress?: (text: string) => void,
 ) => Promise<ArchiveOutcome>;

@@ -9,9 +9,9 @@ export interface AuditCopy {
   /** Returns up to `max` lines after entry number `after`, oldest first, including corrupt lines. */
   read(after: number, max: number): Promise<readonly string[]>;
   /** Returns the entries that a previous process saved but did not append to the chain. */
-  waiting(): readonly AuditDraft[];
+  readPending(): readonly AuditDraft[];
   /** Replaces the pending entries. Resolves when they are on disk. */
-  keepWaiting(drafts: readonly AuditDraft[]): Promise<void>;
+  savePending(drafts: readonly AuditDraft[]): Promise<void>;
 }
 
 export type AuditNote = Omit<AuditDraft, "id" | "at" | "region"> & {

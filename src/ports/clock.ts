@@ -9,7 +9,7 @@ export interface ClockReadings {
 
 export interface Clock extends ClockReadings {
   /** Calls `callback` once after `ms`, never synchronously. Returns a function that cancels the call. */
-  after(ms: SpanMs, act: () => void): () => void;
+  after(ms: SpanMs, callback: () => void): () => void;
   /** A signal that aborts with a `TimeoutError` after `ms`, or when one of `others` aborts. It keeps no process alive. */
   timeout(ms: SpanMs, ...others: readonly AbortSignal[]): AbortSignal;
 }

@@ -61,7 +61,7 @@ export type Outcome<T> =
 
 export interface Database {
   /** Set only for active-active data stores. */
-  readonly kept?: LostVersionStore | undefined;
+  readonly lostVersions?: LostVersionStore | undefined;
   /** Reads recent WAL. Set only for a WAL copy. */
   readonly readTail?: ReadWalTail;
   /** Reads recent WAL from a member's last timeline. Rejects unless the member is a sealed standby. */
@@ -80,7 +80,7 @@ export interface Database {
   /**
    * Calls `listener` when the connection to the member breaks: it may have crashed, so inspect it at once.
    */
-  onLost(tell: () => void): void;
+  onLost(listener: () => void): void;
   /**
    * Creates and starts the first primary of an empty data store. Only the agent can connect to it at first.
    * With `restores`, the member switches to the restored data directory and keeps its previous one.
@@ -198,7 +198,7 @@ export interface Database {
   /**
    * Runs one read-only statement and returns its value as text, or "" for NULL or no row. Rejects on failure.
    */
-  answer(question: ScalarQuery, timeoutMs: SpanMs): Promise<string>;
+  queryScalar(query: ScalarQuery, timeoutMs: SpanMs): Promise<string>;
   /** Not set if the member has no buffers to write. */
   readonly checkpoints?: Checkpoints;
   /** Runs a checkpoint, so that the following orderly stop is quick. */

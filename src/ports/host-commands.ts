@@ -4,10 +4,14 @@ export type CommandOutcome = { readonly kind: "done" | "failed"; readonly becaus
 
 export interface HostCommands {
   /** Returns the reason why this host refuses the command, or "" if it is allowed. */
-  whyNot(name: string): string;
+  whyNotAllowed(name: string): string;
   /**
    * Resolves when the command exits. Aborting the signal kills its processes. `variables` are added to its
    * environment: `key` becomes HOLDFAST_KEY.
    */
-  run(name: string, told: Readonly<Record<string, string>>, signal: AbortSignal): Promise<CommandOutcome>;
+  run(
+    name: string,
+    variables: Readonly<Record<string, string>>,
+    signal: AbortSignal,
+  ): Promise<CommandOutcome>;
 }

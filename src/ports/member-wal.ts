@@ -25,17 +25,17 @@ export interface MemberWal {
    * Uploads missing WAL to the destination, for a few seconds at most. Rejects if an upload fails or WAL
    * cannot be read. Completed uploads remain, and the next call continues after them.
    */
-  ship(request: ShipRequest, signal: AbortSignal): Promise<WalShipResult>;
+  uploadWal(request: ShipRequest, signal: AbortSignal): Promise<WalShipResult>;
   /**
    * Describes what is missing from base backup `name`, or from the WAL between it and `upTo`. Returns "" if
    * nothing is missing or the destination cannot be read.
    */
-  findLoss(place: Objects, name: string, upTo: ArchivedUpTo, signal: AbortSignal): Promise<string>;
+  findLoss(destination: Objects, name: string, upTo: ArchivedUpTo, signal: AbortSignal): Promise<string>;
   /** Commits an empty transaction on the primary, and resolves with its id. */
-  mark(primary: MemberName, signal: AbortSignal): Promise<string>;
+  commitMarker(primary: MemberName, signal: AbortSignal): Promise<string>;
   /**
    * Makes PostgreSQL retain WAL from `position` on, as far as its disk and settings permit. A null position
    * releases all WAL. Resolves with the bytes retained, or with null if needed WAL had to be released.
    */
-  keepFrom(position: Lsn | null): Promise<number | null>;
+  retainWalFrom(position: Lsn | null): Promise<number | null>;
 }

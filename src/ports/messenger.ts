@@ -15,10 +15,10 @@ export interface Messenger {
   /** Never rejects. Receivers deduplicate notifications by ID. */
   send(notice: NotificationMessage, signal: AbortSignal): Promise<SendOutcome>;
   /** Verifies and parses a webhook from the channel's service. Not set if the service sends none. */
-  hear?(posted: Posted): SinkFeedback;
+  parseWebhook?(webhook: IncomingWebhook): SinkFeedback;
 }
 
-export interface Posted {
+export interface IncomingWebhook {
   readonly body: string;
   readonly headers: Headers;
   readonly topology: string;
@@ -36,7 +36,7 @@ export interface AlertSink {
   /**
    * Posts all firing and recently resolved alerts. Called repeatedly while any alert fires. Never rejects.
    */
-  post(alerts: readonly Alert[], about: AlertContext, signal: AbortSignal): Promise<SendOutcome>;
+  post(alerts: readonly Alert[], context: AlertContext, signal: AbortSignal): Promise<SendOutcome>;
 }
 
 export interface AlertContext {

@@ -32,7 +32,7 @@ export interface Router {
    * Asks the data plane which table it uses, and whether its state has drifted from it. Changes nothing.
    * Rejects if there is no response.
    */
-  look(signal: AbortSignal): Promise<DataPlaneInspection>;
+  inspect(signal: AbortSignal): Promise<DataPlaneInspection>;
   /** Reads the traffic counters, if the data plane has any. Rejects if there is no response. */
   counts?(signal: AbortSignal): Promise<TrafficCounts>;
   /**
@@ -45,7 +45,7 @@ export interface Router {
   /** Injects a drill's fault into a Holdfast edge. Rejects unless the edge has accepted it. */
   inject?(fault: EdgeFault, signal: AbortSignal): Promise<void>;
   /** Sends the keys and settings for moving SQL sessions. Set only if the data plane serves SQL clients. */
-  knowRoles?(store: StoreName, terms: SessionMoveSettings, signal: AbortSignal): Promise<void>;
+  setRoleKeys?(store: StoreName, settings: SessionMoveSettings, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
 }
 

@@ -13,7 +13,7 @@ import type {
 import type { WallMs } from "../core/model/time.ts";
 
 export interface Secrets {
-  readonly folder: string;
+  readonly directory: string;
   /** The sequence number of the last change that was applied to the directory. */
   readonly number: number;
   readonly login: AppLogin;
@@ -25,7 +25,7 @@ export interface Secrets {
   /** The ID of the key that signs routing tables. */
   readonly keyId: string;
   /** Certificates that were revoked only on this host, while the control store was unavailable. */
-  readonly revokedHere: readonly RevokedCertificate[];
+  readonly locallyRevoked: readonly RevokedCertificate[];
   /** Whether topologies, users, sessions and rotations need the admin key's signature. */
   readonly isRestricted: boolean;
   /** Whether this witness has yet to delete keys. */
@@ -34,26 +34,26 @@ export interface Secrets {
   isAuthentic(record: SecretsRecord): boolean;
   /** Returns the signed trust settings for edges. */
   trust(): SignedTrust;
-  sights(): readonly SecretMetadata[];
+  metadata(): readonly SecretMetadata[];
   /**
    * Reloads the directory after manual edits. Rejects if it is invalid, and keeps using the previous
    * contents.
    */
-  look(): Promise<void>;
+  reload(): Promise<void>;
   /** Saves a change and starts using it. Rejects with HOLDFAST_SECRET_INVALID or HOLDFAST_FILE_UNWRITABLE. */
-  take(record: SecretsRecord): Promise<void>;
+  apply(record: SecretsRecord): Promise<void>;
   /**
    * Builds the record for the change that `next` computes, without applying it. Rejects with
    * HOLDFAST_FILE_UNWRITABLE if this host could not apply it.
    */
-  change(
+  prepareChange(
     next: NextSecrets,
-    told: Pick<SecretsRecord, "number" | "did" | "by">,
+    metadata: Pick<SecretsRecord, "number" | "did" | "by">,
     topology: string,
   ): Promise<SecretsChange>;
 }
 
-export type NextSecrets = (contents: SecretsContents, make: SecretGenerators, at: WallMs) => Rotated;
+export type NextSecrets = (contents: SecretsContents, generators: SecretGenerators, at: WallMs) => Rotated;
 
 export type SecretsChange =
   | { readonly kind: "changed"; readonly record: SecretsRecord }

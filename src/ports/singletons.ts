@@ -14,7 +14,7 @@ export interface Singletons {
   start(
     name: string,
     variables: Readonly<Record<string, string>>,
-    whyNot: () => Promise<string>,
+    checkStart: () => Promise<string>,
   ): Promise<string>;
   /** Sends SIGTERM, and SIGKILL after `timeoutMs`. Resolves when no process is left, and rejects if one cannot be killed. */
   stop(name: string, timeoutMs: SpanMs): Promise<void>;

@@ -62,7 +62,7 @@ export function routerContract(
 
     inCase("it says what it goes by, and that it does nothing else", async ({ router, make }) => {
       const goesBy = async () => {
-        const { table, drift } = await router.look(deadline());
+        const { table, drift } = await router.inspect(deadline());
         return { table, drift };
       };
       assert.deepEqual(await goesBy(), { table: null, drift: [] });

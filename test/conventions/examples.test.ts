@@ -63,7 +63,7 @@ function problemsIn({ text, place }: Example): readonly string[] {
     const commands = openHostCommands(file);
     // The user that an example names is looked for last, and is not here.
     return [...text.matchAll(/^([\w-]+):/gm)].flatMap(([, name = ""]) => {
-      const because = commands.whyNot(name);
+      const because = commands.whyNotAllowed(name);
       return because === "" || /has no user/.test(because) ? [] : [because];
     });
   }

@@ -60,7 +60,7 @@ export class EdgeRouter implements Router {
   }
 
   /** There is no drift: an edge always applies its table, and only a new table changes its routes. */
-  async look(signal: AbortSignal): Promise<DataPlaneInspection> {
+  async inspect(signal: AbortSignal): Promise<DataPlaneInspection> {
     const { body } = await this.#client.call("GET", "/v1/state", undefined, signal);
     const {
       table,
@@ -99,7 +99,7 @@ export class EdgeRouter implements Router {
   }
 
   /** An edge of an older version does not know this call, and moves no sessions. */
-  async knowRoles(dataStore: StoreName, terms: SessionMoveSettings, signal: AbortSignal): Promise<void> {
+  async setRoleKeys(dataStore: StoreName, terms: SessionMoveSettings, signal: AbortSignal): Promise<void> {
     await this.#client.call("POST", "/v1/roles", { dataStore, ...terms }, signal);
   }
 

@@ -90,7 +90,7 @@ export class HaproxyRouter implements Router {
   }
 
   /** HAPROXY-2, without a correction. */
-  async look(signal: AbortSignal): Promise<DataPlaneInspection> {
+  async inspect(signal: AbortSignal): Promise<DataPlaneInspection> {
     const kept = await this.#kept();
     // Without a table, this still checks that HAProxy answers.
     if (!kept) await this.#socket.ask("show info", signal);

@@ -11,7 +11,7 @@ import type { NotificationMessage } from "../../core/model/notification.ts";
 import { withoutCommand } from "../../core/model/primitives/describe.ts";
 import { jsonIfAny } from "../../host/files/json.ts";
 import { post } from "../../host/network/post.ts";
-import type { Messenger, Posted, SinkFeedback } from "../../ports/messenger.ts";
+import type { IncomingWebhook, Messenger, SinkFeedback } from "../../ports/messenger.ts";
 import { readSecret } from "./secret.ts";
 
 const actions: Readonly<Record<NotificationMessage["about"], string>> = {
@@ -42,7 +42,7 @@ export function openPagerduty(options: {
       return { kind: "sent" };
     },
     ...(webhookSecretFile !== undefined && {
-      hear(posted) {
+      parseWebhook(posted) {
         const secrets = readSecret(webhookSecretFile);
         if (secrets.kind === "failed") return { kind: "refused", because: secrets.because };
         if (!isSigned(posted, secrets.text.split(/\s*\n\s*/)))
@@ -89,7 +89,7 @@ function keyOf(topology: string, alarm: string, alert = 1): string {
 }
 
 /** While a secret is changed there, each message has a signature of the old one and of the new one. */
-function isSigned({ body, headers }: Posted, secrets: readonly string[]): boolean {
+function isSigned({ body, headers }: IncomingWebhook, secrets: readonly string[]): boolean {
   const given = (headers.get("x-pagerduty-signature") ?? "").split(",").map((one) => Buffer.from(one.trim()));
   return secrets.some((secret) => {
     const own = Buffer.from(`v1=${createHmac("sha256", secret).update(body).digest("hex")}`);
@@ -106,7 +106,7 @@ const acknowledgement = z.object({
   }),
 });
 
-function heard({ body, topology, alarm }: Posted): SinkFeedback {
+function heard({ body, topology, alarm }: IncomingWebhook): SinkFeedback {
   const read = acknowledgement.safeParse(jsonIfAny(body));
   if (!read.success || alarm === null) return { kind: "nothing-to-do" };
   const { agent, data, occurred_at: at } = read.data.event;

@@ -77,7 +77,7 @@ export class PostgresMember implements Database {
   readonly wal: MemberWal;
   readonly checkpoints: MemberCheckpoints;
   readonly majorUpgrade: PostgresUpgrade;
-  readonly kept: LostVersions | undefined;
+  readonly lostVersions: LostVersions | undefined;
   /** null: its tables are its own. */
   readonly #sharedTables: SharedTables | null;
 
@@ -95,14 +95,14 @@ export class PostgresMember implements Database {
     this.#upkeep = new Housekeeping(server, file, this.#inspector, this.#copyOfOld, this.#operations);
     const shipper = new WalShipper(server, () => request.clock.wall());
     this.wal = {
-      ship: (wanted, signal) => shipper.ship(wanted, signal),
+      uploadWal: (wanted, signal) => shipper.ship(wanted, signal),
       findLoss,
-      mark: (primary, signal) => markPrimary(server, primary, signal),
-      keepFrom: (position) => retainWalFrom(server, position),
+      commitMarker: (primary, signal) => markPrimary(server, primary, signal),
+      retainWalFrom: (position) => retainWalFrom(server, position),
     };
     this.checkpoints = new MemberCheckpoints(server);
     this.majorUpgrade = new PostgresUpgrade(server, file);
-    this.kept = request.store.shared && new LostVersions(server);
+    this.lostVersions = request.store.shared && new LostVersions(server);
     this.#sharedTables = request.store.shared ? new SharedTables(server) : null;
     this.#seedBackoff = new SeedBackoff(() => request.clock.now());
     const { member, store, openPlace } = request;
@@ -377,7 +377,7 @@ export class PostgresMember implements Database {
     return roleKeysOf(this.#server, timeoutMs);
   }
 
-  answer(question: ScalarQuery, timeoutMs: number): Promise<string> {
+  queryScalar(question: ScalarQuery, timeoutMs: number): Promise<string> {
     return queryScalar(this.#server, question, timeoutMs);
   }
 

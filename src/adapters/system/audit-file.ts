@@ -49,7 +49,7 @@ export class FileAuditCopy implements AuditCopy {
     return found;
   }
 
-  waiting(): readonly AuditDraft[] {
+  readPending(): readonly AuditDraft[] {
     try {
       const kept: unknown = JSON.parse(readFileIfAny(this.#waitingPath) ?? "[]");
       return Array.isArray(kept) ? (kept as AuditDraft[]) : [];
@@ -58,7 +58,7 @@ export class FileAuditCopy implements AuditCopy {
     }
   }
 
-  keepWaiting(drafts: readonly AuditDraft[]): Promise<void> {
+  savePending(drafts: readonly AuditDraft[]): Promise<void> {
     const work = this.#working.then(() => replaceFileAsync(this.#waitingPath, JSON.stringify(drafts)));
     this.#working = work.catch(() => undefined);
     return work;

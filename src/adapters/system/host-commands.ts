@@ -41,7 +41,7 @@ const endWithinMs = 5000;
 /** `file`: read again for each command. */
 export function openHostCommands(file: string): HostCommands {
   return {
-    whyNot(name) {
+    whyNotAllowed(name) {
       const found = findCommand(file, name);
       return typeof found === "string" ? found : "";
     },

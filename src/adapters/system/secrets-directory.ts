@@ -79,7 +79,7 @@ const rotationFile = "rotation.json";
 const shareKeyForMs = 3_600_000;
 
 export class SecretsDirectory implements Secrets {
-  readonly folder: string;
+  readonly directory: string;
   readonly #wall: () => number;
   #read: Read;
   /** Identifies the files as last read, to detect a change. */
@@ -95,7 +95,7 @@ export class SecretsDirectory implements Secrets {
 
   readonly admin: AdminSigner = {
     sign: (text) =>
-      this.isRestricted && hasPasswordsKey(this.folder)
+      this.isRestricted && hasPasswordsKey(this.directory)
         ? { adminSignature: this.#adminKey().sign(text) }
         : {},
     verify: (text, signature = "") => {
@@ -106,7 +106,7 @@ export class SecretsDirectory implements Secrets {
 
   /** Creates missing secrets, as the first agent of the first region does. */
   constructor(folder: string, wall: () => number = Date.now) {
-    this.folder = folder;
+    this.directory = folder;
     this.#wall = wall;
     this.#read = readFolder(folder);
     this.#marks = watched
@@ -137,14 +137,14 @@ export class SecretsDirectory implements Secrets {
 
   get hasSurplusKeys(): boolean {
     if (!this.isRestricted || !this.isWitness()) return false;
-    const has = (name: string) => existsSync(join(this.folder, name));
+    const has = (name: string) => existsSync(join(this.directory, name));
     if (has(passwordsKeyFile)) return has(giveUpKeysFile);
     return !has(renewalKeyFile) || [trustKeyFile, "etcd-ca.key"].some(has);
   }
 
   /** Installations from before 0.4.0 get `passwords.key` when they become restricted. */
   get needsPasswordsKey(): boolean {
-    return this.#hasUnreadableChange && !hasPasswordsKey(this.folder);
+    return this.#hasUnreadableChange && !hasPasswordsKey(this.directory);
   }
 
   get sharesPasswordsKey(): boolean {
@@ -156,11 +156,11 @@ export class SecretsDirectory implements Secrets {
   }
 
   #adminKey(): SigningKey {
-    const key = adminKeyIn(this.folder);
+    const key = adminKeyIn(this.directory);
     if (key.publicKey === this.#read.adminPublicKey) return key;
     throw new HoldfastError(
       code,
-      `${passwordsKeyFile} in ${this.folder} does not match ${adminPublicFile}: copy both from another database host`,
+      `${passwordsKeyFile} in ${this.directory} does not match ${adminPublicFile}: copy both from another database host`,
     );
   }
 
@@ -219,23 +219,23 @@ export class SecretsDirectory implements Secrets {
     return Object.keys(this.#read.rotation.next) as SecretName[];
   }
 
-  get revokedHere() {
+  get locallyRevoked() {
     const known = new Set(this.#read.rotation.revoked.map(({ serial }) => serial));
-    const { revoked } = readTrust(trustDirectoryOf(this.folder));
+    const { revoked } = readTrust(trustDirectoryOf(this.directory));
     return revokedIn(revoked).filter(({ serial }) => !known.has(serial));
   }
 
-  sights(): readonly SecretMetadata[] {
+  metadata(): readonly SecretMetadata[] {
     const { postgres, rotation, signingKey } = this.#read;
     const { app_b = "" } = postgres;
     const key = signingKey.derive("digests");
     const digestOf = (value: string) => createHmac("sha256", key).update(value).digest("hex");
     const sightOf = (name: SecretName, file: string, digest: string): SecretMetadata => {
-      const madeAt = statSync(join(this.folder, file), { throwIfNoEntry: false })?.mtimeMs;
+      const madeAt = statSync(join(this.directory, file), { throwIfNoEntry: false })?.mtimeMs;
       const changedAt = rotation.changedAt[name] ?? (madeAt === undefined ? null : Math.round(madeAt));
       return { name, digest: digest.slice(0, 12), changedAt };
     };
-    const authority = authorityIn(this.folder);
+    const authority = authorityIn(this.directory);
     const sights = [
       ...(authority === "" ? [] : [sightOf("authority", trustKeyFile, digestOf(authority))]),
       sightOf("app", passwordsFile, digestOf(`${postgres.app}\n${app_b}`)),
@@ -251,16 +251,16 @@ export class SecretsDirectory implements Secrets {
     return sights.filter(({ name }) => !withheld.includes(name));
   }
 
-  async look(): Promise<void> {
+  async reload(): Promise<void> {
     const marks = await Promise.all(
-      watched.map((name) => stat(join(this.folder, name)).then(markOf, () => "none")),
+      watched.map((name) => stat(join(this.directory, name)).then(markOf, () => "none")),
     );
     if (marks.join() === this.#marks) return;
-    this.#read = readFolder(this.folder);
+    this.#read = readFolder(this.directory);
     this.#marks = marks.join();
   }
 
-  async take(record: SecretsRecord): Promise<void> {
+  async apply(record: SecretsRecord): Promise<void> {
     if (record.number <= this.number) return;
     if (!this.isAuthentic(record))
       throw new HoldfastError(code, `"${record.did}" is not signed by a database host`);
@@ -268,7 +268,7 @@ export class SecretsDirectory implements Secrets {
     const { "signing-key": next } = rotation.next;
     // If an earlier attempt was interrupted, the next key may already have replaced this host's own.
     const keys = [signingKey, ...(next === undefined ? [] : [signingKeyIn(next, rotationFile)])];
-    const shared = filesOf(record, keys, this.folder);
+    const shared = filesOf(record, keys, this.directory);
     const files = record.adminSignature ? this.#restrictedPartOf(shared, record) : this.#ownPartOf(shared);
     // Checks the passwords before anything is written.
     passwordsIn(files[passwordsFile] ?? this.#read.texts[passwordsFile], `${passwordsFile} of ${record.did}`);
@@ -277,13 +277,13 @@ export class SecretsDirectory implements Secrets {
   }
 
   #restrictedPartOf(shared: Files, { number, did }: SecretsRecord): Files {
-    if (!hasPasswordsKey(this.folder) && (this.isWitness() || !this.hasPasswords)) return shared;
-    const files = unsealRestricted(shared, number, this.folder);
+    if (!hasPasswordsKey(this.directory) && (this.isWitness() || !this.hasPasswords)) return shared;
+    const files = unsealRestricted(shared, number, this.directory);
     this.#hasUnreadableChange = files === null;
     if (files !== null) return files;
     throw new HoldfastError(
       code,
-      `cannot decrypt "${did}" yet; if this lasts, copy ${passwordsKeyFile} into ${this.folder} from a host with a database`,
+      `cannot decrypt "${did}" yet; if this lasts, copy ${passwordsKeyFile} into ${this.directory} from a host with a database`,
     );
   }
 
@@ -291,10 +291,10 @@ export class SecretsDirectory implements Secrets {
     const passwords = files[passwordsFile] ?? "";
     const isHidden = isWithheld(passwords);
     // With the key, a witness is the first host, which passes the passwords on, or is about to get a member.
-    const givesUp = isHidden && this.isWitness() && !hasPasswordsKey(this.folder);
-    if (this.hasPasswords && !givesUp) return isHidden ? revealPasswords(files, this.folder) : files;
+    const givesUp = isHidden && this.isWitness() && !hasPasswordsKey(this.directory);
+    if (this.hasPasswords && !givesUp) return isHidden ? revealPasswords(files, this.directory) : files;
     const { [rolesFile]: _roles, ...others } = files;
-    const hadRoles = readTextIfAny(join(this.folder, rolesFile)) !== null;
+    const hadRoles = readTextIfAny(join(this.directory, rolesFile)) !== null;
     return {
       ...others,
       [passwordsFile]: withheldPasswords(passwords),
@@ -306,7 +306,7 @@ export class SecretsDirectory implements Secrets {
   #passwordFiles({ postgres, roles }: SecretsContents, isRestricted: boolean): Files {
     const text = this.#read.texts[passwordsFile];
     if (!this.hasPasswords) {
-      const sealed = readTextIfAny(join(this.folder, sealedPasswordsFile));
+      const sealed = readTextIfAny(join(this.directory, sealedPasswordsFile));
       return { [passwordsFile]: text, ...(sealed !== null && { [sealedPasswordsFile]: sealed }) };
     }
     const files = {
@@ -314,24 +314,25 @@ export class SecretsDirectory implements Secrets {
       [passwordsFile]: textOf({ ...(JSON.parse(text) as object), ...postgres }),
       ...(Object.keys(roles).length > 0 && { [rolesFile]: textOf(roles) }),
     };
-    return isRestricted ? files : hidePasswords(files, this.folder);
+    return isRestricted ? files : hidePasswords(files, this.directory);
   }
 
-  async change(
+  async prepareChange(
     next: NextSecrets,
-    told: Parameters<Secrets["change"]>[1],
+    told: Parameters<Secrets["prepareChange"]>[1],
     topology: string,
   ): Promise<SecretsChange> {
     const { postgres, token, rotation, texts } = this.#read;
     const at = this.#wall();
     const isRestricted = this.isRestricted || told.did === "restrict authority";
     if (isRestricted) this.#prepareAdminKey();
-    const sharing = isRestricted && !hasPasswordsKey(this.folder) && { sharesKeyUntil: at + shareKeyForMs };
+    const sharing = isRestricted &&
+      !hasPasswordsKey(this.directory) && { sharesKeyUntil: at + shareKeyForMs };
     // The files are rewritten, so the age of the unchanged secrets has to be noted first.
-    const ages = Object.fromEntries(this.sights().map(({ name, changedAt }) => [name, changedAt ?? at]));
+    const ages = Object.fromEntries(this.metadata().map(({ name, changedAt }) => [name, changedAt ?? at]));
     const known = { ...rotation, ...sharing, changedAt: { ...ages, ...rotation.changedAt } };
-    const roles = readRolePasswords(this.folder);
-    const authority = authorityIn(this.folder);
+    const roles = readRolePasswords(this.directory);
+    const authority = authorityIn(this.directory);
     const made = told.did === "rotate authority" ? await this.#makeAuthority(topology) : "";
     const contents: SecretsContents = {
       ...{ postgres, roles, token, authority },
@@ -350,43 +351,43 @@ export class SecretsDirectory implements Secrets {
     const { signingKey } = changed.contents;
     const files = {
       ...this.#passwordFiles(changed.contents, isRestricted),
-      [acmeAccountFile]: loadOrMakeAcmeAccount(this.folder, this.signingKey),
+      [acmeAccountFile]: loadOrMakeAcmeAccount(this.directory, this.signingKey),
       [tokenFile]: `${changed.contents.token}\n`,
       [keyFile]: signingKey,
       [publicKeyFile]: makers.publicKeyOf(signingKey),
       ...trustTexts(changed.contents),
       ...(/^(rotate|retire|revoke) authority$/.test(told.did)
-        ? await revokedTexts(contents, changed.contents, this.folder, at)
-        : storedRevocations(this.folder)),
+        ? await revokedTexts(contents, changed.contents, this.directory, at)
+        : storedRevocations(this.directory)),
       [rotationFile]: textOf(changed.contents.rotation),
     };
     // Encrypted with the key that all hosts have by the time that it is used (ROTATE-3).
     const key = signingKeyIn(signingKey, keyFile);
     const header = { schema: 1, ...told, at } as const;
     const record = isRestricted
-      ? sealRestricted(header, files, key, this.folder)
+      ? sealRestricted(header, files, key, this.directory)
       : { ...header, sealed: seal(files, key.derive("secrets"), told.number) };
     return { kind: "changed", record };
   }
 
   /** Throws unless this host can sign a restricted change. */
   #prepareAdminKey(): void {
-    const hasKey = hasPasswordsKey(this.folder);
+    const hasKey = hasPasswordsKey(this.directory);
     if (!hasKey && (this.isRestricted || this.isWitness() || !this.hasPasswords))
       throw new HoldfastError("HOLDFAST_REQUEST_NO_KEY", `this host has no ${passwordsKeyFile}`);
     if (this.isRestricted) this.#adminKey();
-    else if (!isTlsRequired(trustDirectoryOf(this.folder)))
+    else if (!isTlsRequired(trustDirectoryOf(this.directory)))
       throw new HoldfastError(
         code,
         'this needs TLS, because certificates identify the hosts: run "holdfast security tls upgrade" first',
       );
-    if (!hasKey) loadOrMakeToken(join(this.folder, pendingKeyFile));
+    if (!hasKey) loadOrMakeToken(join(this.directory, pendingKeyFile));
   }
 
   /** Rejects where another authority issues the certificates. */
   async #makeAuthority(topology: string): Promise<string> {
-    const theirs = join(this.folder, trustAuthoritiesFile);
-    if (authorityIn(this.folder) === "" && readTextIfAny(theirs) !== null)
+    const theirs = join(this.directory, trustAuthoritiesFile);
+    if (authorityIn(this.directory) === "" && readTextIfAny(theirs) !== null)
       throw new HoldfastError(
         code,
         `${theirs} is a CA whose private key is not on this host: rotate it where the key is`,
@@ -399,17 +400,18 @@ export class SecretsDirectory implements Secrets {
 
   /** Keeps the permissions of the file, also when root runs the command. */
   async #replace(name: string, text: string): Promise<void> {
-    const path = join(this.folder, name);
+    const path = join(this.directory, name);
     const before = await stat(path).catch(() => null);
     await this.#makeFolder(dirname(path));
     await replaceFileAsync(path, text, before ? before.mode & 0o777 : 0o600);
-    const { uid, gid } = before ?? (await stat(this.folder));
+    const { uid, gid } = before ?? (await stat(this.directory));
     if (process.getuid?.() === 0) await chown(path, uid, gid);
   }
 
   async #makeFolder(path: string): Promise<void> {
-    if (path === this.folder || (await mkdir(path, { recursive: true, mode: 0o700 })) === undefined) return;
-    const { uid, gid } = await stat(this.folder);
+    if (path === this.directory || (await mkdir(path, { recursive: true, mode: 0o700 })) === undefined)
+      return;
+    const { uid, gid } = await stat(this.directory);
     if (process.getuid?.() === 0) await chown(path, uid, gid);
   }
 
@@ -417,10 +419,10 @@ export class SecretsDirectory implements Secrets {
   async #write(files: Files): Promise<void> {
     for (const name of written) {
       const text = files[name];
-      const isNew = text !== undefined && text !== readTextIfAny(join(this.folder, name));
+      const isNew = text !== undefined && text !== readTextIfAny(join(this.directory, name));
       if (isNew) await this.#replace(name, text);
     }
-    this.#read = readFolder(this.folder);
+    this.#read = readFolder(this.directory);
   }
 }
 

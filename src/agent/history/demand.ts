@@ -104,7 +104,7 @@ export function createDemand(
     const each = ledHere().map(async ({ name, primary }) => {
       const database = members.get(primary?.member ?? "")?.database;
       const bytes = await database
-        ?.answer({ database: null, query: sizeQuery }, storeTimeoutMs)
+        ?.queryScalar({ database: null, query: sizeQuery }, storeTimeoutMs)
         .catch(() => "");
       return bytes ? [[name, Number(bytes)] as const] : [];
     });

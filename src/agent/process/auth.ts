@@ -87,7 +87,7 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
     access: createAccess({
       ...{ region, topology, people, audit, clock, state: () => state },
       signingKey: () => secrets.signingKey,
-      clientSecret: () => readFileIfAny(join(secrets.folder, "login-client-secret"))?.trim() || null,
+      clientSecret: () => readFileIfAny(join(secrets.directory, "login-client-secret"))?.trim() || null,
     }),
     record: () => people.record,
     told: () => accessStatusOf({ people, audit, clock }),
@@ -127,6 +127,6 @@ function openCopy(path: string, log: Log): AuditParts["copy"] {
     const { message } = error as Error;
     log("alarm", `this region has no copy of the audit log until its agent is started again: ${message}`);
     const fail = () => Promise.reject(new Error(`${path} cannot be opened: ${message}`));
-    return { last: null, append: fail, read: async () => [], waiting: () => [], keepWaiting: fail };
+    return { last: null, append: fail, read: async () => [], readPending: () => [], savePending: fail };
   }
 }

@@ -77,11 +77,11 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   const secrets = new SecretsDirectory(options.secretsDir);
   secrets.isWitness = () => isWitness(inForce.topology, region);
   const lackingPasswords = (topology: Topology) =>
-    (secrets.hasPasswords && !requestsCertificates(trustDirectoryOf(secrets.folder))) ||
+    (secrets.hasPasswords && !requestsCertificates(trustDirectoryOf(secrets.directory))) ||
     membersIn(topology, region).length === 0
       ? []
       : [
-          `${region} was a witness, and a member needs the passwords and keys: copy passwords.key, then postgres.json, roles.json, etcd-ca.key and trust/authority.key into ${secrets.folder} from a host with a database`,
+          `${region} was a witness, and a member needs the passwords and keys: copy passwords.key, then postgres.json, roles.json, etcd-ca.key and trust/authority.key into ${secrets.directory} from a host with a database`,
         ];
   const requirements = (topology: Topology) =>
     withLocalData(topology, region, life.agent.view().requirements ?? {});

@@ -106,9 +106,9 @@ export class AgentTrust implements Certificates {
   ): Promise<AgentTrust> {
     const own = hostsOf(topology).find(({ name }) => name === region)?.agent;
     const wish = { identity: agentOf(topology.name, region), hosts: own ? [own.host] : [] };
-    const folder = trustDirectoryOf(secrets.folder);
+    const folder = trustDirectoryOf(secrets.directory);
     if (requestsCertificates(folder) && needsRenewal(folder, wish))
-      await renewByRequest(topology, secrets.folder, wish).catch((error: Error) =>
+      await renewByRequest(topology, secrets.directory, wish).catch((error: Error) =>
         log("warning", `cannot renew the certificate of this agent yet: ${error.message}`),
       );
     const host = await HostTrust.open(folder, wish, (text) => log("warning", text));
@@ -269,7 +269,7 @@ export class AgentTrust implements Certificates {
     const { name } = edge;
     const wish = edgeCertificate(this.#topology, edge);
     const issue = requestsCertificates(this.#host.folder)
-      ? (publicKey: string) => requestCertificate(this.#topology, this.#secrets.folder, wish, publicKey)
+      ? (publicKey: string) => requestCertificate(this.#topology, this.#secrets.directory, wish, publicKey)
       : authority &&
         (async (publicKey: string) => (await issueLeaf(authority, { ...wish, publicKey })).certificate);
     const { because, endsAt } = await certifier

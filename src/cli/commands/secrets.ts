@@ -260,6 +260,6 @@ async function fetchSecrets(options: FetchOptions): Promise<void> {
     process.stdout.write(`${secretsDir} has the newest secrets\n`);
     return;
   }
-  await folder.take({ schema: 1, ...newest });
+  await folder.apply({ schema: 1, ...newest });
   process.stdout.write(`${secretsDir} has the newest secrets now ("${newest.did}" by ${newest.by})\n`);
 }

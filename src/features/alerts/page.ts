@@ -55,11 +55,12 @@ export function createAlertPage({ clock, links, notifying, topology, channels, v
   /** null: it is not from the service of a receiver. */
   const answerService = async (request: Request, notifier: NotifierName): Promise<Response | null> => {
     const channel = channels.get(notifier);
-    if (request.method !== "POST" || channel?.kind !== "messenger" || !channel.messenger.hear) return null;
+    if (request.method !== "POST" || channel?.kind !== "messenger" || !channel.messenger.parseWebhook)
+      return null;
     const last = notifying().last();
     const alarm = last?.closedAt === null ? last : null;
     const { headers } = request;
-    const heard = channel.messenger.hear({ body: await request.text(), headers, topology, alarm });
+    const heard = channel.messenger.parseWebhook({ body: await request.text(), headers, topology, alarm });
     if (heard.kind === "refused") return new Response(`${heard.because}\n`, { status: 403 });
     if (heard.kind === "acknowledged" && alarm?.acknowledged === null) {
       const because = await acknowledge(alarm.id, notifier, heard.by.slice(0, nameMax), request);

@@ -121,7 +121,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
       );
       // Its records may not have been read yet, and nothing is needed of an archive that has not begun.
       if (needed === null && (archive !== undefined || kept.has(name))) continue;
-      const bytes = await wal.keepFrom(needed);
+      const bytes = await wal.retainWalFrom(needed);
       // Said once, also where the disk stays full.
       if (bytes === null && kept.get(name) !== 0)
         log("alarm", `${own.name} no longer keeps WAL for the archive of ${name}, which would fill its disk`);

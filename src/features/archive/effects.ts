@@ -54,7 +54,7 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     const of = `${writer.incarnation} ${writer.epoch} ${timeline}`;
     if (awaited?.of !== of) awaited = { ...source.known, of };
     const within = clock.timeout(shipWithinMs, signal);
-    const shipped = await wal.ship({ place: objects, upTo: before.upTo, end, timeline, writer }, within);
+    const shipped = await wal.uploadWal({ place: objects, upTo: before.upTo, end, timeline, writer }, within);
     failingSince = null;
     replaces ??= (await objects.replaces?.(within)) ?? false;
     if (logged !== "") log("info", `${title} has resumed`);
@@ -132,7 +132,7 @@ export function createTaskRunner(
         return await update(() => ({ gap: { at: now, from: position, to: position }, walFrom: position }));
       }
       case "mark": {
-        const xid = await wal.mark(source.writer.member, clock.timeout(markWithinMs, signal));
+        const xid = await wal.commitMarker(source.writer.member, clock.timeout(markWithinMs, signal));
         const mark = { xid, begunAt: now, doneAt: clock.wall() };
         return await update(({ marks }) => ({ marks: withMark(marks, mark) }));
       }

@@ -77,7 +77,7 @@ export class Audit {
     const { last } = parts.copy;
     this.#kept = last === null ? firstLink : linkOf(last.n, last.line);
     this.#head = this.#kept;
-    this.#waiting = parts.copy.waiting();
+    this.#waiting = parts.copy.readPending();
     for (const draft of this.#waiting) this.#foldGlass(draft);
   }
 
@@ -185,7 +185,7 @@ export class Audit {
   async #keepWaiting(): Promise<void> {
     const waiting = this.#waiting;
     this.#isUnsaved = true;
-    await this.#parts.copy.keepWaiting(waiting);
+    await this.#parts.copy.savePending(waiting);
     // Others may have come meanwhile, whose own attempt fails.
     if (waiting === this.#waiting) this.#isUnsaved = false;
   }

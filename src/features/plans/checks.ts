@@ -43,7 +43,7 @@ export async function checkPlans(options: Options): Promise<readonly PlanCheck[]
       const told = { plan, step: id };
       if (act.kind === "command") {
         const isMeant = act.region === null ? (act.about ?? about) !== region : act.region === region;
-        const because = commands?.whyNot(act.run) ?? "this agent does not run plans";
+        const because = commands?.whyNotAllowed(act.run) ?? "this agent does not run plans";
         return {
           ...told,
           by: act.region ?? "any",

@@ -66,7 +66,7 @@ export function localRefusal(
     return `the agent of ${act.region} has not started ${act.run}`;
   if (act.region === null && (act.about ?? run.region) === region)
     return `no agent outside of ${region} has started ${act.run}`;
-  return commands.whyNot(act.run);
+  return commands.whyNotAllowed(act.run);
 }
 
 /** Performs a step and audits it. An agent that stops does not interrupt the step, nor wait for it: others find out what came of it. */

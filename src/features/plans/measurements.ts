@@ -40,7 +40,7 @@ interface Options {
     readonly clock: Clock;
     readonly planes: { view(signal: AbortSignal): Promise<RoutersView> };
     readonly prober: Prober;
-    readonly members: ReadonlyMap<string, { readonly database: Pick<Database, "answer"> }>;
+    readonly members: ReadonlyMap<string, { readonly database: Pick<Database, "queryScalar"> }>;
   };
   readonly view: () => StatusView;
 }
@@ -156,7 +156,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
       .find(({ name }) => members.has(name));
     const database = member && members.get(member.name)?.database;
     if (!database) throw new Error(`${region} has no member of ${question.dataStore}`);
-    return await database.answer(question, askWithinMs);
+    return await database.queryScalar(question, askWithinMs);
   };
 
   const measure = async (condition: Condition, sinceAt: InstantMs): Promise<string> => {

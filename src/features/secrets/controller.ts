@@ -77,9 +77,9 @@ export function startSecrets(
     const record = last;
     if (record === null || record.number <= secrets.number) return tell("");
     try {
-      await secrets.take(record);
+      await secrets.apply(record);
       tell("");
-      log("info", `the secrets of "${record.did}" by ${record.by} are in ${secrets.folder} and in use`);
+      log("info", `the secrets of "${record.did}" by ${record.by} are in ${secrets.directory} and in use`);
     } catch (error) {
       tell((error as Error).message);
     }
@@ -139,7 +139,7 @@ export function startSecrets(
   /** Revoked here and not in all regions yet: by serial number. A change of others may replace the list meanwhile. */
   const revoked = new Map<string, RevokedCertificate>();
   const bringRevoked = async () => {
-    for (const { serial, process } of secrets.revokedHere) revoked.set(serial, { serial, process });
+    for (const { serial, process } of secrets.locallyRevoked) revoked.set(serial, { serial, process });
     if (revoked.size === 0 || trouble !== "") return;
     const body = { act: "revoke", name: "authority", certificates: [...revoked.values()] } as const;
     // To sign a list takes a second on a busy machine.
@@ -155,7 +155,7 @@ export function startSecrets(
   // Reads manual changes of the directory, and retries what failed before.
   runtime.every("reading the secrets", 3000, () =>
     secrets
-      .look()
+      .reload()
       .then(take)
       .then(bringRevoked)
       .then(settle)
@@ -169,8 +169,8 @@ export function startSecrets(
         number: secrets.number,
         last,
         problem: trouble,
-        folder: secrets.folder,
-        secrets: secrets.sights(),
+        folder: secrets.directory,
+        secrets: secrets.metadata(),
         login: secrets.login,
         roles: Object.fromEntries(rolesIn(topology).map((role) => [role, secrets.logins[role] ?? role])),
         alsoBefore: secrets.alsoBefore,
@@ -203,11 +203,11 @@ export function startSecrets(
           : `${region} does not have the latest secrets change: ${trouble}`;
       if (conflict !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", conflict);
       const isFirst = role !== null && lacksPassword(role, await everyLogins());
-      let next: Awaited<ReturnType<typeof secrets.change>>;
+      let next: Awaited<ReturnType<typeof secrets.prepareChange>>;
       try {
         const { act, name, by, certificates } = body;
         const told = { number: number + 1, did: `${act} ${name}`, by };
-        next = await secrets.change(
+        next = await secrets.prepareChange(
           (contents, make, at) =>
             changeSecrets(contents, { act, name, certificates, isFirst }, make, told.number, at),
           told,

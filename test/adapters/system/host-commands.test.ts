@@ -26,7 +26,7 @@ test("a command runs by its name, without a shell, never as root, and is told it
   const out = join(folder, "out");
   const text = `note:\n  run: [/bin/sh, -c, 'echo "$HOLDFAST_KEY $(id -u) $1" > ${out}', x, "a; b $(c)"]${as}\nfail:\n  run: [/bin/sh, -c, "echo no space >&2; exit 3"]${as}\n`;
   const commands = allowed(text);
-  assert.equal(commands.whyNot("note"), "");
+  assert.equal(commands.whyNotAllowed("note"), "");
   assert.deepEqual(await commands.run("note", { key: "k1" }, soon()), {
     kind: "done",
     because: "exit code 0",
@@ -61,6 +61,7 @@ test("a name that is not there, a file that others can write to, and root are re
     ["note: [", /cannot be used/],
     ...(isRoot ? [["note:\n  run: [/bin/true]\n", /name its user with as:/] as const] : []),
   ];
-  for (const [text, expected, mode] of refusals) assert.match(allowed(text, mode).whyNot("note"), expected);
-  assert.match(openHostCommands(join(folder, "none.yaml")).whyNot("note"), /allows no commands/);
+  for (const [text, expected, mode] of refusals)
+    assert.match(allowed(text, mode).whyNotAllowed("note"), expected);
+  assert.match(openHostCommands(join(folder, "none.yaml")).whyNotAllowed("note"), /allows no commands/);
 });

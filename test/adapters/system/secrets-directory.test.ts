@@ -24,7 +24,7 @@ function regions(name: string): readonly [SecretsDirectory, SecretsDirectory] {
 async function rotated(folder: SecretsDirectory, number: number): Promise<SecretsRecord> {
   const ask = { act: "rotate", name: "app" } as const;
   const told = { number, did: "rotate app", by: "ann" };
-  const change = await folder.change(
+  const change = await folder.prepareChange(
     (contents, make, at) => changeSecrets(contents, ask, make, number, at),
     told,
     "orders",
@@ -38,17 +38,17 @@ test("a change that is taken is in use in every region, and on its disk", async 
   const before = west.postgres;
   const record = await rotated(west, 1);
   assert.deepEqual(west.postgres, before, "only the record changes anything");
-  await west.take(record);
-  await north.take(record);
+  await west.apply(record);
+  await north.apply(record);
   assert.deepEqual(north.postgres, west.postgres);
   assert.equal(north.postgres.app, before.app);
   assert.deepEqual([north.login, north.number], ["app_b", 1]);
   assert.deepEqual(
-    north.sights().map(({ digest }) => digest),
-    west.sights().map(({ digest }) => digest),
+    north.metadata().map(({ digest }) => digest),
+    west.metadata().map(({ digest }) => digest),
   );
-  assert.deepEqual(new SecretsDirectory(north.folder).postgres, west.postgres);
-  assert.equal(statSync(join(north.folder, "rotation.json")).mode & 0o777, 0o600);
+  assert.deepEqual(new SecretsDirectory(north.directory).postgres, west.postgres);
+  assert.equal(statSync(join(north.directory, "rotation.json")).mode & 0o777, 0o600);
   const { app_b = "none" } = north.postgres;
   assert.equal(JSON.stringify(record).includes(app_b), false);
   assert.equal(Buffer.from(record.sealed, "base64").includes(app_b), false);
@@ -58,29 +58,29 @@ test("a region with another signing key is told to copy the folder, and keeps wh
   const [west] = regions("other-key");
   const stranger = new SecretsDirectory(join(root, "stranger"));
   const before = stranger.postgres;
-  await assert.rejects(stranger.take(await rotated(west, 1)), /holdfast\.key.*copy the whole directory/);
+  await assert.rejects(stranger.apply(await rotated(west, 1)), /holdfast\.key.*copy the whole directory/);
   assert.deepEqual(stranger.postgres, before);
 });
 
 test("an older change cannot be passed off as a newer one", async () => {
   const [west, north] = regions("replayed");
   const record = await rotated(west, 1);
-  await north.take(record);
-  await assert.rejects(north.take({ ...record, number: 9 }), { code: "HOLDFAST_SECRET_INVALID" });
+  await north.apply(record);
+  await assert.rejects(north.apply({ ...record, number: 9 }), { code: "HOLDFAST_SECRET_INVALID" });
 });
 
 test("what a person changes by hand is in use with the next look, and fields of others stay", async () => {
   const [west] = regions("by-hand");
-  const path = join(west.folder, "postgres.json");
+  const path = join(west.directory, "postgres.json");
   writeFileSync(path, JSON.stringify({ ...west.postgres, app: "by hand", later: "kept" }));
-  await west.look();
+  await west.reload();
   assert.equal(west.postgres.app, "by hand");
   writeFileSync(path, "{");
-  await assert.rejects(west.look(), { code: "HOLDFAST_SECRET_INVALID" });
+  await assert.rejects(west.reload(), { code: "HOLDFAST_SECRET_INVALID" });
   assert.equal(west.postgres.app, "by hand", "what cannot be read changes nothing");
   writeFileSync(path, JSON.stringify({ ...west.postgres, later: "kept" }));
-  await west.look();
-  await west.take(await rotated(west, 1));
+  await west.reload();
+  await west.apply(await rotated(west, 1));
   assert.equal(JSON.parse(readFileSync(path, "utf8")).later, "kept");
 });
 
@@ -89,24 +89,24 @@ test("a region that was interrupted while it took a new signing key takes the re
   const step = async (number: number) => {
     const ask = { act: "rotate", name: "signing-key" } as const;
     const told = { number, did: "rotate signing-key", by: "ann" };
-    const change = await west.change(
+    const change = await west.prepareChange(
       (now, make, at) => changeSecrets(now, ask, make, number, at),
       told,
       "orders",
     );
     assert.ok(change.kind === "changed");
-    await west.take(change.record);
+    await west.apply(change.record);
     return change.record;
   };
-  await north.take(await step(1));
+  await north.apply(await step(1));
   assert.equal(north.signingKey.keyId, west.signingKey.keyId);
   assert.deepEqual(Object.keys(JSON.parse(north.trust().trust).keys).length, 2);
   const last = await step(2);
   // All but the number.
-  cpSync(join(west.folder, "holdfast.key"), join(north.folder, "holdfast.key"));
-  const again = new SecretsDirectory(north.folder);
+  cpSync(join(west.directory, "holdfast.key"), join(north.directory, "holdfast.key"));
+  const again = new SecretsDirectory(north.directory);
   assert.equal(again.number, 1);
-  await again.take(last);
+  await again.apply(last);
   assert.deepEqual([again.number, again.signingKey.keyId], [2, west.signingKey.keyId]);
   assert.deepEqual([...again.verifyingKeys].sort(), [...west.verifyingKeys].sort());
 });
@@ -116,17 +116,20 @@ test("the authority comes to the other regions, and the next one is believed bef
   const step = async (number: number) => {
     const ask = { act: "rotate", name: "authority" } as const;
     const told = { number, did: "rotate authority", by: "ann" };
-    const change = await west.change(
+    const change = await west.prepareChange(
       (now, make, at) => changeSecrets(now, ask, make, number, at),
       told,
       "orders",
     );
     assert.ok(change.kind === "changed");
-    await west.take(change.record);
-    await north.take(change.record);
-    const issuer = readAuthority(trustDirectoryOf(north.folder));
-    assert.deepEqual(issuer, readAuthority(trustDirectoryOf(west.folder)));
-    return { issuer, believed: certificatesIn(readTrust(trustDirectoryOf(north.folder)).authorities ?? "") };
+    await west.apply(change.record);
+    await north.apply(change.record);
+    const issuer = readAuthority(trustDirectoryOf(north.directory));
+    assert.deepEqual(issuer, readAuthority(trustDirectoryOf(west.directory)));
+    return {
+      issuer,
+      believed: certificatesIn(readTrust(trustDirectoryOf(north.directory)).authorities ?? ""),
+    };
   };
   const first = await step(1);
   assert.deepEqual(first.believed, [first.issuer?.certificate]);
@@ -139,11 +142,11 @@ test("the authority comes to the other regions, and the next one is believed bef
 
 test("all hosts have the same account for certificates of clients, also those that make it themselves", async () => {
   const [west, north] = regions("acme");
-  const account = ({ folder }: SecretsDirectory) => readFileSync(join(folder, "acme.key"), "utf8");
+  const account = ({ directory }: SecretsDirectory) => readFileSync(join(directory, "acme.key"), "utf8");
   const before = account(west);
-  rmSync(join(north.folder, "acme.key"));
-  assert.equal(account(new SecretsDirectory(north.folder)), before);
-  writeFileSync(join(north.folder, "acme.key"), "of another time");
-  await north.take(await rotated(west, 1));
+  rmSync(join(north.directory, "acme.key"));
+  assert.equal(account(new SecretsDirectory(north.directory)), before);
+  writeFileSync(join(north.directory, "acme.key"), "of another time");
+  await north.apply(await rotated(west, 1));
   assert.equal(account(north), before);
 });

@@ -46,13 +46,13 @@ function agentAt(
     agents: { east: { record, seenAt: startedAt }, west: { record, seenAt: startedAt } },
   };
   const wal = {
-    ship: async ({ end, upTo }: ShipRequest): Promise<WalShipResult> => {
+    uploadWal: async ({ end, upTo }: ShipRequest): Promise<WalShipResult> => {
       meanwhile();
       const begins = upTo ? null : 0;
       return { upTo: { timeline: "7-00000001-i", position: end }, isComplete: true, gap: null, begins };
     },
-    keepFrom: async (from: number | null) => kept.push(from),
-    mark: async () => "1",
+    retainWalFrom: async (from: number | null) => kept.push(from),
+    commitMarker: async () => "1",
     findLoss: async () => loss,
   };
   const store = {

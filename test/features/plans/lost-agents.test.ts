@@ -67,7 +67,7 @@ class World {
       expand: (name: string) => ({ name, region: "west", effects: [], steps: [stop] }),
       note: () => (this.isDiskHung ? new Promise(() => undefined) : Promise.resolve()),
       commands: {
-        whyNot: () => "",
+        whyNotAllowed: () => "",
         run: async (name: string) => {
           this.happened.push(name);
           return { kind: "done", because: "" };

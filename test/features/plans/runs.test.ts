@@ -95,7 +95,7 @@ class World {
     const runs = startRuns(runtime, {
       ...{ region, boot, state, view, digest, seal, note: async () => undefined, marks: noMarks },
       commands: {
-        whyNot: () => "",
+        whyNotAllowed: () => "",
         run: (name, { key }) =>
           effect<CommandOutcome>(`${name} ${key}`, () => undefined, {
             kind: "done",

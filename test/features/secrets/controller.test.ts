@@ -49,7 +49,7 @@ function keeperOf(name: string, parts: AgentParts) {
 /** `refuses`: what its edge says to every notice. */
 function region(name: string, from?: SecretsDirectory) {
   const folder = join(root, name);
-  if (from) cpSync(from.folder, folder, { recursive: true });
+  if (from) cpSync(from.directory, folder, { recursive: true });
   const secrets = new SecretsDirectory(folder);
   const edge = { refuses: "" };
   const log: string[] = [];
@@ -134,7 +134,7 @@ test("what an edge does not accept is told, and a table gets a signature that ou
 
 test("what was revoked on one host while the store was away comes to all regions", async () => {
   const west = region("west-alone");
-  await makeTrust(trustDirectoryOf(west.secrets.folder), "orders");
+  await makeTrust(trustDirectoryOf(west.secrets.directory), "orders");
   const north = region("north-alone", west.secrets);
   const before = await store.get("secrets", soon());
   if (before) await store.compareAndSwap("secrets", before.revision, null, soon());
@@ -147,13 +147,13 @@ test("what was revoked on one host while the store was away comes to all regions
   const parts = { ...west.parts, store: its } as unknown as AgentParts;
   const alone = keeperOf("west", parts);
   const certificates = [{ serial: "4ABC", process: "edge edge-west" }];
-  assert.equal(await revokeLocally(west.secrets.folder, certificates, 1), "");
+  assert.equal(await revokeLocally(west.secrets.directory, certificates, 1), "");
   await alone.look();
-  const listOf = ({ secrets }: typeof west) => readTrust(trustDirectoryOf(secrets.folder)).revoked;
+  const listOf = ({ secrets }: typeof west) => readTrust(trustDirectoryOf(secrets.directory)).revoked;
   assert.deepEqual([listOf(west).includes("4ABC"), listOf(north)], [true, ""]);
   isAway = false;
   await alone.look();
-  assert.deepEqual(west.secrets.revokedHere, []);
+  assert.deepEqual(west.secrets.locallyRevoked, []);
   await hearAll(north);
   assert.match(listOf(north), /^# 4ABC edge edge-west, since /);
   assert.match(listOf(west), /^# 4ABC edge edge-west, since /);

@@ -253,7 +253,7 @@ test("a table counts as applied only when every plane has it, or a later one", a
         return {
           name: `plane-${at}`,
           kind: "edge",
-          router: { abilities, apply, current: never, look: never, close },
+          router: { abilities, apply, current: never, inspect: never, close },
         };
       }),
     );
@@ -271,7 +271,7 @@ test("a plane that refuses a table says why, and is not said to have been put ri
       abilities,
       apply: () => Promise.resolve(refused),
       current: () => Promise.resolve(null),
-      look: () => Promise.resolve({ table: { epoch: 1, generation: 4, digest: "" }, drift: [] }),
+      inspect: () => Promise.resolve({ table: { epoch: 1, generation: 4, digest: "" }, drift: [] }),
       close: () => Promise.resolve(),
     },
   });
@@ -298,7 +298,7 @@ test("a slow plane that is asked again and again is asked once at a time", async
         });
       },
       current: () => Promise.resolve(null),
-      look: () => Promise.resolve({ table: null, drift: [] }),
+      inspect: () => Promise.resolve({ table: null, drift: [] }),
       close: () => Promise.resolve(),
     },
   });
@@ -325,7 +325,7 @@ test("an edge in a region without an agent gets each table from whoever publishe
         return new Promise((resolve) => setTimeout(resolve, 20, { kind: "unknown", because: "no answer" }));
       },
       current: () => Promise.resolve(null),
-      look: () =>
+      inspect: () =>
         Promise.resolve({
           table: has === null ? null : { epoch: 1, generation: has, digest: "" },
           drift: [],

@@ -293,7 +293,7 @@ test("an edge's agent learns when its listener certificates expire", async () =>
   await using it = await startWith(state.path, [made]);
   const { hostname: host, port } = new URL(it.edge.admin);
   const router = new EdgeRouter({ admin: { host, port: Number(port) }, token: adminToken });
-  const { speaks } = await router.look(AbortSignal.timeout(5000)).finally(() => void router.close());
+  const { speaks } = await router.inspect(AbortSignal.timeout(5000)).finally(() => void router.close());
   const { validTo } = new X509Certificate(readFileSync(made.certFile));
   assert.deepEqual(speaks?.certificates, { [made.certFile]: Date.parse(validTo) });
 });

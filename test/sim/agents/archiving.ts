@@ -18,7 +18,7 @@ export function archiving(stage: Stage): Scenario {
     effects: (agent) => ({
       openPlace: () => ({ title: "bucket" }) as Objects,
       wal: {
-        async ship({ upTo, end, timeline }) {
+        async uploadWal({ upTo, end, timeline }) {
           await sleep(agent.clock, 200);
           archived = Math.max(archived, end);
           const id = `7-${timeline.toString(16).padStart(8, "0")}-i`;
@@ -30,8 +30,8 @@ export function archiving(stage: Stage): Scenario {
           };
         },
         findLoss: async () => "",
-        mark: async () => "1",
-        async keepFrom(position) {
+        commitMarker: async () => "1",
+        async retainWalFrom(position) {
           if (archived < (position ?? Number.POSITIVE_INFINITY))
             stage.violate(
               "ARCHIVESLOT-1",

@@ -79,7 +79,7 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
       onLost() {},
       expect() {},
       roleKeys: async () => ({ storedKeys: { app: "key" } }),
-      answer: async () => "",
+      queryScalar: async () => "",
       remember: ({ epoch, publication }: { readonly epoch: number; readonly publication: number }) =>
         ask(() => {
           if (postgres.disk.floor === epoch)

@@ -29,7 +29,7 @@ export function simulatedRouter(
         return { kind: edge.table === before ? "unchanged" : "applied", generation: signed.table.generation };
       }),
     current: () => ask(() => stored.get(edge) ?? null),
-    look: () =>
+    inspect: () =>
       ask(() => {
         const { table } = edge;
         const mark = table && { epoch: table.epoch, generation: table.generation, digest: table.digest };

@@ -18,18 +18,18 @@ export function secretRotation(stage: Stage, rotations: "one" | "repeated" = "on
         get number() {
           return saved.get(agent.region)?.number ?? 0;
         },
-        revokedHere: [],
+        locallyRevoked: [],
         isRestricted: false,
         hasSurplusKeys: false,
         isAuthentic: () => true,
         alsoBefore: [],
-        look: async () => {},
+        reload: async () => {},
         trust: () => ({ trust: "", keyId: "sim", signature: "0" }),
-        change: async (_next, told) => ({
+        prepareChange: async (_next, told) => ({
           kind: "changed",
           record: { schema: 1, ...told, at: 0, sealed: `password ${++made}` },
         }),
-        async take(record) {
+        async apply(record) {
           if ((stored()?.number ?? 0) <= record.number && record.sealed !== stored()?.sealed)
             stage.violate("secrets", `${agent.region} saves ${record.sealed}, which is not stored`);
           if (life.isAlive()) stage.step(agent);

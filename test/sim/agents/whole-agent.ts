@@ -102,10 +102,10 @@ export class WholeAgent extends Agent {
       ...hostParts(world, site, disk, life, clock),
       sign: (table) => ({ table, keyId: "sim", signature: "0" }),
       journal: { append: async () => {}, close: async () => {} },
-      secrets: { number: 0, revokedHere: [], look: async () => {} } as unknown as AgentParts["secrets"],
+      secrets: { number: 0, locallyRevoked: [], reload: async () => {} } as unknown as AgentParts["secrets"],
       ...effects,
       plans: {
-        ...{ seal, keep: undefined, note: async () => {}, commands: { whyNot: () => "", run } },
+        ...{ seal, keep: undefined, note: async () => {}, commands: { whyNotAllowed: () => "", run } },
         marks: {
           read: () => disk.marks,
           async keep(marks) {

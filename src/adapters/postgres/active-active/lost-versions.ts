@@ -40,7 +40,7 @@ export class LostVersions implements LostVersionStore {
     this.#server = server;
   }
 
-  async lost(): Promise<readonly LostVersion[]> {
+  async list(): Promise<readonly LostVersion[]> {
     return this.#inSession(async (session) => {
       const rows = await rowsIn(session);
       const numbers = await session.query<{ readonly number: number; readonly region: string }>(
@@ -67,7 +67,7 @@ export class LostVersions implements LostVersionStore {
     });
   }
 
-  async settle(id: string, act: "bring-back" | "leave", by: string): Promise<string> {
+  async resolve(id: string, act: "bring-back" | "leave", by: string): Promise<string> {
     return this.#inSession(async (session) => {
       const row = (await rowsIn(session)).find((one) => idOf(one) === id);
       if (!row) return `this region has no stored row version ${id}`;

@@ -22,7 +22,7 @@ const look = `select restart_lsn::text as from, wal_status as status, (case when
     then greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) else pg_current_wal_lsn() end - restart_lsn)::text as kept
   from pg_replication_slots where slot_name = $1`;
 
-/** See `MemberWal.keepFrom`. */
+/** See `MemberWal.retainWalFrom`. */
 export async function retainWalFrom(server: Server, position: Lsn | null): Promise<number | null> {
   const [slot] = await server.query<Row>(look, [archiveSlot]);
   const drop = () => server.query("select pg_drop_replication_slot($1)", [archiveSlot]);

@@ -399,7 +399,7 @@ class WalCopyDatabase implements Database {
   readonly switchData = cannot;
   readonly logins = tellsNothing;
   readonly roleKeys = tellsNothing;
-  readonly answer = tellsNothing;
+  readonly queryScalar = tellsNothing;
 }
 
 function firstFree(path: string): string {

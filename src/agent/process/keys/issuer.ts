@@ -52,7 +52,7 @@ export async function issueFirstCertificates(
 }
 
 export function createHostKeys(topology: Topology, secrets: SecretsDirectory): HostKeys {
-  const { folder } = secrets;
+  const { directory } = secrets;
   const isDatabaseHost = (host: string) =>
     hostNamed(topology, host) !== undefined && !isWitness(topology, host);
   const lacksKeys = () => refuse("HOLDFAST_REQUEST_NO_KEY", "this host issues no certificates or keys");
@@ -69,12 +69,12 @@ export function createHostKeys(topology: Topology, secrets: SecretsDirectory): H
   };
   return {
     isRestricted: () => secrets.isRestricted,
-    canSign: () => !secrets.isRestricted || hasPasswordsKey(folder),
+    canSign: () => !secrets.isRestricted || hasPasswordsKey(directory),
     isDatabaseHost,
     async issueCertificate(request) {
-      const authority = readAuthority(trustDirectoryOf(folder));
-      if (authority === null || !hasPasswordsKey(folder)) return lacksKeys();
-      const wanted = entitlementFor(topology, folder, request);
+      const authority = readAuthority(trustDirectoryOf(directory));
+      if (authority === null || !hasPasswordsKey(directory)) return lacksKeys();
+      const wanted = entitlementFor(topology, directory, request);
       if (wanted === undefined)
         return refuse("HOLDFAST_REQUEST_FORBIDDEN", `this renewal key is not valid for ${request.uri}`);
       return exclusively(async () => ({
@@ -82,23 +82,23 @@ export function createHostKeys(topology: Topology, secrets: SecretsDirectory): H
       }));
     },
     async secretsFor(host, etcdCertificate) {
-      if (!secrets.isRestricted || !hasPasswordsKey(folder)) return lacksKeys();
+      if (!secrets.isRestricted || !hasPasswordsKey(directory)) return lacksKeys();
       const { number } = secrets;
       if (isDatabaseHost(host) && secrets.sharesPasswordsKey) {
-        const files = { [passwordsKeyFile]: readTextFile(join(folder, passwordsKeyFile)) };
+        const files = { [passwordsKeyFile]: readTextFile(join(directory, passwordsKeyFile)) };
         return { response: { number, files, withheld: {} } };
       }
       if (!isWitness(topology, host)) return refuse("HOLDFAST_REQUEST_FORBIDDEN", `${host} is not a witness`);
-      const bundle = readSecretsBundleFor(topology, host, folder);
-      const keys = pickFiles(readSecretsBundle(folder), [
+      const bundle = readSecretsBundleFor(topology, host, directory);
+      const keys = pickFiles(readSecretsBundle(directory), [
         ...databaseKeyFiles,
-        ...archiveFilesIn(topology, [folder]),
+        ...archiveFilesIn(topology, [directory]),
       ]);
       const withheld = Object.fromEntries(Object.entries(keys).map(([name, text]) => [name, digest(text)]));
       return exclusively(async () => {
         const extended =
           hostNamedBy(etcdCertificate) === host &&
-          (await extendEtcdCertificate(folder, etcdCertificate, Date.now()));
+          (await extendEtcdCertificate(directory, etcdCertificate, Date.now()));
         const etcd = extended && { ...pickFiles(bundle, ["etcd-ca.pem"]), "etcd-cert.pem": extended };
         return { number, files: { ...pickFiles(bundle, requestedFiles), ...etcd }, withheld };
       });

@@ -46,12 +46,12 @@ const refreshEveryMs = 60_000;
 
 export function startKeyUpkeep({ every, clock, log }: Runtime, parts: UpkeepParts): void {
   const { host, secrets, trust } = parts;
-  const { folder } = secrets;
+  const { directory } = secrets;
   every("requesting this host's certificates", renewEveryMs, async () => {
-    if (!requestsCertificates(trustDirectoryOf(folder))) return;
+    if (!requestsCertificates(trustDirectoryOf(directory))) return;
     for (const wanted of certificatesOf(parts.topology(), host))
-      if (needsRenewal(trustDirectoryOf(folder), wanted))
-        await renewByRequest(parts.topology(), folder, wanted);
+      if (needsRenewal(trustDirectoryOf(directory), wanted))
+        await renewByRequest(parts.topology(), directory, wanted);
   });
 
   let last = { number: -1, at: 0 };
@@ -59,17 +59,17 @@ export function startKeyUpkeep({ every, clock, log }: Runtime, parts: UpkeepPart
     const [topology, { credentials }, { number }] = [parts.topology(), trust, secrets];
     if (credentials === null) return;
     const request = () =>
-      callDatabaseHost(topology, folder, credentials, async (client) => {
-        const response = await client.hostSecrets(readTextIfAny(join(folder, "etcd-cert.pem")) ?? "");
+      callDatabaseHost(topology, directory, credentials, async (client) => {
+        const response = await client.hostSecrets(readTextIfAny(join(directory, "etcd-cert.pem")) ?? "");
         if (response.number < number) throw new Error(`it does not have secrets change ${number} yet`);
         return response;
       });
     if (secrets.needsPasswordsKey)
-      return writeSecretsBundle(folder, pickFiles((await request()).files, [passwordsKeyFile]));
+      return writeSecretsBundle(directory, pickFiles((await request()).files, [passwordsKeyFile]));
     if (!secrets.isRestricted || !isWitness(topology, host)) return;
     // It is about to get a member, or it is the first host and still has to admit the others.
     const keepsKeys = () =>
-      hasPasswordsKey(folder) && !(existsSync(join(folder, giveUpKeysFile)) && parts.haveAllJoined());
+      hasPasswordsKey(directory) && !(existsSync(join(directory, giveUpKeysFile)) && parts.haveAllJoined());
     const replicates = walCopiesIn(topology, host).length > 0;
     const isCurrent =
       last.number === number &&
@@ -78,10 +78,10 @@ export function startKeyUpkeep({ every, clock, log }: Runtime, parts: UpkeepPart
     if (isCurrent || keepsKeys()) return;
     const response = await request();
     if (keepsKeys()) return;
-    const deleted = applyAllowList(topology, host, folder, response);
+    const deleted = applyAllowList(topology, host, directory, response);
     if (deleted.length > 0)
       log("info", `deleted secrets that a witness does not need: ${deleted.join(", ")}`);
-    await secrets.look();
+    await secrets.reload();
     last = { number, at: clock.now() };
   });
 }

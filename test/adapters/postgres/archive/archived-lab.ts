@@ -47,7 +47,7 @@ export class ArchivedLab {
 
   /** A time between two commits. */
   async mark() {
-    const commit = async () => (await this.primary.wal?.mark("pg-a", this.signal)) ?? "";
+    const commit = async () => (await this.primary.wal?.commitMarker("pg-a", this.signal)) ?? "";
     const before = await commit();
     await sleep(5);
     const to = Date.now();

@@ -27,10 +27,10 @@ export async function shipAll(
     // A primary does not know yet where its last record ends.
     if (end === 0) continue;
     const writer = { member: "pg-a", incarnation: incarnation ?? "", epoch: epoch ?? 0 };
-    const shipped = await from.wal.ship({ place, upTo, end, timeline, writer }, signal);
+    const shipped = await from.wal.uploadWal({ place, upTo, end, timeline, writer }, signal);
     assert.equal(shipped.gap, null);
     upTo = shipped.upTo;
-    await from.wal.keepFrom(upTo.position);
+    await from.wal.retainWalFrom(upTo.position);
     if (shipped.isComplete) return upTo;
   }
 }

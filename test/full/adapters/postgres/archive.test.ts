@@ -46,7 +46,10 @@ async function ship(
       await sleep(50);
       continue;
     }
-    const shipped: WalShipResult = await wal.ship({ place, upTo: at, end, timeline, writer }, within(20_000));
+    const shipped: WalShipResult = await wal.uploadWal(
+      { place, upTo: at, end, timeline, writer },
+      within(20_000),
+    );
     assert.equal(shipped.gap, null);
     at = shipped.upTo;
     if (shipped.isComplete) return shipped.upTo;
@@ -90,11 +93,11 @@ for (const { name, binDir } of places)
     // From the standby, as soon as it has it.
     upTo = await ship(b, place, upTo, first);
     await client.query(fill);
-    assert.equal(await a.wal?.keepFrom(upTo.position), 0);
-    assert.equal(await b.wal?.keepFrom(upTo.position), 0);
+    assert.equal(await a.wal?.retainWalFrom(upTo.position), 0);
+    assert.equal(await b.wal?.retainWalFrom(upTo.position), 0);
     await client.query(fill);
     assert.ok(
-      ((await b.wal?.keepFrom(upTo.position)) ?? 0) > 5_000_000,
+      ((await b.wal?.retainWalFrom(upTo.position)) ?? 0) > 5_000_000,
       "the standby keeps what is not archived",
     );
     client.on("error", () => undefined);
@@ -139,7 +142,7 @@ for (const { name, binDir } of places)
     await assert.rejects(ship(fresh, place, upTo, second), /has lost its archived data/);
     assert.deepEqual(await place.list("", within(5000)), []);
     assert.ok(again);
-    assert.equal(await b.wal?.keepFrom(null), 0);
+    assert.equal(await b.wal?.retainWalFrom(null), 0);
   });
 
 for (const { name, binDir } of places)
@@ -241,11 +244,11 @@ test("a trial restore finds what must be there and what must not, and each alter
   await client.query(
     "create table filler as select repeat(md5(n::text), 100) as text from generate_series(1, 4000) n",
   );
-  const before = (await a.wal?.mark("pg-a", within(5000))) ?? "";
+  const before = (await a.wal?.commitMarker("pg-a", within(5000))) ?? "";
   await sleep(50);
   const to = Date.now();
   await sleep(50);
-  const after = (await a.wal?.mark("pg-a", within(5000))) ?? "";
+  const after = (await a.wal?.commitMarker("pg-a", within(5000))) ?? "";
   await client.end();
   upTo = await ship(a, place, upTo, writer);
   const request = { place, to, folder: join(root, "trial"), binDir, runAs: undefined, clock };

@@ -141,7 +141,7 @@ test("no request through HAProxy fails either, and it restarts with its instance
       generation: 1,
     });
     await restartAndScale(t, base, regions);
-    assert.deepEqual((await router.look(AbortSignal.timeout(10_000))).drift, []);
+    assert.deepEqual((await router.inspect(AbortSignal.timeout(10_000))).drift, []);
   } finally {
     await router.close();
   }

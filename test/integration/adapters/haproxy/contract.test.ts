@@ -70,7 +70,7 @@ test("what somebody changed by hand at HAProxy is found and mended", { skip }, a
     const router = await place.open();
     const route = service([target("west", west.port), target("central", central.port)]);
     await router.apply(signed(table(1, { services: { orders: route } })), soon());
-    const drift = async () => (await router.look(soon())).drift;
+    const drift = async () => (await router.inspect(soon())).drift;
     assert.deepEqual(await drift(), []);
     const socket = new RuntimeSocket(socketPathOf(place.layout));
     await socket.order("set server service-orders/west-1 state maint", soon());
@@ -185,7 +185,7 @@ test("a thousand services fit, each found by host and by path, and a table of th
   const routes = Object.fromEntries(names.map((name) => [name, service(targetsOf(name))]));
   const outcome = await router.apply(signed(table(1, { services: routes })), AbortSignal.timeout(30_000));
   assert.deepEqual(outcome, { kind: "applied", generation: 1 });
-  assert.deepEqual((await router.look(AbortSignal.timeout(30_000))).drift, []);
+  assert.deepEqual((await router.inspect(AbortSignal.timeout(30_000))).drift, []);
   const ask = (host: string, path: string) =>
     new Promise<string>((resolve, reject) => {
       const options = { host: "127.0.0.1", port: bind.port, path, headers: { host } };

@@ -104,13 +104,13 @@ test("a server whose name moves is followed, and stays where it was while the na
     assert.equal((await router.apply(next, soon())).kind, "applied");
     await answers("first");
     at = "127.0.0.3";
-    assert.deepEqual((await router.look(soon())).drift, [
+    assert.deepEqual((await router.inspect(soon())).drift, [
       "service-orders/west-1 is at 127.0.0.2, not 127.0.0.3",
     ]);
     await router.current(soon());
     await answers("second");
     at = null;
-    assert.deepEqual((await router.look(soon())).drift, []);
+    assert.deepEqual((await router.inspect(soon())).drift, []);
     await answers("second");
   } finally {
     lookup.mock.restore();

@@ -28,23 +28,23 @@ const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
 
 test("every authority that counts has a list, and a process makes another certificate for itself", async () => {
   const west = new SecretsDirectory(join(root, "west"));
-  await makeTrust(join(west.folder, "trust"), "orders");
-  cpSync(west.folder, join(root, "north"), { recursive: true });
+  await makeTrust(join(west.directory, "trust"), "orders");
+  cpSync(west.directory, join(root, "north"), { recursive: true });
   const north = new SecretsDirectory(join(root, "north"));
-  cpSync(west.folder, join(root, "late"), { recursive: true });
+  cpSync(west.directory, join(root, "late"), { recursive: true });
   const late = new SecretsDirectory(join(root, "late"));
-  const trust = join(north.folder, "trust");
+  const trust = join(north.directory, "trust");
   const order = async (ask: Pick<SecretsBody, "act" | "certificates">) => {
     const number = west.number + 1;
     const told = { number, did: `${ask.act} authority`, by: "ann" };
-    const change = await west.change(
+    const change = await west.prepareChange(
       (contents, make, at) => changeSecrets(contents, { ...ask, name: "authority" }, make, number, at),
       told,
       "orders",
     );
     if (change.kind === "unchanged") return change.because;
-    await west.take(change.record);
-    await north.take(change.record);
+    await west.apply(change.record);
+    await north.apply(change.record);
     return "";
   };
   const issue = async () => {
@@ -73,16 +73,16 @@ test("every authority that counts has a list, and a process makes another certif
   assert.deepEqual([whyNot(good), /revoked/.test(whyNot(bad))], ["", true]);
   // A region that was away gets the newest change alone.
   const password = { number: west.number + 1, did: "rotate app", by: "ann" };
-  const later = await west.change(
+  const later = await west.prepareChange(
     (contents, make, at) =>
       changeSecrets(contents, { act: "rotate", name: "app" }, make, password.number, at),
     password,
     "orders",
   );
   assert.ok(later.kind === "changed");
-  await late.take(later.record);
-  await west.take(later.record);
-  assert.deepEqual(readTrust(join(late.folder, "trust")), readTrust(trust));
+  await late.apply(later.record);
+  await west.apply(later.record);
+  assert.deepEqual(readTrust(join(late.directory, "trust")), readTrust(trust));
   const next = await openCredentials(trust, wish);
   assert.notEqual(next?.certificate.serialNumber, own.certificate.serialNumber);
 

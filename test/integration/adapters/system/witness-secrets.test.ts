@@ -57,10 +57,10 @@ function topologyWith(keyFile: string) {
 /** As `init` and `join` of 0.4.0 set them up. */
 function installation(name: string, hasKey = true) {
   const west = new SecretsDirectory(join(root, name, "west"));
-  writeSecretsBundle(west.folder, { ...userSecrets, ...(hasKey && { "passwords.key": makeToken() }) });
-  const topology = topologyWith(join(west.folder, "archive.key"));
+  writeSecretsBundle(west.directory, { ...userSecrets, ...(hasKey && { "passwords.key": makeToken() }) });
+  const topology = topologyWith(join(west.directory, "archive.key"));
   const joined = (region: string) => {
-    writeSecretsBundle(join(root, name, region), readSecretsBundleFor(topology, region, west.folder));
+    writeSecretsBundle(join(root, name, region), readSecretsBundleFor(topology, region, west.directory));
     return new SecretsDirectory(join(root, name, region));
   };
   return { west, east: joined("east"), north: joined("north") };
@@ -72,13 +72,13 @@ async function rotate(
   ...takers: SecretsDirectory[]
 ): Promise<SecretsRecord> {
   const number = from.number + 1;
-  const change = await from.change(
+  const change = await from.prepareChange(
     (contents, make, at) => changeSecrets(contents, { act: "rotate", name }, make, number, at),
     { number, did: `rotate ${name}`, by: "ann" },
     "shop",
   );
   assert.ok(change.kind === "changed");
-  for (const folder of [from, ...takers]) await folder.take(change.record);
+  for (const folder of [from, ...takers]) await folder.apply(change.record);
   return change.record;
 }
 
@@ -90,8 +90,8 @@ function leaked(
 ): readonly string[] {
   const opened = record && unseal(record.sealed, witness.signingKey.derive("secrets"), record.number);
   assert.notEqual(opened, null);
-  const seen = JSON.stringify([readSecretsBundle(witness.folder), opened]);
-  const key = readFileSync(join(full.folder, "passwords.key"), "utf8");
+  const seen = JSON.stringify([readSecretsBundle(witness.directory), opened]);
+  const key = readFileSync(join(full.directory, "passwords.key"), "utf8");
   const secrets = { ...full.postgres, key, clerk: "password of clerk", archive: "key of the archive" };
   return Object.entries(secrets).flatMap(([name, value]) => (seen.includes(value) ? [name] : []));
 }
@@ -99,9 +99,9 @@ function leaked(
 test("a witness joins with the replicator's password only, and a region with a member gets everything", () => {
   const { west, east, north } = installation("join");
   assert.deepEqual(leaked(north, west), ["replicator"]);
-  assert.deepEqual(readSecretsBundle(east.folder), readSecretsBundle(west.folder));
-  assert.equal(readReplicatorPassword(north.folder), west.postgres.replicator);
-  assert.throws(() => readOwnPasswords(north.folder).admin, { code: "HOLDFAST_SECRET_INVALID" });
+  assert.deepEqual(readSecretsBundle(east.directory), readSecretsBundle(west.directory));
+  assert.equal(readReplicatorPassword(north.directory), west.postgres.replicator);
+  assert.throws(() => readOwnPasswords(north.directory).admin, { code: "HOLDFAST_SECRET_INVALID" });
 });
 
 test("no rotation brings a witness another password", async () => {
@@ -118,7 +118,7 @@ test("no rotation brings a witness another password", async () => {
   ] as const) {
     const record = await rotate(west, name, east, north);
     assert.deepEqual(leaked(north, west, record), ["replicator"], name);
-    assert.deepEqual(readSecretsBundle(east.folder), readSecretsBundle(west.folder), name);
+    assert.deepEqual(readSecretsBundle(east.directory), readSecretsBundle(west.directory), name);
     assert.deepEqual([north.token, north.keyId, north.number], [west.token, west.keyId, west.number]);
   }
 });
@@ -146,7 +146,7 @@ test("a witness that was the first host keeps the passwords, which no other host
 test("a witness's change does not undo passwords that were edited by hand", async () => {
   const { west, north } = installation("edited");
   await rotate(west, "holdfast", north);
-  writeFileSync(join(west.folder, "postgres.json"), JSON.stringify({ ...west.postgres, app: "by hand" }));
+  writeFileSync(join(west.directory, "postgres.json"), JSON.stringify({ ...west.postgres, app: "by hand" }));
   await rotate(north, "token", west);
   assert.equal(west.postgres.app, "by hand");
 });
@@ -156,14 +156,14 @@ test("an earlier installation shares all passwords until its database hosts get 
   north.isWitness = () => true;
   await rotate(west, "holdfast", east, north);
   assert.deepEqual(north.postgres, west.postgres);
-  writeFileSync(join(west.folder, "passwords.key"), makeToken());
-  const before = readSecretsBundle(east.folder);
+  writeFileSync(join(west.directory, "passwords.key"), makeToken());
+  const before = readSecretsBundle(east.directory);
   const record = await rotate(west, "holdfast", north);
   assert.deepEqual(leaked(north, west, record), ["replicator"]);
-  await assert.rejects(east.take(record), { code: "HOLDFAST_SECRET_INVALID" });
-  assert.deepEqual(readSecretsBundle(east.folder), before);
-  cpSync(join(west.folder, "passwords.key"), join(east.folder, "passwords.key"));
-  await east.take(record);
+  await assert.rejects(east.apply(record), { code: "HOLDFAST_SECRET_INVALID" });
+  assert.deepEqual(readSecretsBundle(east.directory), before);
+  cpSync(join(west.directory, "passwords.key"), join(east.directory, "passwords.key"));
+  await east.apply(record);
   assert.deepEqual(east.postgres, west.postgres);
 });
 
@@ -181,7 +181,7 @@ async function restrictedInstallation(name: string) {
 
 test("in a restricted installation, witnesses and edges get only their allow list, also during rotations", async () => {
   const { west, east, north, topology } = await restrictedInstallation("restricted");
-  const bundleOf = (host: string) => readSecretsBundleFor(topology, host, west.folder);
+  const bundleOf = (host: string) => readSecretsBundleFor(topology, host, west.directory);
   const ofEdge = ["acme.key", "holdfast.pub", "renewal.key", "token", "trust/authority.pem"];
   const ofWitness = [...ofEdge, "admin.pub", "etcd-managed", "holdfast.key", "postgres.json"];
   assert.deepEqual(Object.keys(bundleOf("region-without-agent")).sort(), ofEdge);
@@ -191,11 +191,11 @@ test("in a restricted installation, witnesses and edges get only their allow lis
     const record = await rotate(west, name, east, north);
     const opened = unseal(record.sealed, north.signingKey.derive(restrictedPurpose), record.number);
     assert.ok(opened && !JSON.stringify(opened).includes(west.postgres.replicator));
-    seen.push(opened, bundleOf("north"), readSecretsBundle(north.folder));
-    assert.deepEqual(readSecretsBundle(east.folder), readSecretsBundle(west.folder));
+    seen.push(opened, bundleOf("north"), readSecretsBundle(north.directory));
+    assert.deepEqual(readSecretsBundle(east.directory), readSecretsBundle(west.directory));
     assert.deepEqual([north.keyId, north.staged], [west.keyId, west.staged]);
   }
-  const [, , caKey = ""] = readFileSync(join(west.folder, "trust/authority.key"), "utf8").split("\n");
+  const [, , caKey = ""] = readFileSync(join(west.directory, "trust/authority.key"), "utf8").split("\n");
   for (const secret of [caKey, west.postgres.admin, "password of clerk"])
     assert.ok(!JSON.stringify(seen).includes(secret));
 });
@@ -203,24 +203,24 @@ test("in a restricted installation, witnesses and edges get only their allow lis
 test("a restricted installation takes no rotation that was made with a witness's files", async () => {
   const { west, north } = await restrictedInstallation("unsigned");
   await assert.rejects(rotate(north, "token"), { code: "HOLDFAST_REQUEST_NO_KEY" });
-  rmSync(join(north.folder, "admin.pub"));
-  await north.look();
+  rmSync(join(north.directory, "admin.pub"));
+  await north.reload();
   await assert.rejects(rotate(north, "token", west), { code: "HOLDFAST_SECRET_INVALID" });
-  createAdminKey(north.folder);
-  await north.look();
+  createAdminKey(north.directory);
+  await north.reload();
   await assert.rejects(rotate(north, "token", west), { code: "HOLDFAST_SECRET_INVALID" });
   assert.deepEqual([north.number, west.number], [2, 0]);
 });
 
 test("a witness deletes an archive key only if a database host has the same one", () => {
-  const { folder } = installation("deletion").north;
-  const keyFile = join(folder, "archive.key");
+  const { directory } = installation("deletion").north;
+  const keyFile = join(directory, "archive.key");
   writeFileSync(keyFile, "own key");
   for (const [theirs, isKept] of [
     ["another key", true],
     ["own key", false],
   ] as const) {
-    applyAllowList(topologyWith(keyFile), "north", folder, {
+    applyAllowList(topologyWith(keyFile), "north", directory, {
       number: 0,
       files: {},
       withheld: { "archive.key": digest(theirs) },
@@ -234,9 +234,9 @@ test("an edge pod keeps the CA's key only while its installation has no renewal 
     [true, "renewal.key"],
     [false, "trust/authority.key"],
   ] as const) {
-    const { folder } = installation(`edge-${hasKey}`, hasKey).west;
-    writeSecretsBundle(folder, { "trust/authority.key": "key of the CA" });
-    const bundle = readSecretsBundleFor(topologyWith("/archive.key"), "region-without-agent", folder);
+    const { directory } = installation(`edge-${hasKey}`, hasKey).west;
+    writeSecretsBundle(directory, { "trust/authority.key": "key of the CA" });
+    const bundle = readSecretsBundleFor(topologyWith("/archive.key"), "region-without-agent", directory);
     assert.deepEqual(
       ["renewal.key", "trust/authority.key"].filter((name) => name in bundle),
       [expected],
@@ -248,12 +248,12 @@ test("a witness reports the CA's key until it is deleted, which an unreadable ce
   const { north } = await restrictedInstallation("unreadable");
   north.isWitness = () => true;
   const keys = { "trust/authority.key": "key of the CA" };
-  writeSecretsBundle(north.folder, keys);
+  writeSecretsBundle(north.directory, keys);
   // Even root cannot read this.
-  const certificate = join(north.folder, "trust/operator-north.pem");
+  const certificate = join(north.directory, "trust/operator-north.pem");
   symlinkSync(root, certificate);
   assert.ok(north.hasSurplusKeys);
-  applyAllowList(topologyWith("/archive.key"), "north", north.folder, {
+  applyAllowList(topologyWith("/archive.key"), "north", north.directory, {
     number: 0,
     files: {},
     withheld: keys,

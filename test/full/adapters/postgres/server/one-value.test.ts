@@ -16,7 +16,7 @@ for (const { name, binDir } of await installations()) {
     await client.query(
       "create table orders as select n, 'order ' || n as text from generate_series(1, 3) as n",
     );
-    const ask = (query: string, of = a) => of.answer({ database: null, query }, 10_000);
+    const ask = (query: string, of = a) => of.queryScalar({ database: null, query }, 10_000);
     const cases = [
       ["select count(*) from orders", "3"],
       ["select text, n from orders order by n desc; ", "order 3"],
