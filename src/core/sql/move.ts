@@ -56,6 +56,7 @@ const pins: Readonly<Record<string, string>> = {
   cursor: "it has an open cursor",
   channel: "it listens",
   lock: "it holds an advisory lock",
+  unlogged: "it may have used an unlogged table or sequence, which a promotion empties",
   function: "it may have called a function whose state cannot be read",
   "prepared-in-batch": "it sent a PREPARE in one string with other statements",
 };

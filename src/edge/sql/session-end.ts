@@ -49,6 +49,11 @@ export const sequenceValueLost = fatal(
   "the primary has changed since this session used the sequence: its last value is not known any more, and this connection ends",
   "Connect again and repeat the transaction.",
 );
+/** SESSION-10. */
+export const unloggedDataLost = fatal(
+  "the primary has changed during this session, which has emptied all unlogged tables: the statement may use one, and was not executed",
+  "Connect again, and load the unlogged tables again.",
+);
 export const noPrimary = fatal(
   "no primary accepts connections at present: this session was not started",
   "Connect again in a moment; holdfast status shows what is wrong.",

@@ -97,9 +97,9 @@ export class FailoverWorld implements AsyncDisposable {
   }
 
   /** Kills the primary and promotes its standby, whose commits then wait for `addStandby`. `losesData`: as an operator has accepted. */
-  async failOver({ losesData = false, onKilled = () => {} } = {}): Promise<void> {
+  async failOver({ losesData = false, onKilled = (): unknown => undefined } = {}): Promise<void> {
     await this.#kill(this.#epoch);
-    onKilled();
+    await onKilled();
     await this.#order("closed");
     for (const socket of this.#linked) socket.destroy();
     this.replication = "nothing";

@@ -1,6 +1,9 @@
 /**
  * SQL session continuity for one client (ADR 0055): tracks the client's messages and, when its PostgreSQL session is lost, resumes them
  * in a new session. The class has no sockets or timers: the caller passes in received bytes, and fetches the bytes to send.
+ *
+ * - CONTINUITY-15. A client learns at once that its transaction is lost, because it may rely on that transaction's locks. A waiting request
+ *   fails with 40001. Without one, the connection is closed. It is also closed if the client does not roll back soon.
  */
 
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
@@ -81,6 +84,15 @@ export class Continuity {
   /** During a recovery, whether a transaction block was interrupted. */
   get hasOpenBlock(): boolean {
     return this.#interruption?.transaction.isInBlock === true;
+  }
+
+  /** CONTINUITY-15. The client has not rolled back its lost transaction. */
+  get hasLostTransaction(): boolean {
+    return this.#tracker.isAborting;
+  }
+
+  get hasRequestInFlight(): boolean {
+    return this.#tracker.pending.size > 0;
   }
 
   /** CONTINUITY-13. PostgreSQL has ended the session because the edge's commit was late. */
@@ -268,7 +280,10 @@ export class Continuity {
   }
 
   #advance(recovery: Recovery, chunk: string): void {
-    const outcome = recovery.advance(chunk);
+    let outcome = recovery.advance(chunk);
+    // CONTINUITY-15.
+    if (outcome?.kind === "rolled-back" && outcome.requests + this.#queued === "")
+      outcome = { kind: "closed", because: `its idle transaction is lost: ${outcome.cause?.because}` };
     this.#recoveryOutcome = outcome;
     if (outcome === null || outcome.kind === "closed") return;
     this.#interruption?.transaction.dropJournal();

@@ -67,6 +67,12 @@ export function analyzeInterruption(tracker: Tracker): Interruption | Unrecovera
   if (transaction.isCancelled) return { because: "its client has cancelled a statement" };
   if (pending.some(({ isRepeatable }) => !isRepeatable))
     return { because: "a request in flight cannot be sent again" };
+  // CONTINUITY-15. The holder of a leader's lock must know before a rival can take it at the next primary.
+  if (
+    pending.length === 0 &&
+    identifiersOf(transaction.statements ?? []).some((word) => word.includes("_advisory_xact_lock"))
+  )
+    return { because: "its idle transaction has lost an advisory lock" };
   const predicted = tracker.execution.predict(
     inFlight.flatMap(({ purpose, message }) => (purpose === "client" ? message : [])),
   );

@@ -68,7 +68,7 @@ with recursive named (name, kind, id) as (
     case ev_type when '1' then 'view' else 'rule' end, case ev_type when '1' then ev_class else oid end from pg_rewrite where oid >= 16384
   union select '${anyStatement}', 'policy', oid from pg_policy
   union select case when oid in (select inhrelid from pg_inherits) then '${anyWrite}' else relname::text end, 'external', oid
-    from pg_class where oid >= 16384 and (relkind = 'f' or relkind = 'r' and relpersistence = 'u')),
+    from pg_class where oid >= 16384 and (relkind = 'f' or relkind in ('r', 'S') and relpersistence = 'u')),
 objects as materialized (
   select case when name ~ '^[A-Za-z0-9_+]+$' then lower(name) when is_by_table then '${anyWrite}' else '${anyStatement}' end collate "C" as name,
     kind, id, is_by_table from (
@@ -92,6 +92,8 @@ union all select 'state', extname::text, null, null from used, pg_depend, pg_ext
   where root = 'session' and kind = 'function' and classid = 'pg_proc'::regclass and objid = id and deptype = 'e' and refobjid = e.oid
     and (name <> '${anyStatement}' or provolatile = 'v') and ${unknownExtension}
 union all select 'state', 'synchronous_commit', null, null where current_setting('synchronous_commit') not in ('on', 'remote_apply')
+union all select 'state', name, null, null from used
+  where root = 'session' and kind = 'external' and id in (select oid from pg_class where relpersistence = 'u')
 union all select 'external', name, null, null from used where root = 'transaction' and kind = 'external'
 union all select 'instead-trigger', name, null, null from used
   where root = 'transaction' and kind = 'view' and id in (select tgrelid from pg_trigger where tgtype & 64 <> 0)

@@ -5,7 +5,7 @@
  * catalog of the next primary (`recovery-check.ts`).
  */
 import { parseSet, type SetConfigCall, setConfigCalls } from "../text/assignment.ts";
-import { beginsInnerWrite } from "../text/effects.ts";
+import { beginsInnerWrite, sequenceNamedAt } from "../text/effects.ts";
 import { parseSequenceQuery } from "../text/sequence-query.ts";
 import { identifierOf, tokenize, wordOf } from "../text/tokens.ts";
 
@@ -167,7 +167,7 @@ function classifyQuery(initial: StatementKind, tokens: readonly string[]): State
     const token = tokens[at] as string;
     const word = wordOf(token);
     if (word === null) continue;
-    identifiers.push(word);
+    identifiers.push(word, ...sequenceNamedAt(tokens, at));
     const before = tokens[at - 1] ?? "";
     if (word.length > 6 && (opaqueWords.has(word) || word.startsWith("pg_temp"))) return opaque;
     if (token === "into" && before !== "insert" && before !== "merge") return opaque;

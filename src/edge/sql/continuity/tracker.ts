@@ -323,7 +323,9 @@ export class Tracker {
   #sendAborted(request: Request, first: Statement | undefined, error: string): void {
     // The block has no savepoints, so only a rollback of all of it can succeed.
     const isRollback = first?.kind === "rollback" || first === opaqueRollback;
-    const mayPass = !this.#mustFailNext && (first === undefined || isRollback);
+    // An empty query fails too, because drivers send it to check their connection.
+    const executes = first !== undefined || request.messages.some(({ type }) => type === "Q" || type === "E");
+    const mayPass = !this.#mustFailNext && (!executes || isRollback);
     if (mayPass || request.messages[0]?.type === "X") return this.#sendUnchanged(request);
     this.#mustFailNext = false;
     if (first?.kind === "commit" || !this.execution.transaction.isInBlock) this.#abortError = null;

@@ -19,7 +19,9 @@ export interface Catalog {
   /** Settings for which a database or a role has a default. */
   readonly defaults: readonly string[];
   /** For each effect, its marker and the identifiers that reach it. */
-  readonly identifiersByEffect: Readonly<Record<keyof typeof marker, ReadonlySet<string>>>;
+  readonly identifiersByEffect: Readonly<
+    Record<Exclude<keyof typeof marker, "computesNames"> | "usesUnlogged", ReadonlySet<string>>
+  >;
 }
 
 /** The target size of the function bodies in one response. The gate serves no other session while it analyzes them. */
@@ -27,6 +29,9 @@ const pageBytes = 128 * 1024;
 /** A placeholder identifier for the statements that fire triggers and rules, and evaluate defaults and constraints. */
 const anyWrite = "(any write)";
 const anyDdl = "(any ddl)";
+const unlogged = "(unlogged)";
+/** The prefix of a placeholder identifier for the writes to one table. */
+const writeTo = "(write to) ";
 const aliases = new Map([
   [anyWrite, ["insert", "update", "delete", "merge", "copy", "truncate"]],
   [anyDdl, ["create", "alter", "drop", "comment", "grant", "revoke"]],
@@ -48,6 +53,8 @@ select 'version', concat(count(*), ' ', sum(xmin::text::int8)), sum(bytes)::text
   select xmin, 200 + octet_length(prosrc) as bytes from pg_proc where oid >= 16384
   union all select xmin, 400 from pg_rewrite where oid >= 16384
   union all select xmin, 0 from pg_policy
+  union all select xmin, 0 from pg_class where relpersistence = 'u'
+  union all select xmin, 0 from pg_inherits
   union all select xmin, 0 from pg_attrdef where ${setsState("adbin")}
   union all select xmin, 0 from pg_depend where refclassid = 'pg_proc'::regclass and refobjid >= 16384) objects
 union select 'default', lower(split_part(one, '=', 1)), null, null from pg_db_role_setting, unnest(setconfig) one`;
@@ -87,6 +94,17 @@ union all select distinct 'calls', case classid::regclass::text
   where classid::regclass::text in ('pg_proc', 'pg_rewrite', 'pg_policy')
     or not is_plain and classid::regclass::text not in ('pg_language', 'pg_am', 'pg_amproc', 'pg_type', 'pg_foreign_data_wrapper')`;
 
+/** The unlogged relations, and the ways in which one relation reaches another. */
+const relationsQuery = `
+select 'calls', relname::text, '${unlogged}', null from pg_class where relpersistence = 'u' and relkind in ('r', 'S')
+union select 'calls', prefix || caller.relname, callee.relname::text, null from (
+    select '', inhparent, inhrelid from pg_inherits
+    union select '', ev_class, refobjid from pg_rewrite r join pg_depend on classid = r.tableoid and objid = r.oid
+      where r.oid >= 16384 and refclassid = 'pg_class'::regclass
+  ) uses (prefix, caller_id, callee_id) join pg_class caller on caller.oid = caller_id join pg_class callee on callee.oid = callee_id
+union select 'calls', '${writeTo}' || relname, proname::text, null
+  from pg_trigger join pg_class c on c.oid = tgrelid join pg_proc p on p.oid = tgfoid where tgfoid >= 16384`;
+
 /** Reads the catalog, reusing the last result `previous` if no function has changed. Resolves with null if a query fails. */
 export async function readCatalog(query: InternalQuery, previous: Catalog | null): Promise<Catalog | null> {
   const run = async (sql: string) => stateItemsIn((await query.run(rowsQuery(sql, settings))).messages);
@@ -101,7 +119,9 @@ export async function readCatalog(query: InternalQuery, previous: Catalog | null
   // An odd count spreads OIDs better, since objects often take two or four.
   const pages = bytes === null ? 0 : Math.floor(Number(bytes) / pageBytes) | 1;
   for (let index = 0; index < pages; index++) {
-    const objects = await run(pageQuery(`::int8 % ${pages} = ${index}`));
+    const objects = await run(
+      pageQuery(`::int8 % ${pages} = ${index}`) + (index === 0 ? ` union all (${relationsQuery})` : ""),
+    );
     if (objects === null) return null;
     for (const object of objects) graph.add(object);
   }
@@ -133,7 +153,9 @@ class CallGraph {
   }
 
   identifiersByEffect(): Catalog["identifiersByEffect"] {
+    if (this.#callers.has(unlogged)) this.#addCall(marker.computesNames, unlogged);
     return {
+      usesUnlogged: this.#transitiveCallersOf(unlogged),
       setsHiddenState: this.#transitiveCallersOf(marker.setsHiddenState),
       hidesWarnings: this.#transitiveCallersOf(marker.hidesWarnings),
       changesMessageLevel: this.#transitiveCallersOf(marker.changesMessageLevel),
@@ -146,9 +168,12 @@ class CallGraph {
     // The loop also visits the identifiers that it adds.
     for (const identifier of callers) {
       for (const caller of this.#callers.get(identifier) ?? []) callers.add(caller);
+      if (effect === unlogged) callers.add(identifier.replace(writeTo, ""));
       // The command tags of these statements already show that they write.
-      if (effect !== marker.writes) for (const alias of aliases.get(identifier) ?? []) callers.add(alias);
+      else if (effect !== marker.writes)
+        for (const alias of aliases.get(identifier) ?? []) callers.add(alias);
     }
+    callers.delete(unlogged);
     return callers;
   }
 }

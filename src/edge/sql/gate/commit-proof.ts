@@ -69,6 +69,8 @@ export interface ProvenSession {
   readonly history: StatementHistory;
   readonly query: InternalQuery;
   readonly catalog: CatalogCache;
+  /** Whether this session replaces one at another member. */
+  readonly hasMoved: boolean;
   /** Forwards the held response. */
   resumeForwarding(): void;
   /** Resets the connection: the outcome of the last statement is unknown. */
@@ -88,6 +90,8 @@ export class CommitProof {
   #messageLevelQueries = messageLevelQueries;
   #proofTransactions = proofTransactions;
   #isInProgress = false;
+  /** Whether the session has waited for the catalog at least once. */
+  hasCheckedCatalog = false;
   /** Whether the gate must hold the next request in order to read `client_min_messages`, because a pipeline may otherwise never be idle. */
   #isCheckOverdue = false;
 
@@ -222,6 +226,10 @@ export class CommitProof {
   async #refreshCatalog(): Promise<boolean> {
     const { catalog, query } = this.#session;
     const { user } = this.#startup;
+    // SESSION-10 needs the catalog of this member before the first statement of a moved session.
+    if (this.#session.hasMoved && !this.hasCheckedCatalog)
+      while (catalog.pendingRead !== null) await catalog.pendingRead;
+    this.hasCheckedCatalog = true;
     if (!catalog.needsRefresh(user, monotonicNow())) return true;
     if (catalog.pendingRead === null) await catalog.read(query, user);
     else await Promise.race([catalog.pendingRead, pause(catalogWaitMaxMs, undefined, { ref: false })]);

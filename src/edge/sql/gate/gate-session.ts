@@ -15,6 +15,8 @@
  *   its edge retries it.
  * - SESSION-8. Before a switchover, each session's state is queried as soon as it is idle, and reported to its edge (STATEREPORT-1). No
  *   client message is forwarded during that query, or while the edge may be moving the session (STATEQUERY-3).
+ * - SESSION-10. A promotion empties unlogged tables and resets unlogged sequences. A session that has used one does not move. A session
+ *   that has moved is closed before its first use of one, because its client may rely on what another session wrote there.
  */
 
 import type { Socket } from "node:net";
@@ -36,7 +38,7 @@ import {
 import { bufferedMaxBytes } from "../protocol/resend-buffer.ts";
 import { originIn, parseStartup, withApplicationName } from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
-import { backendExited, closeGracefully, lingerMs } from "../session-end.ts";
+import { backendExited, closeGracefully, lingerMs, unloggedDataLost } from "../session-end.ts";
 import type { CatalogCache } from "./catalog-cache.ts";
 import { CommitProof } from "./commit-proof.ts";
 import { GateClient } from "./gate-client.ts";
@@ -80,6 +82,8 @@ export class GateSession implements ReportedSession, RespondingSession {
   #reporter: StateReporter | null = null;
   /** This connection carries a cancel request, which waits until its session is found. */
   #isRoutingCancel = false;
+  /** SESSION-10. The identifiers that reached unlogged relations when the session moved here, once they are known. */
+  #emptied: ReadonlySet<string> | undefined;
 
   constructor(client: Socket, target: Address, owner: SessionOwner<GateSession>, tcpSocket = client) {
     this.isLocal = client.remoteAddress === client.localAddress;
@@ -365,7 +369,9 @@ export class GateSession implements ReportedSession, RespondingSession {
         this.#client.socket.pause();
         return;
       }
+      const { hasAllResponses } = this.#protocol;
       const chunk = this.#requests.take(this.#mustWait);
+      if (this.#usesEmptiedRelation) return this.close(hasAllResponses ? unloggedDataLost : null);
       if (!isLoggedIn(this.#phase)) this.#awaitsClientUntil = Number.POSITIVE_INFINITY;
       if (this.#phase !== "active") this.#owner.awaitsServer(this);
       if (this.#server !== null && send(this.#server, chunk)) continue;
@@ -374,6 +380,13 @@ export class GateSession implements ReportedSession, RespondingSession {
     }
     if (this.#client.socket.readableEnded) this.#server?.end();
     else this.#client.socket.resume();
+  }
+
+  /** SESSION-10. */
+  get #usesEmptiedRelation(): boolean {
+    if (!this.hasMoved || !this.proof?.hasCheckedCatalog) return false;
+    this.#emptied ??= this.catalog.latest?.identifiersByEffect.usesUnlogged;
+    return this.#emptied !== undefined && this.history.uses(this.#emptied);
   }
 
   /** Whether the next message of the client must wait for a response. */

@@ -235,13 +235,17 @@ export class StateReporter {
     this.#resumeIfDone();
   }
 
-  #queryState({ settingNames, defaults }: Catalog): void {
+  #queryState({ settingNames, defaults, identifiersByEffect }: Catalog): void {
     const { history, catalog } = this.#session;
-    const hiddenStateSetter = catalog
-      .hiddenStateSettersSince(this.#startedAt)
-      .find((identifier) => history.hasEverUsed(identifier));
+    const hiddenStateSetter = history.firstEverUsed(catalog.hiddenStateSettersSince(this.#startedAt));
     if (hiddenStateSetter !== undefined)
       return this.#evaluate([], [{ what: "function", name: hiddenStateSetter, value: null, types: [] }]);
+    // SESSION-10. A standby cannot read unlogged tables.
+    const unlogged = this.#owner.isForReaders
+      ? undefined
+      : history.firstEverUsed(identifiersByEffect.usesUnlogged);
+    if (unlogged !== undefined)
+      return this.#evaluate([], [{ what: "unlogged", name: unlogged, value: null, types: [] }]);
     this.#query(sessionStateQuery({ names: [...history.settingNames, ...settingNames], defaults }), (rows) =>
       this.#evaluate(rows?.map(markBatch) ?? null, history.unnamed),
     );

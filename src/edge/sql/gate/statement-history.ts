@@ -86,6 +86,10 @@ export class StatementHistory implements MessageObserver {
     return this.#hasEvicted || this.#lastUsedIn.has(identifier);
   }
 
+  firstEverUsed(identifiers: Iterable<string>): string | undefined {
+    return [...identifiers].find((identifier) => this.hasEverUsed(identifier));
+  }
+
   /** Whether a statement of this busy period, or a prepared statement, uses one of the identifiers. */
   uses(identifiers: ReadonlySet<string>): boolean {
     const period = this.#isBusyPeriodOver ? everyPeriod : this.#busyPeriod;

@@ -43,6 +43,8 @@ interface PendingRecovery {
  * no commit ticket.
  */
 const partialRequestTimeoutMs: SpanMs = 50;
+/** CONTINUITY-15. Drivers roll back within a round trip of the error. */
+const rollBackWithinMs: SpanMs = 3000;
 
 export class ContinuityLink {
   readonly #session: LinkedSession;
@@ -53,6 +55,7 @@ export class ContinuityLink {
   /** The client has closed its side. The edge passes that on after the last request. */
   #hasPendingEnd = false;
   #hasLoggedClose = false;
+  #rollbackTimer: NodeJS.Timeout | undefined;
   #partialRequestTimer: NodeJS.Timeout | undefined;
 
   constructor(session: LinkedSession, listener: SessionListener<unknown>) {
@@ -173,6 +176,7 @@ export class ContinuityLink {
   end(): void {
     clearTimeout(this.#recovery?.timer);
     clearTimeout(this.#partialRequestTimer);
+    clearTimeout(this.#rollbackTimer);
     this.#continuity.close();
   }
 
@@ -186,6 +190,9 @@ export class ContinuityLink {
       clearTimeout(this.#recovery?.timer);
       this.#recovery = null;
       this.#listener.recordRecovery(outcome.kind);
+      clearTimeout(this.#rollbackTimer);
+      if (outcome.kind === "rolled-back")
+        this.#rollbackTimer = setTimeout(() => this.#closeUnlessRolledBack(), rollBackWithinMs);
       if (outcome.kind === "committed")
         logEvent({ event: "commit-recovered", client: session.address, monotonicMs: monotonicNow() });
       if (outcome.cause)
@@ -206,6 +213,13 @@ export class ContinuityLink {
     if (!this.#hasPendingEnd || continuity.isWaiting) return;
     this.#hasPendingEnd = false;
     session.endServer();
+  }
+
+  /** CONTINUITY-15. A request in flight may be a rollback with a write behind it, whose outcome is unknown. */
+  #closeUnlessRolledBack(): void {
+    if (!this.#continuity.hasLostTransaction) return;
+    this.#logClosed("its client has not rolled back a lost transaction");
+    this.#session.close(this.#continuity.hasRequestInFlight ? null : rolledBack);
   }
 
   #restartPartialRequestTimer(): void {

@@ -20,6 +20,8 @@ export const marker = {
   changesMessageLevel: "(changes level)",
   /** The SQL may write, although its command tag is that of a read. */
   writes: "(writes)",
+  /** The SQL may use a table whose name it computes. */
+  computesNames: "(computes names)",
 } as const;
 
 /** PREPARE, EXECUTE or DEALLOCATE. An empty name stands for all statements. */
@@ -57,6 +59,7 @@ const writingWords = setOf(
 );
 /** These change a variable of the backend, or run a text as SQL. */
 const opaqueFunctions = setOf("setseed isn_weak query_to_xml query_to_xml_and_xmlschema ts_stat ts_rewrite");
+const sequenceFunctions = setOf("nextval setval currval");
 const ddlCommands = setOf("create alter drop");
 const callingObjects = setOf("function procedure routine aggregate extension view rule trigger policy");
 /** In PL/pgSQL, a statement also begins after these. */
@@ -93,6 +96,13 @@ export function effectsOfBody(body: string, isTrigger: boolean): TextEffects {
 export function beginsInnerWrite(tokens: readonly string[], at: number): boolean {
   if (!modifying.has(tokens[at] ?? "")) return false;
   return ["(", ")"].includes(tokens[at - 1] ?? "") || ["set", "using"].includes(tokens[at - 2] ?? "");
+}
+
+/** The identifiers in the string with which a call such as `nextval('ids')` at `at` names its sequence. */
+export function sequenceNamedAt(tokens: readonly string[], at: number): readonly string[] {
+  const argument = tokens[at + 2];
+  if (argument?.[0] !== "'" || !sequenceFunctions.has(tokens[at] ?? "")) return [];
+  return tokenizeFragment(argument.slice(1))[0]?.tokens.flatMap((token) => wordOf(token) ?? []) ?? [];
 }
 
 function preparedCommandOf(tokens: readonly string[]): PreparedCommand | null {
@@ -154,7 +164,10 @@ class Analysis implements TextEffects {
         command = token;
         this.#addCommand(tokens, at);
       }
-      if (opaqueFunctions.has(word)) this.identifiers.add(marker.setsHiddenState).add(marker.writes);
+      if (opaqueFunctions.has(word))
+        this.identifiers.add(marker.setsHiddenState).add(marker.writes).add(marker.computesNames);
+      for (const name of sequenceNamedAt(tokens, at)) this.identifiers.add(name);
+      this.changesCatalog ||= token === "unlogged";
       if (!hasWriteTag && (writingWords.has(word) || beginsInnerWrite(tokens, at)))
         this.identifiers.add(marker.writes);
       if (command === "do") hasCode = true;
@@ -213,6 +226,7 @@ class Analysis implements TextEffects {
   #addDynamicSql(tokens: readonly string[], depth: number): boolean {
     const at = tokens.indexOf("execute");
     if (at < 0 || afterStaticExecute.has(tokens[at + 1] ?? "")) return true;
+    if (!this.#isTrigger) this.identifiers.add(marker.computesNames);
     const expression = tokens.slice(at + 1);
     const first = expression.find((token) => !["pg_catalog", ".", "format", "("].includes(token));
     if (first?.[0] !== "'") return false;

@@ -329,6 +329,7 @@ test("CONTINUITY-6: a rollback says whether a response differed, and names the s
     exchange(query("select 'secret' from stock"), complete("SELECT 0") + ready("T"));
     session.interrupt();
     session.resume(failover, new Map());
+    session.fromClient(query("commit"));
     const own = (tag: string, status: string) => ownResponse(tag) + ready(status);
     const replay = [
       begun,
@@ -371,9 +372,24 @@ function startLocked() {
   return started;
 }
 
+/** A lost transaction whose client has received the first error. */
+function startLost() {
+  const started = startLocked();
+  started.session.fromClient(query("select 1"));
+  recover(started.session, {}, noFindings, ownResponse("BEGIN") + ready("T"));
+  started.exchange("", failure("42601") + ready("E"));
+  return started;
+}
+
+test("CONTINUITY-15: a lost transaction without a waiting request is closed", () => {
+  assert.equal(
+    recover(startLocked().session, {}, noFindings, ownResponse("BEGIN") + ready("T"))?.kind,
+    "closed",
+  );
+});
+
 test("CONTINUITY-10: no COMMIT of a lost transaction reaches PostgreSQL, even in a pipeline", () => {
-  const { session } = startLocked();
-  recover(session, {}, noFindings, ownResponse("BEGIN") + ready("T"));
+  const { session } = startLost();
   session.fromClient(query("deallocate s") + query("commit"));
   session.fromServer(failure("42601") + ready("E"));
   session.fromServer(ownResponse("ROLLBACK") + failure("42601") + ready("I"));
@@ -384,8 +400,7 @@ test("CONTINUITY-10: no COMMIT of a lost transaction reaches PostgreSQL, even in
 });
 
 test("CONTINUITY-10: a Query that the edge fails removes the unnamed statement, as any Query does", () => {
-  const { session, exchange } = startLocked();
-  recover(session, {}, noFindings, ownResponse("BEGIN") + ready("T"));
+  const { exchange } = startLost();
   const sent = exchange(query("select 1"), failure("42601") + ready("E"));
   assert.deepEqual([typesOf(sent), sent[5]], ["PS", "\0"]);
 });
@@ -395,15 +410,16 @@ test("CONTINUITY-10: any full rollback ends a lost transaction", () => {
     ["abort", "I"],
     ["rollback and chain", "T"],
   ] as const) {
-    const { session, exchange } = startLocked();
-    recover(session, {}, noFindings, ownResponse("BEGIN") + ready("T"));
+    const { exchange } = startLost();
     assert.equal(exchange(query(sql), complete("ROLLBACK") + ready(status)), query(sql));
     assert.equal(exchange(query("show x"), ""), query("show x"));
   }
 });
 
 test("CONTINUITY-11: a transaction with a row lock is replayed only with replayAfterLocks", () => {
-  const refused = recover(startLocked().session, {}, noFindings, ownResponse("BEGIN") + ready("T"));
+  const { session } = startLocked();
+  session.fromClient(query("select 1"));
+  const refused = recover(session, {}, noFindings, ownResponse("BEGIN") + ready("T"));
   assert.partialDeepStrictEqual(refused, { kind: "rolled-back", cause: { code: "lock" } });
   const replay = [begun, complete("SELECT 1") + ready("T")];
   assert.equal(

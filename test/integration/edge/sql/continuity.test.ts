@@ -49,6 +49,9 @@ interface Case {
   readonly before?: readonly (Sql | { readonly raw: string })[];
   /** In flight: `replicated` and `lost` wait for the standby in their commit, `blocked` waits for a lock. */
   readonly inFlight?: readonly [how: "replicated" | "lost" | "blocked", sql: Sql, outcome: string | RegExp];
+  /** The edge closes the connection in the end, without a further request. */
+  readonly isClosedWhileIdle?: true;
+  /** The first of these is sent while there is no primary, unless a statement is in flight. */
   readonly after?: readonly (readonly [sql: Sql, outcome: string])[];
   /** Rows of `notes` with this tag, in the end. */
   readonly rows?: readonly [tag: string, count: number];
@@ -404,7 +407,30 @@ const cases: Readonly<Record<string, Case>> = {
   },
   "a transaction with an advisory lock is not replayed": {
     before: ["begin", "select 1 from pg_advisory_xact_lock(7)"],
-    after: [["commit", "40001"], isUsable],
+    inFlight: ["blocked", "table locked", "40001"],
+  },
+  "CONTINUITY-15: the idle holder of an advisory lock is closed": {
+    before: ["begin", "select pg_try_advisory_xact_lock(15)"],
+    isClosedWhileIdle: true,
+  },
+  "CONTINUITY-15: the idle holder of a row lock is closed": {
+    before: ["begin", "select acquire(15)"],
+    isClosedWhileIdle: true,
+  },
+  "CONTINUITY-15: the pings of a lost transaction fail, and it is closed without a rollback": {
+    before: ["begin", "select acquire(16)"],
+    after: [
+      [";", "40001"],
+      [["", [], "ping"], "40001"],
+    ],
+    isClosedWhileIdle: true,
+  },
+  "SESSION-10: a session that has filled an unlogged table is closed": {
+    before: ["insert into scratch values (2)"],
+    isClosedWhileIdle: true,
+  },
+  "SESSION-10: a session is closed before it reads an unlogged table that another has filled": {
+    after: [isUsable, ["table scratch_view", "closed"]],
   },
   "an open transaction is replayed, with its savepoints and errors": {
     before: [
@@ -468,6 +494,7 @@ before(async () => {
     create function audit_row() returns trigger language plpgsql as $$ begin if tg_op <> 'UPDATE' then ${note("audit")}; end if; return new; end $$;
     create trigger audit_row before insert on audited for each row execute function audit_row();
     create unlogged table scratch (n int);
+    create view scratch_view as table scratch;
     create table late (n int unique deferrable initially deferred);
     create function enter(int) returns text language plpgsql as $$ begin return set_config('app.tenant', $1::text, false); end $$;
     create view entering as select enter(9);
@@ -603,7 +630,7 @@ describe("without a failover", () => {
 });
 
 describe("in a failover", () => {
-  const sessions = new Map<Case, { client: Client; inFlight?: Promise<string> }>();
+  const sessions = new Map<Case, { client: Client; inFlight?: Promise<string>; after?: Promise<string[]> }>();
   let answeredEarly = 0;
 
   async function begin(how: string, waitEvent: string, waitingBefore: number): Promise<number> {
@@ -644,7 +671,21 @@ describe("in a failover", () => {
     await world.untilReceived();
     world.replication = "nothing";
     await begin("lost", "SyncRep", waiting);
-    await world.failOver();
+    const sendAfter = async ({ after: steps = [] }: Case, client: Client) => {
+      const outcomes: string[] = [];
+      for (const [sql] of steps) outcomes.push(await send(client, sql));
+      return outcomes;
+    };
+    await world.failOver({
+      onKilled: async () => {
+        await until(
+          async () => !/gate_sessions\{[^}]*\} [1-9]/.test(await world.edge.metrics()),
+          "all sessions are lost",
+          60_000,
+        );
+        for (const [one, session] of sessions) session.after = sendAfter(one, session.client);
+      },
+    });
     // Each verdict waits for a standby: those of the commits in flight.
     await world.untilTrue("select count(*) >= 9 from pg_stat_activity where wait_event = 'SyncRep'");
     await world.addStandby();
@@ -652,12 +693,13 @@ describe("in a failover", () => {
 
   for (const [name, one] of Object.entries(cases))
     test(name, async () => {
-      const { client, inFlight } = sessions.get(one) ?? assert.fail();
+      const { client, inFlight, after: outcomes } = sessions.get(one) ?? assert.fail();
       const expected = one.inFlight?.[2];
       if (expected instanceof RegExp) assert.match((await inFlight) ?? "", expected);
       else assert.equal(await inFlight, expected);
-      for (const [sql, outcome] of one.after ?? [])
-        assert.equal(await send(client, sql), outcome, String(sql));
+      assert.deepEqual(await outcomes, one.after?.map(([, outcome]) => outcome) ?? []);
+      if (one.isClosedWhileIdle)
+        await until(() => client.connection.stream.destroyed, "it is closed", 30_000);
       await client.end();
       if (one.rows === undefined) return;
       const { rows } = await world.observer.query("select count(*)::int from notes where tag = $1", [
@@ -698,8 +740,8 @@ test("a second failover during the recovery changes no outcome", async () => {
   await world.failOver();
   await world.addStandby();
   assert.deepEqual(await Promise.all(outcomes), ["INSERT", "INSERT"]);
-  assert.equal(await send(open, "commit"), "40001", "a transaction is replayed only once");
-  assert.equal(await send(open, "select count(*) from notes where tag = 'twice'"), "2");
+  assert.equal(await send(open, "commit"), "closed", "a transaction is replayed only once");
+  assert.equal(await send(kept, "select count(*) from notes where tag = 'twice'"), "2");
   await Promise.all([kept, lost, open].map((client) => client.end()));
 });
 
