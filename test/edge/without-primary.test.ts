@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { RoutingTable, ServiceRoute } from "../../src/core/model/routing.ts";
 import { edgeConfig, folder, startHere, until } from "./parts/edges.ts";
 import { startOrigin } from "./parts/origins.ts";
@@ -34,6 +35,7 @@ async function startWorld(rules: Partial<ServiceRoute["rules"]> = {}) {
   let generation = 0;
   return {
     fault,
+    orders,
     edge,
     /** Lets the edge look at the request for "/waits" several times: each look sends a health check. */
     async looks(count: number) {
@@ -41,12 +43,13 @@ async function startWorld(rules: Partial<ServiceRoute["rules"]> = {}) {
       await until(async () => before + count <= checks || 1 < fault.requests, "it has looked", 30_000);
     },
     respond: () => waiting.pop()?.(),
-    async lead(epoch: number, more: Partial<RoutingTable> = {}) {
+    async lead(epoch: number, more: Partial<RoutingTable> = {}, stalled = false) {
       const port = epoch === 1 ? 1 : (gate.address() as AddressInfo).port;
       const db = {
         epoch,
         writer: { member: "pg", region: "central", gate: { host: "127.0.0.1", port } },
         changing: false,
+        stalled,
         history: { intactSince: 0 },
       };
       await edge.apply(signed(table(++generation, { epoch, services: { orders }, stores: { db }, ...more })));
@@ -141,4 +144,32 @@ test("writes stop waiting for a primary that only this edge cannot reach once it
   await world.lead(1, { drains: { "west/orders": 1 } });
   await until(async () => (await world.ask("/.holdfast/servez")) === "503 no-primary", "it is out", 30_000);
   assert.deepEqual([await world.ask("/", "POST"), world.fault.requests], ["200", 1]);
+});
+
+test("a GET that waits for a failover restarts as soon as another region is preferred", async () => {
+  await using world = await startWorld({ tryTimeoutMs: 600_000 });
+  await using central = await startOrigin((_, response) => response.end("central"));
+  const targets = [...world.orders.targets, target("central", central.port)];
+  const preferring = (region: string) => ({
+    services: { orders: { ...world.orders, targets, prefer: { regions: [region] } } },
+  });
+  await world.lead(1, preferring("west"));
+  await world.ask("/.holdfast/servez");
+  const page = world.ask("/waits");
+  await until(() => world.fault.requests === 1, "it has arrived");
+  await world.lead(2, preferring("central"));
+  world.respond();
+  assert.equal(await page, "200 central");
+});
+
+test("while commits are stalled, a POST waits at the edge beyond holdMax, and GETs are served", async () => {
+  await using world = await startWorld({ holdMaxMs: 100 });
+  world.fault.status = 200;
+  await world.lead(2, {}, true);
+  const order = world.ask("/", "POST");
+  await until(async () => (await world.edge.state()).held === 1, "it is held");
+  await sleep(150);
+  assert.deepEqual([await world.ask(), world.fault.requests], ["200", 1]);
+  await world.lead(2);
+  assert.equal(await order, "200");
 });

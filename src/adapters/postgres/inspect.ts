@@ -1,6 +1,7 @@
 /** Inspection of a member: one query on a connection of its own, and /proc when PostgreSQL does not answer. */
 
 import { join } from "node:path";
+import { type CommitStall, trackCommitStall } from "../../core/model/database/commit-stall.ts";
 import { type Lsn, parseLsn } from "../../core/model/database/lsn.ts";
 import { syncOverdueMs } from "../../core/model/database/storage.ts";
 import type { MemberInspection, ReplicaInspection } from "../../core/model/inspection.ts";
@@ -130,6 +131,7 @@ export class Inspector {
   /** In which state the last look found it without a stream; empty: it had one. Its next receiver counts only once it has heard something. */
   #lostStream = "";
   #lastTimeline = 0;
+  #stall: CommitStall | null = null;
   #looks = 0;
   #askSettingsAt: number;
   #askPasswordsAt = 0;
@@ -286,6 +288,7 @@ export class Inspector {
       (row.is_heard === true || this.#lostStream !== following);
     this.#lostStream = streaming || activity !== "" ? "" : following;
     this.keptWal.refresh(row.standby ? null : { inserted, replicas });
+    this.#trackStall(row);
     return {
       ...this.#blank(),
       state: activity !== "" && row.standby ? "rejoining" : row.standby ? "standby" : "primary",
@@ -296,6 +299,7 @@ export class Inspector {
       sealedPosition: row.standby ? state.sealedPosition : 0,
       replicas,
       waitsFor: row.standby ? null : this.#waitsFor(isFrozen ? null : row.names),
+      ...(this.#stall?.isStalled && { areCommitsStalled: true }),
       ...(this.settings.pending.length > 0 && { pending: this.settings.pending }),
       ...(!row.standby && this.settings.asyncCommits.length > 0 && { early: this.settings.asyncCommits }),
       connections: this.#connections.count,
@@ -308,6 +312,24 @@ export class Inspector {
       problem: activity,
       inserted,
     };
+  }
+
+  /** Uses PostgreSQL's own positions, because those of an inspection advance in steps and so show no rate. */
+  #trackStall({ standby, names, position, replicas }: Row): void {
+    const quorum = standby || names === blockAllCommitsNames ? null : this.#waitsFor(names);
+    if (!quorum?.acknowledgements) {
+      this.#stall = null;
+      return;
+    }
+    const positions = (replicas ?? [])
+      .filter(({ name }) => quorum.standbys.some((one) => standbyName(one, this.#file.state.epoch) === name))
+      .map(({ flushed }) => parseLsn(flushed ?? "0/0"))
+      .sort((a, b) => b - a);
+    this.#stall = trackCommitStall(this.#stall, {
+      at: performance.now(),
+      flushed: parseLsn(position),
+      confirmed: positions[quorum.acknowledgements - 1] ?? 0,
+    });
   }
 
   /** A server that refuses its agent's login is not hung. It keeps its role while Holdfast corrects its access rules. */

@@ -25,6 +25,7 @@ import { notifyPeers, reportOf } from "./reports.ts";
 import { completeReseed } from "./reseed.ts";
 import { recordRestartOutcome } from "./restart.ts";
 import { failRestore } from "./restore.ts";
+import { invalidateRouting } from "./routing.ts";
 import type { LocalMemberState } from "./state.ts";
 import { handlePrimaryRestart, handleStepOutcome, repeatPreparation } from "./switchover.ts";
 
@@ -38,6 +39,7 @@ export function handleInspection(
   const previous = inspectionOf(local);
   if (startedAt < local.changedAt || startedAt < inspectionStartedAt(local)) return;
   if (isUrgentChange(previous, latest)) requestHeartbeat(context);
+  if (latest.areCommitsStalled !== previous?.areCommitsStalled) invalidateRouting(context);
   if (latest.damaged && !previous?.damaged)
     note(
       context,

@@ -16,7 +16,7 @@ import { isSameJson } from "../traffic/canonical.ts";
 import { compileTable, type RoutingFacts, type StoreFact } from "../traffic/compile.ts";
 import { roundTripsIn } from "../traffic/distance/round-trips.ts";
 import { exceedsLegacyTableSize } from "../traffic/size.ts";
-import { heartbeatOf, holderStateOf, setHeartbeat } from "./accessors.ts";
+import { heartbeatOf, holderStateOf, inspectionOf, setHeartbeat } from "./accessors.ts";
 import { isAlive, isGivingUpLease, nextId, type TransitionContext } from "./context.ts";
 import { extraHoldMs } from "./cutover.ts";
 import { canariesOf, drainsOf } from "./drains.ts";
@@ -256,9 +256,18 @@ function factsOf(context: TransitionContext): RoutingFacts {
       ...(fork && { fork }),
     };
     const holdMs = extraHoldMs(current);
+    // Only HTTP requests are held for a stall, so a topology without services needs no new table.
+    const isStalled = 0 < topology.services.length && inspectionOf(current.local)?.areCommitsStalled;
     // During a claim the table still names the last primary. It is fenced, and edges need its name to hold requests.
     stores[current.dataStore.name] = committed
-      ? { epoch: record.epoch, writer: record.holder, changing: record.handover !== null, history, holdMs }
+      ? {
+          epoch: record.epoch,
+          writer: record.holder,
+          changing: record.handover !== null,
+          history,
+          holdMs,
+          isStalled,
+        }
       : {
           epoch: record.primary?.epoch ?? 0,
           writer: record.primary?.member ?? null,

@@ -20,6 +20,8 @@ export interface MemberInspection extends MemberFacts {
   readonly replicas: readonly ReplicaInspection[];
   /** The standbys that commits wait for, if this member is the primary. */
   readonly waitsFor: { readonly acknowledgements: number; readonly standbys: readonly MemberName[] } | null;
+  /** Set while a commit would wait for seconds for those standbys. */
+  readonly areCommitsStalled?: true;
   /**
    * The disk has no free page: writes that need space fail, although PostgreSQL may keep running. The field is absent if
    * this is unknown.

@@ -61,6 +61,8 @@ export interface StoreRoute {
   } | null;
   /** True during a planned change: edges hold unsafe requests that they have not sent yet. */
   readonly changing: boolean;
+  /** Commits wait for seconds, so edges hold unsafe HTTP requests. Edges before 0.6 ignore it. */
+  readonly stalled?: boolean | undefined;
   /** Edges hold SQL sessions this much longer than usual, for a planned pause. */
   readonly holdMs?: number | undefined;
   /**

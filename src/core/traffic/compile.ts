@@ -60,6 +60,7 @@ export interface StoreFact {
   readonly writer: string | null;
   readonly changing: boolean;
   readonly holdMs?: number | undefined;
+  readonly isStalled?: boolean | undefined;
   readonly history?: StoreHistory | undefined;
 }
 
@@ -214,6 +215,7 @@ function storeRoute(
     epoch: known.epoch,
     writer: allowed ? { member: member.name, region: member.region, gate: member.gate } : null,
     changing: known.changing,
+    ...(fact?.isStalled && { stalled: true }),
     ...(fact?.holdMs && { holdMs: fact.holdMs }),
     ...(hasContinuity && known.history && { history: known.history }),
     ...(hasContinuity && store.replayAfterLocks && { replayAfterLocks: true }),

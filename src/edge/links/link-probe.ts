@@ -9,6 +9,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import {
   afterProbe,
+  afterRefusal,
   afterResponse,
   disconnectAfterProbes,
   type PeerEdge,
@@ -82,7 +83,7 @@ export class LinkProbe implements PeerLink {
       if (this.#isClosed) socket.destroy();
       else this.#attach(socket);
     } catch (error) {
-      if (!isUnreachable(error)) this.health = unknownLink;
+      if (!isUnreachable(error)) this.health = afterRefusal(this.health);
     }
     this.#connectAt = monotonicNow() + reconnectAfterMs;
   }

@@ -17,6 +17,7 @@ export type Path = PeerEdge | null;
 export class Paths {
   readonly #client: RelayClient;
   readonly #listeners: (() => void)[] = [];
+  unstableRegions: readonly string[] = [];
   #downRegions: readonly string[] = [];
   #relaysByRegion: Readonly<Record<string, readonly PeerEdge[]>> = {};
   #unresponsiveSince = new Map<string, InstantMs>();
@@ -44,6 +45,7 @@ export class Paths {
     this.#client.linkKey = linkKey;
     const { silent: unresponsiveRegions, cut: downRegions, detours: relaysByRegion } = view;
     const hasChanged = !isSameJson([this.#downRegions, this.#relaysByRegion], [downRegions, relaysByRegion]);
+    this.unstableRegions = view.unstable ?? [];
     this.#downRegions = downRegions;
     this.#relaysByRegion = relaysByRegion;
     const now = monotonicNow();

@@ -203,6 +203,7 @@ export class Serving implements Frontend {
     for (const store of changed) this.#outages.ended(store);
     this.#webSockets.applyTable(table, changed);
     this.#primaries.tableChanged();
+    this.#outages.applyTable(table);
     this.#holdQueue.wakeAll();
   }
 

@@ -5,7 +5,7 @@
  * - The edge retries a request that may have reached a service only if that is safe (`core/traffic/retry`).
  * - EXCHANGE-3. Every exchange terminates: no pause begins later than `holdMaxMs` after arrival, a try lasts at most
  *   `answerTimeoutMs` while its target is alive and `tryTimeoutMs` otherwise (`core/traffic/try-timeout`), and the exchange at
- *   most until the service's deadline. The exceptions are EXCHANGE-5 and EXCHANGE-6.
+ *   most until the service's deadline. The exceptions are EXCHANGE-5, EXCHANGE-6 and a minute of stalled commits.
  * - EXCHANGE-4. A region restriction applies to every source of a response, including the cache.
  * - EXCHANGE-5. A request that was sent, and must not be retried or has no other target, depends on the response to that try.
  *   The edge therefore treats the target as alive for as long as it accepts connections.
@@ -45,7 +45,12 @@ import { HeldRequest, type HoldOptions } from "./held-request.ts";
 import { logMalformedResponse } from "./malformed-responses.ts";
 import { Measurement } from "./measurement.ts";
 import { OutgoingRequest } from "./outgoing-request.ts";
-import { chargeRetryAfterOutage, mayRetryAfterOutage, waitsForPrimary } from "./primary-retry.ts";
+import {
+  chargeRetryAfterOutage,
+  mayRetryAfterOutage,
+  waitsForCommits,
+  waitsForPrimary,
+} from "./primary-retry.ts";
 import { type Problem, problemStatus } from "./problem.ts";
 import { refresh } from "./refresh.ts";
 import {
@@ -65,7 +70,7 @@ import { setRouteCookie, stickyUpstream } from "./route-cookie.ts";
 import { livenessTimeoutMs, watchWebSocket } from "./streams.ts";
 import { Tries } from "./tries.ts";
 import type { Try } from "./try.ts";
-import { checkResponsiveness } from "./unresponsive-region.ts";
+import { checkResponsiveness, isUnstable } from "./unresponsive-region.ts";
 
 const cancelledCall = outcomeOf("1");
 const unavailableCall = outcomeOf("14");
@@ -161,6 +166,10 @@ export class Exchange implements AttemptListener {
       this.#hold(write.because, { isWokenByEvent: true });
       return false;
     }
+    if (!safe && waitsForCommits(this.#scope)) {
+      this.#hold("commits wait for a standby", { isWokenByEvent: true, isFree: true });
+      return false;
+    }
     if (!safe && !this.#backend.writes.hasCapacity) {
       this.#hold("the primary is coming back", { isWokenByEvent: true });
       return false;
@@ -199,7 +208,7 @@ export class Exchange implements AttemptListener {
       this.#hold("the region is silent");
       return;
     }
-    if (action === "avoid") {
+    if (action === "avoid" || this.#hasStableAlternative(upstream)) {
       this.#tries.skip(upstream);
       this.proceed();
       return;
@@ -212,6 +221,13 @@ export class Exchange implements AttemptListener {
     const isFirst = this.#accounting.tries === 0;
     const target = isFirst ? this.#measurement.begin(upstream, this.#picker, key, isPinned) : upstream;
     this.#tries.begin(target, this.#picker, this.#measurement.hedgeAfterMs);
+  }
+
+  #hasStableAlternative(upstream: Upstream): boolean {
+    if (!isUnstable(this.#scope, upstream)) return false;
+    return this.#picker.ordered.some(
+      (other) => !other.isEjected && !this.#tries.tried.includes(other) && !isUnstable(this.#scope, other),
+    );
   }
 
   /**

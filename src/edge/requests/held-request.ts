@@ -14,6 +14,8 @@ export interface HoldOptions {
   readonly isWokenByEvent?: boolean;
   /** The longest wait, counted from the arrival of the request. */
   readonly atMostMs?: SpanMs;
+  /** The request would wait as long in its service, so the pause does not count towards `holdMaxMs`. */
+  readonly isFree?: boolean;
 }
 
 export class HeldRequest {
@@ -24,6 +26,7 @@ export class HeldRequest {
   /** The reason of the last pause, and the number of pauses in a row for that reason. */
   #lastReason = "";
   #pausesForReason = 0;
+  #freeMs: SpanMs = 0;
   #handle: HoldHandle | null = null;
 
   /** `onResume` is called after each pause. It gets a refusal if another request has displaced this one from the queue. */
@@ -40,7 +43,7 @@ export class HeldRequest {
   /** Begins a pause, or returns the refusal if the request has waited for long enough or the queue is full. */
   wait(
     because: string,
-    { isWokenByEvent = false, atMostMs = Number.POSITIVE_INFINITY }: HoldOptions = {},
+    { isWokenByEvent = false, atMostMs = Number.POSITIVE_INFINITY, isFree = false }: HoldOptions = {},
   ): Problem | null {
     const now = monotonicNow();
     const { context, backend } = this.#scope;
@@ -55,7 +58,13 @@ export class HeldRequest {
     const pauses = this.#pausesForReason++;
     const decision = decideHold(
       { ...rules, holdMaxCount, holdMaxMs: Math.min(rules.holdMaxMs, atMostMs) },
-      { now, arrivedAt, pauses, held: holdQueue.held, isWokenByEvent },
+      {
+        now,
+        arrivedAt: isFree ? now : arrivedAt + this.#freeMs,
+        pauses,
+        held: holdQueue.held,
+        isWokenByEvent,
+      },
     );
     if (decision.kind === "give-up") {
       counters.holdRefused();
@@ -67,6 +76,7 @@ export class HeldRequest {
     const resume = () => {
       this.#handle = null;
       this.#accounting.heldMs += monotonicNow() - now;
+      if (isFree) this.#freeMs += monotonicNow() - now;
       this.#onResume(null);
     };
     this.#handle = holdQueue.wait(priority, pauseMs, resume, () => {

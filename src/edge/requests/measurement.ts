@@ -15,7 +15,7 @@ import type { Forwarding } from "../upstreams/forwarding.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import { type ExchangeScope, hasStreamedBody, isPlainRead, latencyStartAt } from "./exchange-context.ts";
-import { probeIfUnresponsive } from "./unresponsive-region.ts";
+import { isUnstable, probeIfUnresponsive } from "./unresponsive-region.ts";
 
 /** A later truncation is not a failure: the response is a stream or a download, which any restart of its instance interrupts. */
 const truncationWindowMs = 10_000;
@@ -118,7 +118,8 @@ export class Measurement {
   }
 
   #ifResponsive(upstream: Upstream | null): Upstream | null {
-    return upstream && probeIfUnresponsive(this.#scope, upstream) === null ? upstream : null;
+    if (upstream === null || isUnstable(this.#scope, upstream)) return null;
+    return probeIfUnresponsive(this.#scope, upstream) === null ? upstream : null;
   }
 
   /** The try has had no response for a while. */

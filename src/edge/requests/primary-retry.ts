@@ -38,6 +38,16 @@ export function waitsForPrimary({ context, backend }: ExchangeScope): boolean {
   return !isEvacuated || outageMs <= rules.holdMaxMs / 2;
 }
 
+/**
+ * Whether an unsafe request waits at the edge for stalled commits, so that the service keeps its workers for reads. Half of the queue
+ * stays free for other reasons, and further requests are sent.
+ */
+export function waitsForCommits({ context: { outages, holdQueue }, backend }: ExchangeScope): boolean {
+  const { dataStores, rules } = backend.route;
+  if (!outages.areCommitsStalled(dataStores)) return false;
+  return 0 < rules.holdMaxMs && holdQueue.held < holdQueue.slotsOf(rules.holdMaxCount) / 2;
+}
+
 /** Whether the service's SQL sessions are waiting for the next primary, or have only just continued there. */
 export function sessionsAwaitFailover(scope: ExchangeScope): boolean {
   const { context, backend } = scope;

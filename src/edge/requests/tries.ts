@@ -11,7 +11,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import type { Attempt, AttemptListener } from "../upstreams/attempt.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { holdLeftMs, mayRetryNow, timeLeftMs } from "./budgets.ts";
+import { holdLeftMs, mayResendNow, mayRetryNow, timeLeftMs } from "./budgets.ts";
 import { type ExchangeScope, hasStreamedBody, isPlainRead } from "./exchange-context.ts";
 import type { OutgoingRequest } from "./outgoing-request.ts";
 import { sessionsAwaitFailover } from "./primary-retry.ts";
@@ -45,6 +45,7 @@ export class Tries {
   #firstDroppedAt: InstantMs = 0;
   /** A try that was abandoned because of the primary, although its target is alive. */
   #abandonedForPrimary: Try | null = null;
+  #onTable: (() => void) | null = null;
   #isFinished = false;
 
   constructor(
@@ -99,9 +100,28 @@ export class Tries {
     this.#nextIsRetry = this.#nextIsResend = false;
     this.#picker = picker;
     this.#main = this.#createTry(upstream, isRetry, isResend);
+    this.#watchFailover();
     this.#start(this.#main);
     if (afterMs <= 0 || isRetry || !isPlainRead(request) || this.#main === null) return;
     this.#hedgeTimer = setTimeout(() => this.#hedge(), afterMs);
+  }
+
+  /**
+   * A read that has waited for a failover restarts beside the new primary. Where it is, each of its queries would cross the distance,
+   * behind those of all other waiting reads, or its SQL session would never continue.
+   */
+  #watchFailover(): void {
+    const { context, backend, request } = this.#scope;
+    if (this.#onTable !== null || !context.primaries.isFailing(backend.route.dataStores)) return;
+    if (!isPlainRead(request) || !this.#mayRetry || backend.rules.affinity?.kind === "cookie") return;
+    this.#onTable = () => {
+      const current = this.#main;
+      if (!current?.isLeftBehind || !current.wasSent || this.isHedged || !mayResendNow(backend)) return;
+      if (this.#picker?.ordered[0]?.region === current.target.region) return;
+      this.#abandonedForPrimary = current;
+      current.destroy();
+    };
+    context.outages.waitingReads.add(this.#onTable);
   }
 
   /** Starts a second try elsewhere if the first takes longer than usual and a target has spare capacity. */
@@ -189,6 +209,7 @@ export class Tries {
     if (current === null || leftMs <= 0) return attempt.timeoutOutcome;
     const { tryTimeoutMs } = backend.route.rules;
     const { dataStores } = backend.route;
+    this.#watchFailover();
     const hasTimedOut = isOverdue(backend.route.rules, current.elapsedMs);
     if (!attempt.wasSent)
       return hasTimedOut ? attempt.timeoutOutcome : Math.min(tryTimeoutMs - current.elapsedMs, leftMs);
@@ -283,6 +304,7 @@ export class Tries {
 
   finish(): void {
     this.#isFinished = true;
+    if (this.#onTable !== null) this.#scope.context.outages.waitingReads.delete(this.#onTable);
     if (this.#hedgeTimer !== null) clearTimeout(this.#hedgeTimer);
     this.#end(this.#main);
     this.#end(this.#hedged);

@@ -224,6 +224,14 @@ export class Try extends Attempt {
     );
   }
 
+  /** Whether the preferred regions have changed since the try began, and do not include its own. */
+  get isLeftBehind(): boolean {
+    const { name, route } = this.#backend;
+    if (!route.prefer || route.prefer.writesOnly || route.prefer.regions.includes(this.target.region))
+      return false;
+    return !this.#hasResponse && route.prefer.regions[0] !== this.#table.services[name]?.prefer?.regions[0];
+  }
+
   get elapsedMs(): SpanMs {
     return monotonicNow() - this.since;
   }

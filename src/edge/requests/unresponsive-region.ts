@@ -1,4 +1,7 @@
-/** Keeps requests out of a region whose edges have just stopped responding to link probes, until the upstream itself responds. */
+/**
+ * Keeps requests out of a region whose edges have just stopped responding to link probes, until the upstream itself responds, and out of
+ * one whose link is not stable yet.
+ */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
@@ -23,6 +26,12 @@ export function probeIfUnresponsive(
     return null;
   liveness.probe(backend.route.rules.tryTimeoutMs);
   return hasResponded ? liveness.probingSince : since;
+}
+
+/** The primary's region is exempt, because the queries of every other region would cross the same link. */
+export function isUnstable({ context, backend }: ExchangeScope, { region }: Upstream): boolean {
+  if (!context.paths.unstableRegions.includes(region)) return false;
+  return !backend.route.dataStores.some((name) => backend.table.stores[name]?.writer?.region === region);
 }
 
 export function checkResponsiveness(

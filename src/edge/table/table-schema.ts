@@ -13,6 +13,7 @@ const storeRoute = z.object({
   epoch: nonNegativeInt,
   writer: z.object({ member: z.string(), region: z.string(), gate: address }).nullable(),
   changing: z.boolean(),
+  stalled: z.boolean().optional(),
   holdMs: spanMs.optional(),
   replayAfterLocks: z.boolean().optional(),
   history: z

@@ -10,6 +10,8 @@ const recoveryGraceMs: SpanMs = 2000;
 /** Slightly longer than the timeout of a gate probe. */
 const probeTimeoutMs: SpanMs = 600;
 const pollMs: SpanMs = 2;
+/** A table that cannot be replaced, or standbys that stay behind, must not stop writes for good. */
+const stallMaxMs: SpanMs = 60_000;
 
 export class PrimaryOutages {
   readonly #primaries: PrimaryWatch;
@@ -17,10 +19,27 @@ export class PrimaryOutages {
   readonly #endedAt = new Map<string, InstantMs>();
   readonly #lostSessionAt = new Map<string, InstantMs>();
   readonly #failingSince = new Map<string, InstantMs>();
+  readonly #stalledSince = new Map<string, InstantMs>();
+  /** Callbacks of reads that wait in a service for the next primary. They run after each new table. */
+  readonly waitingReads = new Set<() => void>();
 
   constructor(primaries: PrimaryWatch, tableOf: () => RoutingTable | null) {
     this.#primaries = primaries;
     this.#tableOf = tableOf;
+  }
+
+  applyTable({ stores }: RoutingTable): void {
+    for (const [name, { stalled }] of Object.entries(stores)) {
+      if (!stalled) this.#stalledSince.delete(name);
+      else if (!this.#stalledSince.has(name)) this.#stalledSince.set(name, monotonicNow());
+    }
+    for (const review of [...this.waitingReads]) review();
+  }
+
+  areCommitsStalled(stores: readonly string[]): boolean {
+    if (this.#stalledSince.size === 0) return false;
+    const oldest = monotonicNow() - stallMaxMs;
+    return stores.some((name) => oldest < (this.#stalledSince.get(name) ?? oldest));
   }
 
   /** The primary is back, or another one has taken over. */

@@ -28,6 +28,14 @@ export interface LinkHealth {
   readonly unanswered: number;
   /** For how many more probes the link counts as bad. */
   readonly penalty: number;
+  /** Set from an interruption of a second until the link has been good for `windowProbes`. */
+  readonly interruption?: Interruption | undefined;
+}
+
+interface Interruption {
+  readonly probesAgo: number;
+  /** It was a cut, or not the first. A single short interruption moves no traffic once it is over. */
+  readonly isSerious: boolean;
 }
 
 export const unknownLink: LinkHealth = { roundTripsMs: [], unanswered: 0, penalty: 0 };
@@ -36,7 +44,20 @@ export function afterProbe(link: LinkHealth): LinkHealth {
   if (link.roundTripsMs.length === 0) return link;
   const unanswered = link.unanswered + 1;
   const isBad = disconnectAfterProbes <= unanswered || isLossy(link);
-  return { ...link, unanswered, penalty: isBad ? windowProbes : Math.max(0, link.penalty - 1) };
+  const penalty = isBad ? windowProbes : Math.max(0, link.penalty - 1);
+  return { ...link, unanswered, penalty, interruption: nextInterruption(link.interruption, unanswered) };
+}
+
+function nextInterruption(last: Interruption | undefined, unanswered: number): Interruption | undefined {
+  if (unanswered < unreliableAfterProbes)
+    return last && last.probesAgo + 1 < windowProbes ? { ...last, probesAgo: last.probesAgo + 1 } : undefined;
+  const wasSerious = last !== undefined && (last.isSerious || 0 < last.probesAgo);
+  return { probesAgo: 0, isSerious: wasSerious || disconnectAfterProbes <= unanswered };
+}
+
+/** A returning host refuses connections until its edge runs. Its services may be up sooner, but cannot reach their database. */
+export function afterRefusal({ interruption }: LinkHealth): LinkHealth {
+  return { ...unknownLink, interruption };
 }
 
 export function afterResponse(link: LinkHealth, roundTripMs: SpanMs, inFlight: number): LinkHealth {
@@ -100,6 +121,8 @@ export interface PathsView {
   readonly silent: readonly RegionName[];
   /** Those that have been silent for seconds. */
   readonly cut: readonly RegionName[];
+  /** Regions without a second path whose links flap, are cut, or have only just returned. The field is absent if there are none. */
+  readonly unstable?: readonly RegionName[];
   /** Region with a bad link -> the edges that reach it better, the shortest path first. */
   readonly detours: Readonly<Record<RegionName, readonly PeerEdge[]>>;
 }
@@ -115,10 +138,15 @@ export function choosePaths(links: readonly PeerLink[]): PathsView {
   const detours = regionsWhere(({ penalty }) => 0 < penalty)
     .map((region) => [region, relaysTo(region, known, cut.includes(region))] as const)
     .filter(([, relays]) => relays.length > 0);
+  const unstable = [...groupBy(links, ({ region }) => region)]
+    .filter(([, all]) => all.every(({ health }) => health.interruption?.isSerious))
+    .map(([region]) => region)
+    .filter((region) => !detours.some(([relayed]) => relayed === region));
   return {
     // The latest probe has only just left.
     silent: regionsWhere((health) => lateAfterMs(health) < (health.unanswered - 1) * probeEveryMs),
     cut,
+    ...(0 < unstable.length && { unstable }),
     detours: Object.fromEntries(detours),
   };
 }

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import type { Topology } from "../../../../src/core/model/topology.ts";
 import {
   afterProbe,
+  afterRefusal,
   afterResponse,
   choosePaths,
   costsByRegion,
@@ -117,4 +118,20 @@ test("a second path stays within the sovereignty of data stores, services and re
 test("the best edge of a region sets the cost of reaching it", () => {
   const links = [good, { ...good, penalty: 1 }, silentFor(10)].map((health) => ({ region: "west", health }));
   for (const order of [links, links.toReversed()]) assert.deepEqual(costsByRegion(order), { west: 70 });
+});
+
+test("a link is unstable after a cut or a second interruption, until it has been good for ten seconds", () => {
+  const flapping = (probes: number) => probed(good, probes, (at) => (at % 60 < 25 ? null : 70));
+  const unstableAfter = (link: LinkHealth, probes: number) =>
+    pathsWith(
+      probed(link, probes, () => 70),
+      {},
+    ).unstable;
+  assert.equal(unstableAfter(flapping(25), 5), undefined);
+  const booting = probed(afterRefusal(silentFor(30)), 200, () => null);
+  assert.deepEqual(pathsWith(booting).unstable, ["west"]);
+  for (const link of [flapping(85), silentFor(30), booting]) {
+    assert.deepEqual(unstableAfter(link, 95), ["west"]);
+    assert.equal(unstableAfter(link, 105), undefined);
+  }
 });
