@@ -1,10 +1,10 @@
 # Health checks pass, but WAL does not arrive.
 name: replication-cut
 about: >
-  The port of PostgreSQL in the primary's region is cut for all others, everything else passes. Nobody is promoted.
+  A firewall blocks the port of PostgreSQL in the primary's region. The primary moves, instead of committing without a standby.
 faults:
-  - { fault: replication-cut, at: primary, for: 15s }
+  - { fault: replication-cut, at: primary, for: 20s }
 expect:
-  promotion: forbidden
-  leaderChangesMax: 0
-  writeGapMax: 17s
+  promotion: required
+  leaderChangesMax: 1
+  writeGapMax: 10s

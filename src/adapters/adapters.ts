@@ -35,6 +35,7 @@ import { SecretsDirectory } from "./system/secrets-directory.ts";
 export { EdgeCertifier } from "./edge/edge-certifier.ts";
 export { EdgeGate } from "./edge/edge-gate.ts";
 export { EdgeRouter } from "./edge/edge-router.ts";
+export { TcpPortProbe } from "./edge/port-probe.ts";
 export { EtcdCluster } from "./etcd/members.ts";
 export { FencerClient } from "./fencer/fencer-client.ts";
 export { fencerArguments, fencerEnvironment } from "./fencer/fencer-command.ts";

@@ -14,7 +14,6 @@ import type { CheckView } from "../core/model/review/checks.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { hostViews } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
-import { noLoss, observeLoss } from "../core/observe/lossy-links.ts";
 import { publishedRoundTrips } from "../core/traffic/distance/round-trips.ts";
 import { type Alerting, startAlerts } from "../features/alerts/controller.ts";
 import { alertStatus } from "../features/alerts/diagnostics.ts";
@@ -37,6 +36,7 @@ import { createRuntime, type Loop } from "../runtime/runtime.ts";
 import { sleep } from "../runtime/waiting.ts";
 import { startDependencies } from "./checks/dependencies.ts";
 import { startProbing } from "./checks/probing.ts";
+import { startReachability } from "./checks/reachability.ts";
 import { createChangeFilter, inspectRound, neighboursRound, rolesRound } from "./checks/rounds.ts";
 import { startSyntheticChecks } from "./checks/synthetic-checks.ts";
 import { countEveryMs, createDemand, type Demand } from "./history/demand.ts";
@@ -339,14 +339,7 @@ export function startAgent(options: AgentOptions): Agent {
       controller.state().roundTripMs ?? controller.state().agents[region]?.record.roundTripMs,
     ),
   );
-  const { links } = parts;
-  let loss = noLoss;
-  if (links)
-    every("evaluating the links between regions", 1000, async () => {
-      const before = loss.verdict;
-      loss = observeLoss(loss, topology, region, links());
-      if (loss.verdict !== before) controller.tell({ kind: "links-judged", lossy: loss.verdict });
-    });
+  startReachability(runtime, controller, parts);
   rolesRound(parts, topology, rolesEveryMs, runtime);
   if (topology.edges.some(({ tcpReads }) => tcpReads !== undefined))
     loops.set(

@@ -18,6 +18,7 @@ import type { Database } from "../ports/database.ts";
 import type { Fencer } from "../ports/fencer.ts";
 import type { Journal } from "../ports/journal.ts";
 import type { Peers } from "../ports/peers.ts";
+import type { OpenPortProbe } from "../ports/port-probe.ts";
 import type { Prober } from "../ports/prober.ts";
 import type { Gate } from "../ports/router.ts";
 import type { Secrets } from "../ports/secrets.ts";
@@ -31,6 +32,8 @@ export interface AgentParts extends Ports, ArchiveParts, AlertParts, SingletonPa
   readonly planes: Planes;
   readonly peers: Peers;
   readonly prober: Prober;
+  /** If this is absent, the members' ports are not probed. */
+  readonly openPortProbe?: OpenPortProbe;
   /** State of the links between regions. Absent: not measured. */
   readonly links?: () => readonly LinkView[];
   /** Host -> the shortest recent round trip to it, in milliseconds. */

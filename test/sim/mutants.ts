@@ -765,7 +765,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "a standby with stalled storage is a target",
     trap: 0,
-    file: "decide/storage.ts",
+    file: "decide/voluntary-move.ts",
     find: " && report.storage?.waitingMs === undefined",
     replace: "",
   },
@@ -780,21 +780,21 @@ export const mutants: readonly Mutant[] = [
   {
     name: "storage moves a primary in every mode",
     trap: 0,
-    file: "decide/storage.ts",
+    file: "decide/voluntary-move.ts",
     find: 'if (mode !== "auto") return',
     replace: "if (false) return",
   },
   {
     name: "storage moves have no hold-down",
     trap: 0,
-    file: "decide/storage.ts",
+    file: "decide/voluntary-move.ts",
     find: "ageMs < policy.holdDownMs",
     replace: "ageMs < 0",
   },
   {
     name: "storage moves have no daily limit",
     trap: 0,
-    file: "decide/storage.ts",
+    file: "decide/voluntary-move.ts",
     find: "policy.perDayMax <= moveAgesMs.length",
     replace: "false",
   },

@@ -16,6 +16,7 @@ import {
   recordSignerOf,
   signerOf,
   systemClock,
+  TcpPortProbe,
 } from "../../adapters/adapters.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { timing } from "../../core/machine/timing.ts";
@@ -139,6 +140,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
       }),
     ),
     prober: new HttpProber({ region: regionOfHost(topology, region), trust: trust.live }),
+    openPortProbe: (port, address) => new TcpPortProbe(port, address),
     links: () => beacons.view(),
     distances: () => beacons.distances(),
     silence: beacons.silence,

@@ -1,7 +1,8 @@
 /** What the status says about storage and commits: the measurements, the comparison, and what the primary's agent does. */
 
+import { recordedStallOf } from "../../core/machine/moves/storage.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import { recordedStallOf } from "../../core/machine/storage.ts";
+import { unusableKey } from "../../core/model/database/reachability.ts";
 import type { CommitWait } from "../../core/model/database/storage.ts";
 import { hostOfMember } from "../../core/model/hosts.ts";
 import type { MemberName } from "../../core/model/id.ts";
@@ -39,7 +40,7 @@ export function waitingCommits(
   return { commitWait, stalled: `commits have waited ${describeSpan(commitWait.ms)} ${causes[wait.on]}` };
 }
 
-/** Why the primary stays on bad storage. Only its own agent knows, and the status of every region shows it. */
+/** Why the primary stays on bad storage, or although it is unusable. Only its own agent knows, and the status of every region shows it. */
 export function storageHolding(
   { agents }: AgentState,
   dataStore: DataStore,
@@ -49,7 +50,8 @@ export function storageHolding(
   const { condition = "ok" } = reports.get(holder)?.storage ?? {};
   const record = agents[hostOfMember(dataStore, holder) ?? ""]?.record;
   const holding = record?.holding[dataStore.name];
-  if (condition === "ok" || !holding) return {};
+  const isUnusable = reports.get(holder)?.remarks?.some(({ key }) => key === unusableKey);
+  if ((condition === "ok" && !isUnusable) || !holding) return {};
   const asks = record?.asks?.[dataStore.name];
   return { holding, ...(asks && { asks }) };
 }

@@ -10,6 +10,7 @@
 
 import { z } from "zod";
 import type { SharedRecord } from "../../core/machine/event.ts";
+import { portStates } from "../../core/model/database/reachability.ts";
 import {
   type AgentRecord,
   type LeaseRecord,
@@ -88,11 +89,12 @@ const leaseRecord = z.looseObject({
     .optional(),
   restored: z.looseObject({ at: whole, request: z.string() }).optional(),
   leaseMs: z.number().positive().max(600_000).optional(),
+  abandoned: z.looseObject({ epoch: whole, unusableMs: whole }).optional(),
   storageMoves: z
     .array(
       z.looseObject({
         epoch: whole,
-        cause: word(["stalled", "slow"]),
+        cause: word(["stalled", "slow", "unusable"]),
         ageMs: z.number(),
         stalledMs: whole,
         because: z.string(),
@@ -220,6 +222,16 @@ const agentRecord = z.object({
   reads: z.array(z.string().max(100)).max(1000).optional(),
   beside: z.record(z.string(), z.string()).optional(),
   awaits: z.record(z.string(), z.array(z.string())).optional(),
+  reachability: z
+    .record(
+      z.string(),
+      z.object({
+        epoch: whole,
+        gate: z.record(z.string(), word(portStates)),
+        replication: z.record(z.string(), word(portStates)),
+      }),
+    )
+    .optional(),
   silentPlanes: z.array(z.string()).optional(),
   topology: z.string().default(""),
   holding: z.record(z.string(), z.string()).default({}),

@@ -123,7 +123,7 @@ const topology = object({
       onSlow: byDefault(
         flag,
         "true",
-        "Whether Holdfast also acts on slow storage. The primary moves by a switchover, as it does when all its links to other regions lose packets.",
+        "Whether Holdfast also acts on slow storage. The primary moves by a switchover, as it does when all its links to other regions lose packets. If this is off, flapping links move nothing either.",
       ),
       slowAbove: byDefault(
         duration("250ms", 1, 60_000),

@@ -4,11 +4,13 @@ import { decideClaim } from "../decide/claim.ts";
 import { hasFinalPosition, prove, type SealedMember, trustedMembers } from "../decide/proof.ts";
 import { effectiveProfile, type ObservedLease, sealRevisionOfLease } from "../lease/lease.ts";
 import { withoutPromotion } from "../lease/promotion-wal.ts";
+import { unusableAfterMs } from "../model/database/reachability.ts";
 import { hostOfMember } from "../model/hosts.ts";
 import type { HostName, Revision } from "../model/id.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
 import { hostRank, sealsNeeded } from "../model/promotion.ts";
-import type { LeaseRecord } from "../model/record.ts";
+import { abandonedPrimaryOf, type LeaseRecord } from "../model/record.ts";
+import type { SpanMs } from "../model/time.ts";
 import { whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
 import {
@@ -70,11 +72,7 @@ export function sealLocalMember(
     return runOp(context, draft, { kind: "seal", basis: sealRevision }, context.state.timing.endWithinMs);
   }
   if (inspection.state !== "stopped" || local.op) return;
-  // A stopped member with data may complete the proof, but its startup competes with the candidates for CPU and disk. It
-  // therefore starts after a delay, unless they need it.
-  const at =
-    (leaseEndedAt(draft) ?? context.at) +
-    (isNeeded(context, draft, lease.record) ? 0 : context.state.timing.startStoppedAfterMs);
+  const at = (leaseEndedAt(draft) ?? context.at) + startDelayMs(context, draft, lease.record);
   if (context.at < at) return scheduleWakeUp(draft, at);
   disarm(context, draft, lease.record.epoch);
   runOp(
@@ -83,6 +81,17 @@ export function sealLocalMember(
     { kind: "start-sealed", basis: sealRevision },
     context.state.timing.stopWithinMs * 10,
   );
+}
+
+/**
+ * A stopped member with data may complete the proof, but its startup competes with the candidates for CPU and disk. It
+ * therefore starts after a delay, unless they need it. An unusable primary waits longest, because it could win again.
+ */
+function startDelayMs(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): SpanMs {
+  const { timing, topology } = context.state;
+  if (abandonedPrimaryOf(record) && record.primary?.member === draft.member)
+    return unusableAfterMs(topology.profile);
+  return isNeeded(context, draft, record) ? 0 : timing.startStoppedAfterMs;
 }
 
 /** Whether an automatic failover is impossible without this stopped member. */

@@ -2,6 +2,7 @@
 
 import type { CutoverRequest } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
+import type { ReachabilityReport } from "../model/database/reachability.ts";
 import type { FeatureLevel, LocalProcessVersions } from "../model/formats.ts";
 import type { Epoch, MemberName, RegionName, Revision, ServiceName, StoreName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
@@ -95,6 +96,8 @@ export type AgentEventBody =
       readonly roundTripMs?: AgentRecord["roundTripMs"];
       readonly silent?: readonly string[];
     }
+  /** The results of the probes of a data store's members have changed. */
+  | { readonly kind: "ports-probed"; readonly dataStore: StoreName; readonly report: ReachabilityReport }
   /** Whether all links from this host to other regions lose packets; null if they do not. */
   | { readonly kind: "links-judged"; readonly lossy: LossyLinks | null }
   /** The result of a `validate` command: synthetic checks through this region's edge. */

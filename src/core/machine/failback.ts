@@ -3,8 +3,8 @@
  * promotable member in the topology.
  *
  * FAILBACK-1. Automatic failback only reverts a failover, never a change that an operator requested.
- * FAILBACK-2. All of these must hold continuously for `stableFor`: every agent is alive; every standby streams, is intact and
- *   is published; every other data store has a primary; the target region is not drained; and the data store's services are
+ * FAILBACK-2. All of these must hold continuously for `stableFor`: every agent is alive; every standby streams, is intact, reachable and
+ *   published; every other data store has a primary; the target region is not drained; and the data store's services are
  *   healthy there, at degradation level 0.
  * FAILBACK-3. At most `perDayMax` failbacks of a data store begin in 24 hours of this agent's clock. Those that an agent
  *   finds in the store at startup count from that moment.
@@ -24,6 +24,7 @@ import { votersOf } from "../model/voters.ts";
 import { healthySinceOf, holderStateOf, setHealthySince, setWaitReason } from "./accessors.ts";
 import { type DataStoreDraft, isAlive, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
+import { unreachableMembers } from "./reachability.ts";
 import { reportsOf } from "./reports.ts";
 import type { DataStoreState } from "./state.ts";
 
@@ -111,6 +112,8 @@ function whyDegraded(
   const silent = votersOf(topology).find((region) => !isAlive(context, region));
   if (silent !== undefined) return `the agent of ${silent} is silent`;
   if (holderStateOf(draft)?.frozen !== "") return "writes are held";
+  const [unreachable] = unreachableMembers(context.state, draft.dataStore);
+  if (unreachable !== undefined) return `most regions cannot reach ${unreachable} reliably`;
   const reports = reportsOf(context, draft);
   for (const { name } of draft.dataStore.members) {
     if (name === draft.member) continue;

@@ -2,6 +2,7 @@
 
 import { fitLeaseDuration } from "../lease/fit.ts";
 import { effectiveProfile, expiresAt } from "../lease/lease.ts";
+import type { ReachabilityReport } from "../model/database/reachability.ts";
 import { reportedVersions } from "../model/formats.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
 import type { PendingDecision } from "../model/pending-decision.ts";
@@ -160,6 +161,7 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
   const expired: Record<string, number> = {};
   const withoutPrimaryMs: Record<string, number> = {};
   const members: Record<string, MemberReport> = {};
+  const reachability: Record<string, ReachabilityReport> = {};
   const waitReasons: Record<string, string> = {};
   const pendingDecisions: Record<string, PendingDecision> = {};
   for (const current of Object.values(context.state.dataStores)) {
@@ -170,6 +172,7 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
       withoutPrimaryMs[name] = Math.round(context.at - current.heardAt);
     const report = current.member ? localReport({ ...current }) : null;
     if (report && current.member) members[current.member] = report;
+    if (current.reachability) reachability[name] = current.reachability;
     const why = waitReasonOf(current) || current.local.problem;
     if (why) waitReasons[name] = why;
     const pendingDecision = pendingDecisionOf(current, why);
@@ -183,6 +186,7 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
     expired,
     ...(Object.keys(withoutPrimaryMs).length > 0 && { unledMs: withoutPrimaryMs }),
     members,
+    ...(Object.keys(reachability).length > 0 && { reachability }),
     ...reportedObservations(context),
     applied: context.state.routing.applied,
     storeMs: Math.round(Math.min(...heartbeatOf(context.state).took, 10_000) / storeStepMs) * storeStepMs,

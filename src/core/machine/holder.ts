@@ -38,19 +38,20 @@ import {
   scheduleWakeUp,
   type TransitionContext,
 } from "./context.ts";
-import { watchDiskAndGate } from "./disk-space.ts";
 import { confirmedAt, freeze, gateModeOf, profileOf, sendGateMode, sendKeepalive } from "./fencing.ts";
 import { withFollowers } from "./followers.ts";
 import { initialQuorum } from "./initial-quorum.ts";
 import { requestExtensionIfDue } from "./lease-extension.ts";
 import { nextRenewalAt, writeLease } from "./lease-write.ts";
+import { watchDiskSpace } from "./moves/disk-space.ts";
+import { isBlockedByStorage, movesToRecord, recordedStallOf, watchStorage } from "./moves/storage.ts";
+import { afterProbation, watchUsability } from "./moves/usability.ts";
 import { relinquish } from "./relinquish.ts";
 import { advanceQuorum, publishedPosition, tracksRpo, withFlushed } from "./replication-quorum.ts";
 import { acceptReseed } from "./reseed.ts";
 import { isRestoring } from "./restore.ts";
 import { invalidateRouting } from "./routing.ts";
 import { rpoDueAt, trackUnreplicatedWrites } from "./rpo.ts";
-import { isBlockedByStorage, movesToRecord, recordedStallOf, watchStorage } from "./storage.ts";
 import { advanceChange } from "./switchover.ts";
 
 /** `configured`: the commit quorum that PostgreSQL has, or gets at the promotion. Recordings store the field names. */
@@ -75,7 +76,7 @@ export function initHolderState(
     endBasis: null, // The seal revision announced after that stop.
     finalPosition: null,
     hungSince: null,
-    fullSince: null, // Since when the disk has been full, or the gate unreachable.
+    fullSince: null, // Since when the disk has been full.
     promoted: null,
     vacatedOn: null, // The revision that the last write to vacate the lease expected.
     asks: [], // Lease extension requests.
@@ -120,6 +121,7 @@ export function advanceHolder(context: TransitionContext, draft: DataStoreDraft)
 
   watchRole(context, draft);
   watchDeadlines(context, draft);
+  watchUsability(context, draft, lease.record);
   if (isGivingUpLease(holderStateOf(draft))) return relinquish(context, draft);
 
   if (lease.record.phase === "claimed") advancePromotion(context, draft, lease.record);
@@ -173,7 +175,7 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
       });
     if (holderState.hungSince !== null || holderState.unseenSince !== undefined)
       patchHolderState(draft, { hungSince: null, unseenSince: undefined });
-    return watchDiskAndGate(context, draft, record);
+    return watchDiskSpace(context, draft, record);
   }
   if (inspection.state === "hung" || inspection.state === "rejoining") {
     const since = holderState.hungSince ?? context.at;
@@ -412,6 +414,7 @@ function renewIfDue(context: TransitionContext, draft: DataStoreDraft): void {
   const record = {
     ...lease.record,
     ...movesToRecord(context, draft, lease.record),
+    ...afterProbation(context, draft, lease.record),
     durable: withFollowers(context, draft, { ...durable, standbys: withFlushed(draft, durable.standbys) }),
   };
   writeLease(context, draft, "renew", renewedLease(record, publishedPosition(draft)));

@@ -2,17 +2,17 @@
 
 import { hostOfMember } from "../model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
-import { recordKeys } from "../model/record.ts";
+import { abandonedPrimaryOf, recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { emptyTimeline, type IncidentRecord, type IncidentTimeline, withStep } from "../review/incident.ts";
 import { giveUpReasonOf, holderStateOf, inspectionOf, leaseEndedAt } from "./accessors.ts";
 import { type DataStoreDraft, nextId, note, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
+import { recordedStallOf } from "./moves/storage.ts";
 import { reportsOf } from "./reports.ts";
 import { isRestoring } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { LeaseWrite, OpenIncident, PlannedChange } from "./state.ts";
-import { recordedStallOf } from "./storage.ts";
 import { completeRequest } from "./switchover.ts";
 
 export function openIncident(
@@ -116,10 +116,10 @@ function pauseMsIn(because: string): SpanMs | null {
   return ms === undefined ? null : Number(ms);
 }
 
-/** How long the primary kept its lease while hung or out of disk space, parsed from the reason in the vacant lease. */
+/** How long the primary kept its lease while unusable, hung or out of disk space, according to the vacant lease. */
 function stuckMsOf(before: LeaseRecord | null): SpanMs {
   const [, ms = 0] = /has (?:been full|not answered) for (\d+) ms/.exec(before?.because ?? "") ?? [];
-  return before?.phase === "vacant" ? Number(ms) : 0;
+  return before?.phase === "vacant" ? (abandonedPrimaryOf(before)?.unusableMs ?? Number(ms)) : 0;
 }
 
 /** When the data store last had a primary. An agent that started during the outage uses the other agents' reports. */

@@ -17,10 +17,10 @@ import {
   requestHeartbeat,
   type TransitionContext,
 } from "./context.ts";
-import { logLowDiskSpace } from "./disk-space.ts";
 import type { MemberOutcome } from "./event.ts";
 import { isUrgentChange } from "./heartbeat.ts";
 import { describeHandover, markStep } from "./incident.ts";
+import { logLowDiskSpace } from "./moves/disk-space.ts";
 import { notifyPeers, reportOf } from "./reports.ts";
 import { completeReseed } from "./reseed.ts";
 import { recordRestartOutcome } from "./restart.ts";

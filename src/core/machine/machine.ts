@@ -55,6 +55,7 @@ import { confirmTimedOutWrite, handleLeaseOutcome } from "./lease-write.ts";
 import { handleInspection, handleMemberOutcome } from "./local-member.ts";
 import { observationsDiffer, recordObservations } from "./observations.ts";
 import { savePublication } from "./publication.ts";
+import { handleReachability } from "./reachability.ts";
 import { handleDirectReport, handleStopReport, reportOf } from "./reports.ts";
 import { handleRequestOutcome, nextRequestRetryAt, retryRequestUpdates } from "./requests.ts";
 import {
@@ -171,6 +172,8 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
       context.state.silentPlanes = event.silent;
       if (event.roundTripMs) context.state.roundTripMs = event.roundTripMs;
       return;
+    case "ports-probed":
+      return handleReachability(context, event.dataStore, event.report);
     case "links-judged":
       context.state.lossyLinks = event.lossy ?? undefined;
       return;

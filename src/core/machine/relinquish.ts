@@ -6,6 +6,7 @@
  * HOLDER-8. An agent that has just started may be running on a clone of the primary's host. Until it has seen its own member
  *   as primary, it vacates the lease only after a full lease in which the store responded and no agent renewed it.
  */
+
 import { type ObservedLease, observedLeaseMs } from "../lease/lease.ts";
 import type { Revision } from "../model/id.ts";
 import {
@@ -27,6 +28,7 @@ import {
 } from "./context.ts";
 import { sendGateMode } from "./fencing.ts";
 import { writeLease } from "./lease-write.ts";
+import { abandonment } from "./moves/usability.ts";
 import { notifyPeers } from "./reports.ts";
 import { claimRestored, isRestoring } from "./restore.ts";
 import type { HolderState } from "./state.ts";
@@ -67,6 +69,7 @@ export function relinquish(context: TransitionContext, draft: DataStoreDraft): v
   writeLease(context, draft, "vacate", {
     ...record,
     ...(isRestoring(record) && { restored: undefined }),
+    ...abandonment(context, holderState, lease.record),
     phase: "vacant",
     basis: isCrash ? announceStop(context, draft, holderState, lease.revision) : record.basis,
     renewal: record.renewal + 1,

@@ -8,6 +8,7 @@ import { nextQuorumStep, type QuorumSet, sameSet } from "../act/quorum.ts";
 import { delaysCommits } from "../decide/storage.ts";
 import { effectiveProfile } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
+import { unusableAfterMs } from "../model/database/reachability.ts";
 import { storagePolicyOf } from "../model/database/storage.ts";
 import { allAgentsSupport } from "../model/formats.ts";
 import { hostOf, hostOfMember } from "../model/hosts.ts";
@@ -15,7 +16,7 @@ import type { MemberName } from "../model/id.ts";
 import type { LeaseRecord, MemberRef } from "../model/record.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import { standbyRole } from "../model/survival.ts";
-import { NEVER } from "../model/time.ts";
+import { NEVER, type SpanMs } from "../model/time.ts";
 import { type Member, membersAndWalCopy, regionOf, whyNotPermitted } from "../model/topology.ts";
 import {
   holderStateOf,
@@ -41,6 +42,7 @@ import { suspendsQuorum } from "./fencing.ts";
 import { advanceRemoteRpo, withFollowers } from "./followers.ts";
 import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
 import { isOutdated, nextPublication } from "./publication.ts";
+import { recentReports } from "./reachability.ts";
 import { isReseedRequested } from "./reseed.ts";
 import { enforceRpo } from "./rpo.ts";
 
@@ -175,6 +177,7 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
   const policy = storagePolicyOf(context.state.topology);
   // Heartbeats pass through the control store, so their absence means nothing while it is down.
   const isStoreAvailable = context.at - lastStoreWriteAt(context.state) <= context.state.timing.silentMs;
+  const graceMs = standbyGraceMs(context, draft);
   const lost = onLostHosts(context, draft, record);
   for (const member of membersAndWalCopy(dataStore)) {
     if (member.name === draft.member || lost.includes(member.name)) continue;
@@ -195,7 +198,7 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     const isManaged = isAttached && (isAlive(context, hostOf(member)) || !isStoreAvailable);
     // A host in maintenance gets no grace period, because it was probably shut down.
     const since = holderState?.detachedSince[member.name] ?? context.at;
-    const until = since + (isInAnyScope(inMaintenance, member) ? 0 : context.state.timing.redundancyWaitMs);
+    const until = since + (isInAnyScope(inMaintenance, member) ? 0 : graceMs);
     if (!isManaged) detachedSince[member.name] = since;
     const isPastGrace = !isManaged && until <= context.at;
     const usualTier = isWalCopy ? wal : intact;
@@ -224,6 +227,16 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
   if (dataStore.strict && attached < dataStore.acknowledgements)
     return { acknowledgements: record.durable.acknowledgements, standbys: record.durable.standbys };
   return acknowledgements === 0 ? { acknowledgements: 0, standbys: [] } : { acknowledgements, standbys };
+}
+
+/** A move is better than commits without a standby, so a short grace period is extended while the probes decide (USABLE-1). */
+function standbyGraceMs({ at, state }: TransitionContext, { dataStore, member }: DataStoreDraft): SpanMs {
+  const { timing, topology } = state;
+  const verdictMs = unusableAfterMs(topology.profile);
+  if (verdictMs <= timing.redundancyWaitMs || topology.mode !== "auto") return timing.redundancyWaitMs;
+  const reports = [...recentReports(state, at, dataStore.name).values()];
+  const isProbing = reports.some(({ replication }) => (replication[member ?? ""] ?? "up") !== "up");
+  return isProbing ? verdictMs : timing.redundancyWaitMs;
 }
 
 /**

@@ -10,6 +10,7 @@
  * REPORT-2. A newer record of the agent in the store replaces its direct report.
  */
 
+import { unusableKey } from "../model/database/reachability.ts";
 import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName } from "../model/id.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
@@ -18,9 +19,10 @@ import { type DirectReport, diskEpochOf, type MemberReport } from "../model/reco
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { type DataStore, membersAndWalCopy, regionOf } from "../model/topology.ts";
 import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
-import { heartbeatOf, inspectionOf } from "./accessors.ts";
+import { heartbeatOf, holderStateOf, inspectionOf } from "./accessors.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
+import { unreachableMembers } from "./reachability.ts";
 import type { AgentState } from "./state.ts";
 
 /** Notifies the other agents that the local standby is sealed, or that the local primary has stopped (FOLLOWER-6). */
@@ -127,7 +129,7 @@ export function localReport(draft: DataStoreDraft): MemberReport | null {
     ...(inspection.coupled && { coupled: inspection.coupled }),
     ...(inspection.early && { early: inspection.early }),
     ...(inspection.aside && { aside: inspection.aside }),
-    ...(inspection.remarks && { remarks: inspection.remarks }),
+    ...diagnosticsOf(draft, inspection),
     ...(inspection.shared && { shared: inspection.shared }),
     ...(inspection.slots && { slots: inspection.slots }),
     ...(inspection.lostSlots && { lostSlots: inspection.lostSlots }),
@@ -136,6 +138,16 @@ export function localReport(draft: DataStoreDraft): MemberReport | null {
     ...(inspection.adoptable && { adoptable: true }),
     ...(inspection.follows && { follows: inspection.follows }),
     ...(inspection.oldPrimary && { oldPrimary: inspection.oldPrimary }),
+  };
+}
+
+/** An unusable primary that stays pages an operator. With mere packet loss, clients are still served. */
+function diagnosticsOf(draft: DataStoreDraft, { remarks }: MemberInspection): Pick<MemberReport, "remarks"> {
+  const { symptom, decision } = holderStateOf(draft)?.unusable ?? {};
+  if (decision?.kind !== "hold") return remarks ? { remarks } : {};
+  const urgency = symptom === "lossy" ? "look" : "page";
+  return {
+    remarks: [{ key: unusableKey, code: decision.code, urgency, text: decision.because }, ...(remarks ?? [])],
   };
 }
 
@@ -206,6 +218,7 @@ export function rankingFacts<Lease extends RankingFacts["lease"]>(
     reports,
     drained: drainedRegions(state),
     unsuited: unsuitedRegions(state, dataStore, regionOf(dataStore, lease.primary?.member ?? "")),
+    unreachable: unreachableMembers(state, dataStore),
     storeMs: new Map(Object.entries(state.agents).map(([host, { record }]) => [host, record.storeMs ?? 0])),
   };
 }

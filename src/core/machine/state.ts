@@ -6,11 +6,13 @@
 import type { QuorumSet } from "../act/quorum.ts";
 import type { SagaEntry } from "../act/saga.ts";
 import type { FetchedWal } from "../decide/proof.ts";
-import type { StorageMoveBlocker } from "../decide/storage.ts";
+import type { Symptom } from "../decide/usability.ts";
+import type { MoveBlocker, MoveDecision } from "../decide/voluntary-move.ts";
 import { type Delays, delaysFrom, type StoredDelays } from "../lease/fit.ts";
 import type { ObservedLease } from "../lease/lease.ts";
 import type { CutoverRequest } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
+import type { ReachabilityReport } from "../model/database/reachability.ts";
 import type { StorageMove } from "../model/database/storage.ts";
 import type { LocalProcessVersions, Readers } from "../model/formats.ts";
 import { hostOf } from "../model/hosts.ts";
@@ -207,6 +209,8 @@ export interface DataStoreState {
   /** The number of votes and seals for an expired or vacant lease revision, and when it last rose. */
   readonly evidence?: { readonly revision: Revision; readonly count: number; readonly since: InstantMs };
   readonly local: LocalMemberState;
+  /** The results of this agent's probes of the members' ports. */
+  readonly reachability?: ReachabilityReport;
   /** Why the agent is waiting instead of acting, for the status. Empty if there is nothing to do. */
   readonly holding: string;
   /** The operator action that would end the wait. Valid only while `holding` equals `because`. */
@@ -261,12 +265,23 @@ export interface HolderState {
   /** The final WAL position after a clean shutdown. */
   readonly finalPosition: Lsn | null;
   readonly hungSince: InstantMs | null;
-  /** Since when the member's disk has been full, or its gate unreachable. */
+  /** Since when the member's disk has been full. */
   readonly fullSince: InstantMs | null;
   /** Changes of primary caused by storage, with their ages at `since`. */
   readonly storageMoves?: readonly StorageMove[];
   /** The last decision about stalled or slow storage. Absent while storage is healthy. */
-  readonly storageDecision?: StorageMoveBlocker | "fail-over" | "switch-over" | undefined;
+  readonly storageDecision?: MoveBlocker | "fail-over" | "switch-over" | undefined;
+  /** Set while clients or standbys cannot use the primary (USABLE-1). `position` covers all acknowledged writes. */
+  readonly unusable?:
+    | {
+        readonly symptom: Symptom["kind"];
+        readonly since: InstantMs;
+        readonly position: Lsn;
+        readonly decision: MoveDecision;
+      }
+    | undefined;
+  /** When all standbys were last far behind (USABLE-2). */
+  readonly walBacklogAt?: InstantMs;
   /** The member has adopted an existing cluster, and awaits promotion (ADOPT-3). */
   readonly adopted?: true;
   readonly promoted: {

@@ -32,13 +32,14 @@ import type { MemberOutcome } from "./event.ts";
 import { dueFailback } from "./failback.ts";
 import { awaitsCheckpoint, isPreparing, sendGateMode } from "./fencing.ts";
 import { writeLease } from "./lease-write.ts";
+import { decideOnStorage, movesToRecord } from "./moves/storage.ts";
+import { countSwitchover, dueSwitchover } from "./moves/voluntary-move.ts";
 import { awaitReadiness, evaluateSwitchover, wantedRegion } from "./planned-change.ts";
 import { refuseStaleApprovals, writeRequest } from "./requests.ts";
 import { advanceRestart, recordRestartOutcome } from "./restart.ts";
 import { completeCommittedRestores, isRestored, stagedRestoreRequest } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { PlannedChange } from "./state.ts";
-import { countSwitchover, dueStorageSwitchover, movesToRecord } from "./storage.ts";
 
 const steps: readonly SagaStep[] = [
   { name: "prepare", undoable: false },
@@ -128,7 +129,9 @@ function startNextChange(context: TransitionContext, draft: DataStoreDraft, reco
     return beginChange(context, draft, { request: restart, to: record.holder, inPlace: "restart" });
   // The agent was killed during a change that was cancelled since. Edges would hold writes for ever.
   if (record.handover !== null) return withdrawHandover(context, draft, record);
-  const due = dueStorageSwitchover(context, draft, record) ?? dueFailback(context, draft, record);
+  const due =
+    dueSwitchover(context, draft, record, decideOnStorage(context, draft, record)) ??
+    dueFailback(context, draft, record);
   if (due === null) return;
   const request: RequestRecord = { ...due, id: `${context.state.boot}-${nextId(context)}` };
   const decision = evaluateSwitchover(context, draft, record, request);

@@ -27,6 +27,8 @@ export interface RankingFacts {
   readonly drained: ReadonlySet<RegionName>;
   /** Regions that lack capacity for the services, or are too far from them (CLAIM-4). */
   readonly unsuited: ReadonlySet<RegionName>;
+  /** Members that most regions cannot reach (USABLE-1). */
+  readonly unreachable?: ReadonlySet<MemberName>;
   /** Control store write latency by host, where known. A claim and a commit each wait for one write. */
   readonly storeMs: ReadonlyMap<HostName, SpanMs>;
 }
@@ -73,7 +75,11 @@ export function hostRank(facts: RankingFacts, member: MemberName): number {
 }
 
 /** The rank is 0 for a healthy host, 1 if it is drained or its storage is slow, and 2 if it could not serve clients. */
-function conditionRank({ dataStore, drained, reports }: RankingFacts, member: MemberName): 0 | 1 | 2 {
+function conditionRank(
+  { dataStore, drained, reports, unreachable }: RankingFacts,
+  member: MemberName,
+): 0 | 1 | 2 {
+  if (unreachable?.has(member)) return 2;
   const report = reports.get(member);
   if (report?.full || report?.storage?.condition === "stalled" || hasUnresponsiveGate(report)) return 2;
   const isDrained = dataStore.members.some((one) => one.name === member && isInAnyScope(drained, one));

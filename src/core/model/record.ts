@@ -12,6 +12,7 @@ import type {
   HotStandbySettings,
   PendingSetting,
 } from "./database/postgres.ts";
+import type { AbandonedPrimary, ReachabilityReport } from "./database/reachability.ts";
 import type { StorageMove, StorageReport } from "./database/storage.ts";
 import type {
   Epoch,
@@ -94,6 +95,8 @@ export interface LeaseRecord {
    * 0.1.0 dropped them.
    */
   readonly storageMoves?: readonly StorageMove[] | undefined;
+  /** Set from the failover of an unusable primary until its successor has proved usable. */
+  readonly abandoned?: AbandonedPrimary | undefined;
   /** One sentence that explains the last change other than a renewal. */
   readonly because: string;
 }
@@ -197,6 +200,8 @@ export interface AgentRecord {
   /** How long each data store has been without a primary, as this agent sees it. */
   readonly unledMs?: Readonly<Record<StoreName, SpanMs>> | undefined;
   readonly members: Readonly<Record<MemberName, MemberReport>>;
+  /** Which ports of the members this agent reaches. */
+  readonly reachability?: Readonly<Record<StoreName, ReachabilityReport>> | undefined;
   /** The agent's health observations, by `service/region`. */
   readonly sees: Readonly<Record<string, "up" | "suspected" | "down">>;
   /** The health of all targets that `sees` omits. Absent if there are none, or they were not probed. */
@@ -502,4 +507,9 @@ export function isSealedAt(
   revision: Revision,
 ): report is MemberReport & { readonly seal: Seal } {
   return report?.seal?.basis === revision;
+}
+
+/** The lease's note about its last primary, if that was given up as unusable. */
+export function abandonedPrimaryOf({ abandoned, primary }: LeaseRecord): AbandonedPrimary | undefined {
+  return abandoned?.epoch === primary?.epoch ? abandoned : undefined;
 }

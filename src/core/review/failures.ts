@@ -80,6 +80,7 @@ export const failureKinds: readonly FailureKind[] = [
       "lossy-primary-balanced",
       "lossy-primary-fitted",
       "replication-cut",
+      "gate-cut",
       "clients-cut",
     ],
   },

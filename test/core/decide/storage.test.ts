@@ -39,6 +39,8 @@ function decide(primaryStorage: StorageReport, more: Partial<StorageFacts>): str
       position: 100,
       ...standbys({}),
     },
+    unsuited: new Set(),
+    storeMs: new Map(),
     ...{ hasVotes: true, drained: new Set(), moveAgesMs: [], isApproved: false, ...more },
   });
   if (decision?.kind === "switch-over") return `to ${decision.to}`;
@@ -47,23 +49,8 @@ function decide(primaryStorage: StorageReport, more: Partial<StorageFacts>): str
 
 const hour = 3_600_000;
 const asynchronous = { dataStore: { ...dataStore, replication: "asynchronous" } } as const;
-const clean = [
-  { from: "central", to: "east" },
-  { from: "east", to: "central" },
-];
-const lossyLinks = { lostPercent: 15, clean };
 const cases: readonly (readonly [string, StorageReport, Partial<StorageFacts>, string | undefined])[] = [
   ["healthy storage", ok, {}, undefined],
-  ["lossy links", ok, { lossyLinks }, "to central"],
-  ["lossy links and a drained region", ok, { lossyLinks, drained: new Set(["central"]) }, "to east"],
-  ["lossy links during the hold-down", ok, { lossyLinks, moveAgesMs: [1000] }, "hold-down"],
-  ["lossy links in mode advise", ok, { lossyLinks, mode: "advise" }, "mode"],
-  [
-    "lossy links that every commit must cross",
-    ok,
-    { lossyLinks, dataStore: { ...dataStore, acknowledgements: 2 } },
-    "no-better-target",
-  ],
   ["a stall", stalled, {}, "fail-over"],
   ["a stall with standbys that no longer stream", stalled, standbys({ streaming: false }), "fail-over"],
   ["a stall with slow standbys", stalled, standbys({ storage: slow }), "fail-over"],

@@ -77,13 +77,13 @@ test("a full primary keeps running if a published standby is full, disconnected,
     );
 });
 
-test("a primary without a gate is stopped, unless a standby has no gate either", () => {
+test("a primary without a gate is stopped if one standby has a gate, and a full one only if all have", () => {
   const remarks = [{ key: "gate", urgency: "page", text: "its gate does not answer" }] as const;
   assert.notEqual(
     endedAfter(() => false, {}, { remarks }),
     null,
   );
-  assert.equal(
+  assert.notEqual(
     endedAfter(() => false, { remarks }, { remarks }),
     null,
   );

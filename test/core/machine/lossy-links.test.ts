@@ -24,9 +24,9 @@ test("a switchover continues when its announcement conflicts with its own timed-
   agent.tell({ kind: "links-judged", lossy: { lostPercent: 30, clean: [{ from: "central", to: "east" }] } });
   agent.tell({ kind: "woken" });
   assert.equal(store().tenure?.change?.to, "pg-central");
-  assert.notEqual(store().tenure?.storageDecision, "hold-down");
-
   agent.tell({ kind: "woken" });
+  assert.notEqual(store().tenure?.unusable?.decision.kind, "hold");
+
   const outcome = { kind: "succeeded", op: "prepare-stop" } as const;
   agent.tell({ kind: "member-replied", member: "pg-west", id: store().local.op!.id, outcome });
   const first = store().write!;

@@ -39,11 +39,11 @@ export interface CommitWait {
   readonly on: "storage" | "standbys" | "server" | "unknown";
 }
 
-/** A change of primary because of storage, as the lease record lists it. */
+/** A change of primary that counts towards the limits of `storageFailover`, as the lease record lists it. */
 export interface StorageMove {
   /** The epoch of the primary that was to be replaced. */
   readonly epoch: Epoch;
-  readonly cause: "stalled" | "slow" | "unknown";
+  readonly cause: "stalled" | "slow" | "unusable" | "unknown";
   /** Each lease holder adds the time that passes on its own monotonic clock. */
   readonly ageMs: SpanMs;
   /** How long the storage had been stalled; 0 for slow storage. */

@@ -30,6 +30,7 @@ import {
   type ReadersCommand,
 } from "./gate-control.ts";
 import { PrePromotionLogins } from "./pre-promotion-logins.ts";
+import { ProbeResponder } from "./probe-responder.ts";
 import { SessionGroup } from "./session-group.ts";
 
 /** A session's state is reported after this idle time. A shorter time lets more sessions survive a failover, but adds load. */
@@ -54,6 +55,7 @@ export class MemberGate implements GateControl {
   readonly #readers: SessionGroup;
   readonly #prePromotionLogins: PrePromotionLogins;
   readonly #edgeTls: EdgeTls;
+  readonly #probes = new ProbeResponder(() => this.#isPrimary);
   readonly #metrics: Metrics;
   readonly #removeGauges: () => void;
   #reportTimer: NodeJS.Timeout | null = null;
@@ -86,6 +88,7 @@ export class MemberGate implements GateControl {
       recordHeartbeat: (region: RegionName) => this.#edgeLiveness.recordHeartbeat(region),
       tryAccept: (socket: Socket, firstBytes: Buffer, tcpSocket: Socket) =>
         edgeTls.tryAccept(socket, firstBytes) ||
+        this.#probes.tryAccept(socket, firstBytes) ||
         this.#edgeLiveness.tryAccept(socket, firstBytes) ||
         (!this.#isPrimary && this.#prePromotionLogins.tryAccept(socket, firstBytes, tcpSocket)),
     };
@@ -93,7 +96,8 @@ export class MemberGate implements GateControl {
     const common = { member: config.member, target: config.target, tls, edges, metrics, siblings };
     this.#prePromotionLogins = new PrePromotionLogins(
       { ...common, isForReaders: false, isBeforePromotion: true },
-      (socket, firstBytes) => edgeTls.tryAccept(socket, firstBytes),
+      (socket, firstBytes) =>
+        edgeTls.tryAccept(socket, firstBytes) || this.#probes.tryAccept(socket, firstBytes),
     );
     this.writers = new SessionGroup({
       ...common,
@@ -239,6 +243,7 @@ export class MemberGate implements GateControl {
       this.#readers.close();
       this.#prePromotionLogins.close();
       this.#edgeTls.close();
+      this.#probes.close();
       this.#edgeLiveness.close();
     });
   }

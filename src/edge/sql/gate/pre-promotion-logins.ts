@@ -18,12 +18,12 @@ const awaitingGreetingMax = 1000;
 
 export class PrePromotionLogins {
   readonly #group: SessionGroup;
-  readonly #tryAcceptTls: (socket: Socket, firstBytes: Buffer) => boolean;
+  readonly #tryAcceptOther: (socket: Socket, firstBytes: Buffer) => boolean;
   readonly #awaitingGreeting = new Set<Socket>();
 
-  constructor(options: SessionGroupOptions, tryAcceptTls: (socket: Socket, firstBytes: Buffer) => boolean) {
+  constructor(options: SessionGroupOptions, tryAcceptOther: (socket: Socket, firstBytes: Buffer) => boolean) {
     this.#group = new SessionGroup(options);
-    this.#tryAcceptTls = tryAcceptTls;
+    this.#tryAcceptOther = tryAcceptOther;
     const noDeadlines = { holdAt: Number.POSITIVE_INFINITY, cutAt: Number.POSITIVE_INFINITY };
     this.#group.applyCommand({ epoch: 0, mode: "login", ...noDeadlines });
   }
@@ -43,7 +43,7 @@ export class PrePromotionLogins {
       .once("close", settle)
       .once("data", (firstBytes: Buffer) => {
         settle();
-        if (!this.tryAccept(client, firstBytes, tcpSocket) && !this.#tryAcceptTls(client, firstBytes))
+        if (!this.tryAccept(client, firstBytes, tcpSocket) && !this.#tryAcceptOther(client, firstBytes))
           reset(tcpSocket);
       });
   }

@@ -1,5 +1,5 @@
 /**
- * Replaces a primary whose storage is stalled or slow, or whose links are lossy, as `decide/storage.ts` decides.
+ * Replaces a primary whose storage is stalled or slow, as `decide/storage.ts` decides.
  *
  * STORAGE-6. The holder of a stalled primary first records the move in the lease. That shows that the control store works, and passes the
  *     reason and the limits on to the next holder. Then it gives the lease up as after a crash (HOLDER-2). Processes that wait for a disk
@@ -8,45 +8,39 @@
  *     is renewed, and these rules decide. That needs standbys that report their storage.
  */
 
-import { decideStorage, type StorageDecision } from "../decide/storage.ts";
-import { type StorageMove, storagePolicyOf } from "../model/database/storage.ts";
-import { hostOfMember } from "../model/hosts.ts";
-import type { HostName } from "../model/id.ts";
-import type { LeaseRecord, RequestRecord } from "../model/record.ts";
-import { hasMultiHostRegion } from "../model/survival.ts";
-import type { InstantMs, SpanMs } from "../model/time.ts";
-import { isVoteQuorum, votersOn } from "../model/voters.ts";
+import { decideStorage } from "../../decide/storage.ts";
+import type { MoveDecision } from "../../decide/voluntary-move.ts";
+import type { StorageMove } from "../../model/database/storage.ts";
+import type { LeaseRecord } from "../../model/record.ts";
+import type { SpanMs } from "../../model/time.ts";
 import {
   holderStateOf,
   inspectionOf,
   patchHolderState,
   setPendingDecision,
   setWaitReason,
-} from "./accessors.ts";
+} from "../accessors.ts";
 import {
   type DataStoreDraft,
   isGivingUpLease,
   note,
   scheduleWakeUp,
   type TransitionContext,
-} from "./context.ts";
-import { drainedRegions } from "./drains.ts";
-import { automaticRequester } from "./failback.ts";
-import { reportsOf } from "./reports.ts";
-import { approvalFor } from "./requests.ts";
+} from "../context.ts";
+import { reportsOf } from "../reports.ts";
+import { moveFacts, recentMoves } from "./voluntary-move.ts";
 
-const dayMs: SpanMs = 24 * 3_600_000;
 /** Shorter than an inspection's timeout, so that a sync which starts after one timeout can explain the next. */
 const blockingMs: SpanMs = 200;
 
-/** Reacts to the committed primary's storage condition. Slow storage causes a switchover instead: see `dueStorageSwitchover`. */
+/** Reacts to the committed primary's storage condition. Slow storage causes a switchover instead: see `dueSwitchover`. */
 export function watchStorage(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
   const holderState = holderStateOf(draft);
   if (!holderState || isGivingUpLease(holderState)) return;
   const isStalled = draft.local.storage?.report.condition === "stalled";
   // A switchover in progress must not be reported as prevented by its own hold-down.
   if (holderState.change && !isStalled) return;
-  const decision = decide(context, draft, record);
+  const decision = decideOnStorage(context, draft, record);
   const code = decision?.kind === "hold" ? decision.code : decision?.kind;
   const isNew = code !== holderState.storageDecision;
   if (isNew) patchHolderState(draft, { storageDecision: code });
@@ -84,43 +78,6 @@ export function recordedStallOf({ storageMoves, epoch }: LeaseRecord): StorageMo
   return storageMoves?.find((move) => move.epoch === epoch && move.cause === "stalled");
 }
 
-/** The request for a switchover away from slow storage, or null if none is due. */
-export function dueStorageSwitchover(
-  context: TransitionContext,
-  draft: DataStoreDraft,
-  record: LeaseRecord,
-): Omit<RequestRecord, "id"> | null {
-  const decision = decide(context, draft, record);
-  if (decision?.kind !== "switch-over") return null;
-  return {
-    schema: 1,
-    kind: "switchover",
-    dataStore: draft.dataStore.name,
-    toRegion: decision.to,
-    ...(hasMultiHostRegion(draft.dataStore) && { toMember: decision.member }),
-    ifEpoch: record.epoch,
-    by: automaticRequester,
-    why: decision.because,
-    at: context.wall,
-    status: "pending",
-    detail: "",
-  };
-}
-
-/** Counts a switchover when it begins, so that the hold-down also spaces out attempts that are cancelled. */
-export function countSwitchover(context: TransitionContext, draft: DataStoreDraft, because: string): void {
-  const holderState = holderStateOf(draft);
-  if (!holderState) return;
-  const move = {
-    epoch: holderState.epoch,
-    cause: "slow",
-    ageMs: holderState.since - context.at,
-    stalledMs: 0,
-    because,
-  } as const;
-  patchHolderState(draft, { storageMoves: [...(holderState.storageMoves ?? []), move] });
-}
-
 /** What the next write of the lease lists: the moves of the last 24 hours, and a failover that is due now (STORAGE-6). */
 export function movesToRecord(
   context: TransitionContext,
@@ -128,7 +85,7 @@ export function movesToRecord(
   record: LeaseRecord,
 ): Pick<LeaseRecord, "storageMoves"> {
   const moves = [...recentMoves(draft, context.at)];
-  const decision = decide(context, draft, record);
+  const decision = decideOnStorage(context, draft, record);
   if (decision?.kind === "fail-over" && !isGivingUpLease(holderStateOf(draft))) {
     const stalledMs = draft.local.storage?.report.waitingMs ?? 0;
     moves.push({ epoch: record.epoch, cause: "stalled", ageMs: 0, stalledMs, because: decision.because });
@@ -137,54 +94,15 @@ export function movesToRecord(
   return record.storageMoves ? { storageMoves: undefined } : {};
 }
 
-function recentMoves(draft: DataStoreDraft, at: InstantMs): readonly StorageMove[] {
-  const holderState = holderStateOf(draft);
-  if (!holderState?.storageMoves) return [];
-  return holderState.storageMoves
-    .map((move) => ({ ...move, ageMs: Math.round(move.ageMs + at - holderState.since) }))
-    .filter(({ ageMs }) => ageMs < dayMs);
-}
-
-function decide(
+export function decideOnStorage(
   context: TransitionContext,
   draft: DataStoreDraft,
   lease: LeaseRecord,
-): StorageDecision | null {
-  const { dataStore, local } = draft;
-  const inspection = inspectionOf(local);
-  const primaryStorage = local.storage?.report;
-  const { lossyLinks } = context.state;
-  if (
-    !primaryStorage ||
-    (primaryStorage.condition === "ok" && !lossyLinks) ||
-    !inspection ||
-    lease.phase !== "committed"
-  )
+): MoveDecision | null {
+  const inspection = inspectionOf(draft.local);
+  const primaryStorage = draft.local.storage?.report;
+  if (!primaryStorage || primaryStorage.condition === "ok" || !inspection || lease.phase !== "committed")
     return null;
   if (inspection.state !== "primary" && !isBlockedByStorage(context, draft, lease)) return null;
-  const { topology, agents, self, timing } = context.state;
-  // An older report may be from before a fault that all regions share.
-  const hasRecentHeartbeat = (host: HostName) =>
-    host !== self &&
-    context.at - (agents[host]?.seenAt ?? Number.NEGATIVE_INFINITY) <= 2 * timing.beatMs + 500;
-  const voters = votersOn(lease, topology);
-  return decideStorage({
-    policy: storagePolicyOf(topology),
-    mode: topology.mode,
-    lease,
-    dataStore,
-    regions: topology.regions,
-    primaryStorage,
-    lossyLinks,
-    position: inspection.position,
-    reports: new Map(
-      [...reportsOf(context, draft)].filter(([name]) =>
-        hasRecentHeartbeat(hostOfMember(dataStore, name) ?? self),
-      ),
-    ),
-    hasVotes: isVoteQuorum(voters, hasRecentHeartbeat),
-    drained: drainedRegions(context.state),
-    moveAgesMs: recentMoves(draft, context.at).map(({ ageMs }) => ageMs),
-    isApproved: approvalFor(context, draft, lease) !== null,
-  });
+  return decideStorage({ ...moveFacts(context, draft, lease, inspection.position), primaryStorage });
 }

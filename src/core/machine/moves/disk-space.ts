@@ -1,16 +1,16 @@
 /**
- * Warns about low disk space, and fails over from a primary with a full disk or an unreachable gate.
+ * Warns about low disk space, and fails over from a primary with a full disk.
  *
  * HOLDER-7. A primary with a full disk can renew its lease, but cannot write. It gives up the lease only if every published
  *   standby is intact and has free space, a live agent and a working gate. Otherwise the failover might fail, and reads would
- *   stop too. In mode `auto` the same applies to a primary whose gate is down, because no client can reach it.
+ *   stop too.
  */
 
-import { hostOfMember } from "../model/hosts.ts";
-import type { MemberInspection } from "../model/inspection.ts";
-import { hasUnresponsiveGate } from "../model/member-diagnostic.ts";
-import { type LeaseRecord, lowFreePercent } from "../model/record.ts";
-import { holderStateOf, inspectionOf, patchHolderState } from "./accessors.ts";
+import { hostOfMember } from "../../model/hosts.ts";
+import type { MemberInspection } from "../../model/inspection.ts";
+import { hasUnresponsiveGate } from "../../model/member-diagnostic.ts";
+import { type LeaseRecord, lowFreePercent } from "../../model/record.ts";
+import { holderStateOf, inspectionOf, patchHolderState } from "../accessors.ts";
 import {
   type DataStoreDraft,
   giveUpLease,
@@ -18,8 +18,8 @@ import {
   note,
   scheduleWakeUp,
   type TransitionContext,
-} from "./context.ts";
-import { reportsOf } from "./reports.ts";
+} from "../context.ts";
+import { reportsOf } from "../reports.ts";
 
 /** Logs a warning while there is still time to free space. HOLDER-7 applies when the disk is full. */
 export function logLowDiskSpace(
@@ -47,8 +47,8 @@ export function logLowDiskSpace(
     );
 }
 
-/** Gives up the lease if the disk stays full or the gate unreachable, and the standbys can take over (HOLDER-7). */
-export function watchDiskAndGate(
+/** Gives up the lease if the disk stays full, and the standbys can take over (HOLDER-7). */
+export function watchDiskSpace(
   context: TransitionContext,
   draft: DataStoreDraft,
   { durable }: LeaseRecord,
@@ -57,8 +57,7 @@ export function watchDiskAndGate(
   const holderState = holderStateOf(draft);
   const inspection = inspectionOf(local);
   if (!holderState) return;
-  const isUnreachable = hasUnresponsiveGate(inspection) && context.state.topology.mode === "auto";
-  if (!inspection?.full && !isUnreachable) {
+  if (!inspection?.full) {
     if (holderState.fullSince !== null) patchHolderState(draft, { fullSince: null });
     return;
   }
@@ -77,10 +76,5 @@ export function watchDiskAndGate(
   // A WAL copy cannot be promoted.
   const hasCandidate = durable.standbys.some(({ member }) => member !== draft.dataStore.walCopy?.name);
   if (areStandbysHealthy && hasCandidate && durable.acknowledgements > 0)
-    giveUpLease(
-      draft,
-      inspection?.full
-        ? `the disk of ${draft.member} has been full for ${Math.round(context.at - since)} ms`
-        : `the gate of ${draft.member} does not answer`,
-    );
+    giveUpLease(draft, `the disk of ${draft.member} has been full for ${Math.round(context.at - since)} ms`);
 }

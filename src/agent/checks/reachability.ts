@@ -1,0 +1,77 @@
+/** Measures whether this host reaches the members and the other regions, and passes changes to the machine (USABLE-1). */
+
+import type { AgentEventBody } from "../../core/machine/event.ts";
+import { probeFacts } from "../../core/machine/reachability.ts";
+import type { AgentState } from "../../core/machine/state.ts";
+import type { DataStore } from "../../core/model/topology.ts";
+import { noLoss, observeLoss } from "../../core/observe/lossy-links.ts";
+import {
+  observeReachability,
+  probeRoundMs,
+  type ReachabilityWatch,
+  type WatchedPort,
+} from "../../core/observe/reachability.ts";
+import { isCpuOverloaded } from "../../host/cpu-overload.ts";
+import type { OpenPortProbe } from "../../ports/port-probe.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import type { AgentParts } from "../parts.ts";
+
+interface Machine {
+  state(): AgentState;
+  tell(event: AgentEventBody): void;
+}
+
+export function startReachability(
+  runtime: Runtime,
+  machine: Machine,
+  { links, openPortProbe }: Pick<AgentParts, "links" | "openPortProbe">,
+): void {
+  const { topology, self } = machine.state();
+  if (openPortProbe)
+    for (const dataStore of topology.dataStores) probeMembers(runtime, machine, dataStore, openPortProbe);
+  if (!links) return;
+  let loss = noLoss;
+  runtime.every("evaluating the links between regions", 1000, () => {
+    const before = loss.verdict;
+    loss = observeLoss(loss, topology, self, links());
+    if (loss.verdict !== before) machine.tell({ kind: "links-judged", lossy: loss.verdict });
+  });
+}
+
+function probeMembers(
+  runtime: Runtime,
+  machine: Machine,
+  { name, members }: DataStore,
+  open: OpenPortProbe,
+): void {
+  const probes = new Map(
+    members.map((member) => [
+      member.name,
+      { gate: open("gate", member.gate), replication: open("replication", member.address) },
+    ]),
+  );
+  const probeOf = ({ member, port }: WatchedPort) => probes.get(member)?.[port];
+  let watch: ReachabilityWatch | undefined;
+  let lastRoundAt = runtime.clock.now();
+  runtime.signal.addEventListener("abort", () => {
+    for (const port of watch?.ports ?? []) probeOf(port)?.disconnect();
+  });
+  runtime.every(`probing the members of ${name}`, probeRoundMs, () => {
+    const now = runtime.clock.now();
+    const facts = probeFacts(machine.state(), now, name);
+    if (!facts) return;
+    const before = watch;
+    watch = observeReachability(before, facts, {
+      elapsedMs: now - lastRoundAt,
+      resultOf: (port) => probeOf(port)?.result ?? "silent",
+      isHostOverloaded: isCpuOverloaded,
+    });
+    lastRoundAt = now;
+    for (const port of watch.ports) {
+      if (port.action === "reconnect") probeOf(port)?.disconnect();
+      if (port.action !== "none") probeOf(port)?.send();
+    }
+    if (watch.report !== before?.report)
+      machine.tell({ kind: "ports-probed", dataStore: name, report: watch.report });
+  });
+}

@@ -1,0 +1,185 @@
+/**
+ * Decides whether a primary that holds its lease is unusable, and whether it moves. Leases, proof and fencing do not depend on this.
+ *
+ * USABLE-1. A primary is unusable if a majority of regions cannot reach its gate, or the port on which commits reach its
+ *   standbys, continuously or repeatedly. A gate that fails on its own host fails for all regions, unless one of them reaches it.
+ * USABLE-2. Load would follow the primary, so it is no evidence. Probes run no SQL, and repeated interruptions do not count
+ *   if the primary's own host sees them too, or while a backlog of WAL fills its links.
+ * USABLE-3. The primary moves only if that majority reaches the same port of a standby that can take over.
+ * USABLE-4. An automatic move needs mode `auto`, and loses no acknowledged write. If a failover could lose one, or the links
+ *   merely lose packets, the move is a switchover within the limits of `storageFailover`.
+ * USABLE-5. If the next primary is unusable too, the move did not help, and only an operator's approval repeats it.
+ */
+
+import {
+  type MemberPort,
+  memberPorts,
+  type PortState,
+  type ReachabilityReport,
+} from "../model/database/reachability.ts";
+import { hostOf } from "../model/hosts.ts";
+import type { HostName, MemberName } from "../model/id.ts";
+import { unresponsiveGateText } from "../model/member-diagnostic.ts";
+import { isInAnyScope } from "../model/scope.ts";
+import type { LossyLinks } from "../model/status.ts";
+import { type Member, membersAndWalCopy } from "../model/topology.ts";
+import { isVoteQuorum, type VotersByRegion } from "../model/voters.ts";
+import {
+  blockWithoutProof,
+  hold,
+  isSealable,
+  type MoveBlocker,
+  type MoveDecision,
+  type MoveFacts,
+  successorsOf,
+  switchOver,
+} from "./voluntary-move.ts";
+
+export interface Reachability {
+  readonly voters: VotersByRegion;
+  /** The recent reports, by the host that sent them. */
+  readonly reports: ReadonlyMap<HostName, ReachabilityReport>;
+}
+
+export interface PrimaryFacts extends Reachability {
+  readonly primary: MemberName;
+  readonly primaryHost: HostName;
+  /** Whether the gate has ignored its own agent's requests for a long time. This also covers a gate that never started. */
+  readonly hasUnresponsiveGate: boolean;
+  /** Whether fewer standbys stream than commits need. */
+  readonly lacksStandbys: boolean;
+  readonly hasWalBacklog: boolean;
+  readonly lossyLinks: LossyLinks | undefined;
+}
+
+export type Symptom =
+  | { readonly kind: "gate-dead" }
+  | { readonly kind: "down" | "unstable"; readonly port: MemberPort; readonly from: readonly HostName[] }
+  | { readonly kind: "lossy"; readonly links: LossyLinks };
+
+/** Returns why the primary is unusable, or null if it is usable (USABLE-1, USABLE-2). */
+export function findSymptom(facts: PrimaryFacts): Symptom | null {
+  const { primary, primaryHost, reports, lossyLinks } = facts;
+  const localState = (port: MemberPort) => reports.get(primaryHost)?.[port][primary];
+  const isLocallyDead = facts.hasUnresponsiveGate || localState("gate") === "down";
+  if (isLocallyDead && hostsThatSee(facts, primary, "gate", ["up", "recovered"]).length === 0)
+    return { kind: "gate-dead" };
+  for (const port of memberPorts) {
+    const local = localState(port) ?? "up";
+    // The network does not explain a failure on the primary's own host.
+    if (local !== "up" && local !== "recovered") continue;
+    const down = hostsThatSee(facts, primary, port, ["down"]);
+    // A firewall may block new connections, while the standbys keep streaming over theirs.
+    if (isMajority(facts, down) && (port === "gate" || facts.lacksStandbys))
+      return { kind: "down", port, from: down };
+    const unstable = hostsThatSee(facts, primary, port, ["unstable"]);
+    const from = [...down, ...unstable];
+    if (unstable.length > 0 && isMajority(facts, from) && local === "up" && !facts.hasWalBacklog)
+      return { kind: "unstable", port, from };
+  }
+  return lossyLinks ? { kind: "lossy", links: lossyLinks } : null;
+}
+
+/** Whether a member would be unusable as the primary, as far as its ports were probed. */
+export function isUnreachable(reachability: Reachability, member: MemberName): boolean {
+  return memberPorts.some((port) =>
+    isMajority(reachability, hostsThatSee(reachability, member, port, ["down", "unstable"])),
+  );
+}
+
+export function decideUsability(
+  symptom: Symptom,
+  reachability: Reachability,
+  facts: MoveFacts,
+): MoveDecision {
+  const { dataStore, lease, mode, policy } = facts;
+  const finding = describeSymptom(symptom, lease.holder);
+  const successors = successorsOf(facts).filter(
+    ({ member, report }) =>
+      (report.streaming || lease.durable.position <= report.position) &&
+      !isUnreachable(reachability, member.name) &&
+      isFreeOf(symptom, member, reachability, facts),
+  );
+  const [best] = successors;
+  if (!best) return hold("no-better-target", finding, "no standby that could take over would do better");
+  const isAsynchronous = dataStore.replication === "asynchronous";
+  // A switchover needs the local gate to drain the sessions, and replication to send the last WAL.
+  const canSwitchOver = "port" in symptom && symptom.port === "gate" && best.report.streaming;
+  if (symptom.kind === "lossy" || (isAsynchronous && canSwitchOver))
+    return switchOver(facts, best.member, finding);
+
+  const unproven = blockWithoutProof(facts, finding);
+  if (unproven) return unproven;
+  if (facts.isApproved) return { kind: "fail-over", because: finding };
+  const awaitApproval = (code: MoveBlocker, why: string): MoveDecision => ({
+    ...hold(code, finding, `${why}; to fail over, run: holdfast approve ${dataStore.name}`),
+    awaitsApproval: true,
+  });
+  if (isAsynchronous && successors.every(({ report }) => report.position < facts.position))
+    return awaitApproval("would-lose-writes", "a failover would lose the writes that no standby has");
+  if (mode !== "auto") return awaitApproval("mode", `the mode is ${mode}`);
+  if (symptom.kind === "unstable" && !policy.onSlow)
+    return awaitApproval("off", "storageFailover.onSlow is off");
+  if (lease.abandoned)
+    return awaitApproval("did-not-help", "the previous primary was unusable too, so a move did not help");
+  return { kind: "fail-over", because: finding };
+}
+
+/** Whether there is evidence that the symptom would not follow the primary to this member (USABLE-3). */
+function isFreeOf(symptom: Symptom, member: Member, reachability: Reachability, facts: MoveFacts): boolean {
+  switch (symptom.kind) {
+    case "gate-dead":
+      return !hostsThatSee(reachability, member.name, "gate", ["failing", "down"]).includes(hostOf(member));
+    case "down":
+    case "unstable": {
+      const good: readonly PortState[] = symptom.kind === "down" ? ["up", "recovered"] : ["up"];
+      const reaching = hostsThatSee(reachability, member.name, symptom.port, good);
+      return isMajority(
+        reachability,
+        reaching.filter((host) => symptom.from.includes(host)),
+      );
+    }
+    case "lossy":
+      return hasCleanLinks(member, symptom.links, facts);
+    default:
+      return symptom satisfies never;
+  }
+}
+
+/** A move gains nothing if the new primary's commits would have to wait for the old primary's region. */
+function hasCleanLinks(member: Member, { clean }: LossyLinks, facts: MoveFacts): boolean {
+  const { dataStore, drained, reports } = facts;
+  const needed =
+    dataStore.replication === "synchronous" && !dataStore.survive ? dataStore.acknowledgements : 0;
+  const reached = clean.filter(({ from }) => from === hostOf(member)).map(({ to }) => to);
+  const standbys = membersAndWalCopy(dataStore).filter(
+    (standby) => reached.includes(hostOf(standby)) && isSealable(facts, standby.name),
+  );
+  const isFit = reports.get(member.name)?.storage?.condition === "ok" && !isInAnyScope(drained, member);
+  return isFit && reached.length > 0 && needed <= standbys.length;
+}
+
+function describeSymptom(symptom: Symptom, primary: MemberName): string {
+  if (symptom.kind === "gate-dead") return unresponsiveGateText(primary);
+  if (symptom.kind === "lossy")
+    return `the links of ${primary} to all other regions lose about ${symptom.links.lostPercent} % of their packets`;
+  const port = symptom.port === "gate" ? "gate" : "replication port";
+  const how = symptom.kind === "down" ? "unreachable" : "repeatedly unreachable";
+  return `the ${port} of ${primary} is ${how} from ${symptom.from.toSorted().join(", ")}`;
+}
+
+function hostsThatSee(
+  { reports }: Reachability,
+  member: MemberName,
+  port: MemberPort,
+  states: readonly PortState[],
+): readonly HostName[] {
+  const hosts: HostName[] = [];
+  for (const [host, report] of reports)
+    if (states.includes(report[port][member] ?? "unknown")) hosts.push(host);
+  return hosts;
+}
+
+function isMajority({ voters }: Reachability, hosts: readonly HostName[]): boolean {
+  return hosts.length > 0 && isVoteQuorum(voters, (host) => hosts.includes(host));
+}

@@ -1,0 +1,99 @@
+/** Stores this agent's reports on the members' ports, reads those of other agents, and tells the probes what to look at. */
+
+import { isUnreachable, type Reachability } from "../decide/usability.ts";
+import { memberPorts, type ReachabilityReport } from "../model/database/reachability.ts";
+import { hostOfMember } from "../model/hosts.ts";
+import type { HostName, MemberName, StoreName } from "../model/id.ts";
+import type { DurableSet } from "../model/record.ts";
+import type { InstantMs } from "../model/time.ts";
+import type { DataStore } from "../model/topology.ts";
+import { votersOn } from "../model/voters.ts";
+import type { ProbeFacts } from "../observe/reachability.ts";
+import { heartbeatOf, setHeartbeat } from "./accessors.ts";
+import type { TransitionContext } from "./context.ts";
+import type { AgentState } from "./state.ts";
+
+/** A verdict on the primary brings the next heartbeat forward. It stays a routine one, so that it cannot delay a vote. */
+export function handleReachability(
+  context: TransitionContext,
+  name: StoreName,
+  report: ReachabilityReport,
+): void {
+  const current = context.state.dataStores[name];
+  if (!current) return;
+  const primary = current.lease?.record.holder ?? "";
+  const isVerdict = memberPorts.some((port) => {
+    const state = report[port][primary];
+    return (state === "down" || state === "unstable") && state !== current.reachability?.[port][primary];
+  });
+  context.state.dataStores = { ...context.state.dataStores, [name]: { ...current, reachability: report } };
+  if (isVerdict) setHeartbeat(context.state, { ...heartbeatOf(context.state), nextBeatAt: context.at });
+}
+
+/** Whether another host has sent a heartbeat just now. An older report may predate a fault that all regions share. */
+export function hasRecentHeartbeat(
+  { agents, self, timing }: AgentState,
+  at: InstantMs,
+  host: HostName,
+): boolean {
+  const seenAt = agents[host]?.seenAt ?? Number.NEGATIVE_INFINITY;
+  return host !== self && at - seenAt <= 2 * timing.beatMs + 500;
+}
+
+/** The recent reports that were made during the term of the last primary. */
+export function recentReports(state: AgentState, at: InstantMs, name: StoreName): Reachability["reports"] {
+  const { lease, reachability: own } = state.dataStores[name] ?? {};
+  const epoch = lease?.record.primary?.epoch;
+  const reports = new Map<HostName, ReachabilityReport>();
+  if (own && own.epoch === epoch) reports.set(state.self, own);
+  for (const host in state.agents) {
+    const report = state.agents[host]?.record.reachability?.[name];
+    if (report && report.epoch === epoch && hasRecentHeartbeat(state, at, host)) reports.set(host, report);
+  }
+  return reports;
+}
+
+/** The members that a majority of regions could not use as the primary, according to the latest heartbeats. */
+export function unreachableMembers(state: AgentState, { name, members }: DataStore): ReadonlySet<MemberName> {
+  const reachability = {
+    voters: votersOn(state.dataStores[name]?.lease?.record ?? {}, state.topology),
+    reports: recentReports(state, state.storeSeenAt, name),
+  };
+  return new Set(
+    members.map((member) => member.name).filter((member) => isUnreachable(reachability, member)),
+  );
+}
+
+/** Whether fewer published standbys stream than commits need. An asynchronous primary needs one to keep its RPO. */
+export function lacksStandbys(
+  { acknowledgements, standbys }: DurableSet,
+  streaming: readonly MemberName[],
+): boolean {
+  const count = standbys.filter(({ member }) => streaming.includes(member)).length;
+  return standbys.length > 0 && count < Math.max(1, acknowledgements);
+}
+
+/** Returns null if this agent probes nothing of the data store. */
+export function probeFacts(state: AgentState, at: InstantMs, name: StoreName): ProbeFacts | null {
+  const current = state.dataStores[name];
+  const lease = current?.lease?.record;
+  if (!current || !lease?.primary || lease.phase === "released") return null;
+  const { dataStore, member } = current;
+  const { holder, durable } = lease;
+  const primaryHost = hostOfMember(dataStore, holder) ?? "";
+  const { streamsTo, storage } = state.agents[primaryHost]?.record.members[holder] ?? {};
+  const isSettled = lease.phase === "committed" && lease.handover === null;
+  const isWaiting =
+    storage?.commitWait?.on === "standbys" || (streamsTo !== undefined && lacksStandbys(durable, streamsTo));
+  const gateStates = [...recentReports(state, at, name).values()].map(({ gate }) => gate[holder] ?? "up");
+  return {
+    profile: state.topology.profile,
+    epoch: lease.primary.epoch,
+    // An active-active part serves its own region, also while that is cut off (VOTER-4).
+    members: dataStore.members.map((one) => one.name).filter((one) => !dataStore.shared || one === member),
+    localMember: member,
+    primary: isSettled ? holder : null,
+    isGateSuspected: isSettled && gateStates.some((gate) => gate !== "up"),
+    isReplicationSuspected: isSettled && isWaiting,
+  };
+}
