@@ -29,6 +29,7 @@ import { emptyWindow, observe, type Window } from "../core/observe/window.ts";
 import type { Fencer } from "./fencer.ts";
 import type { Host } from "./host.ts";
 import { type Kernel, type Micros, millis } from "./kernel.ts";
+import { type ProbedWorld, startPortProbes } from "./port-probes.ts";
 import { Process } from "./process.ts";
 import type { RegionParts } from "./region-parts.ts";
 import type { Shape } from "./shapes.ts";
@@ -45,8 +46,7 @@ const measuredBefore = { hours: [30], longestMs: 0 };
 const fencerTimeout = millis(500);
 
 /** The world beyond the agent's own region, and the observers of the agent. */
-interface Surroundings {
-  readonly kernel: Kernel;
+interface Surroundings extends ProbedWorld {
   readonly store: SharedStore;
   readonly options: { readonly shape: Shape };
   askPeer(
@@ -152,6 +152,7 @@ export class Agent {
       );
     if (member) this.#inspectLater(life, millis(this.#chance.between(1, 20)));
     this.#probeLater(life);
+    if (this.#world.options.shape.probesPorts) startPortProbes(this.#world, this.#site, this);
   }
 
   kill(): void {

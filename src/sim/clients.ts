@@ -36,6 +36,8 @@ const timeout: Micros = millis(600);
 export class Client {
   readonly region: string;
   readonly pooled: boolean;
+  /** When an acknowledgement last reached this client, however long it took. */
+  committedAt: Micros = 0;
   readonly #world: Surroundings;
   readonly #kernel: Kernel;
   readonly #network: Network;
@@ -70,30 +72,34 @@ export class Client {
     if (!session) return this.#kernel.after(retryEvery, () => this.#write());
     const { site, number } = session;
     const turn = ++this.#turn;
-    const sent = this.#network.send(this.region, site.region, () => {
-      const { gate, postgres } = site;
-      if (!gate || !postgres) return;
-      gate.process.deliver(() => {
-        if (number !== gate.sessions || !gate.admits() || !postgres.isPrimary) {
-          this.#session = null;
-          return this.#fail(turn, retryEvery);
-        }
-        postgres.process.deliver(() =>
-          postgres.commit((timeline, position) => {
-            const releasedAt = this.#kernel.now;
-            gate.passOut(number, () => {
-              this.#world.onAcknowledged(site, timeline, position, releasedAt);
-              // After a timeout, the reply belongs to a session that the client has closed.
-              if (turn !== this.#turn) return;
-              if (this.#told && this.#told.site !== site)
-                this.#world.onMoved(this.#told, { timeline, position });
-              this.#told = this.pooled ? { timeline, position, site } : null;
-              this.#think();
-            });
-          }),
-        );
+    const isBlocked = this.#network.isBlocked(this.region, site.region, "gate");
+    const sent =
+      !isBlocked &&
+      this.#network.send(this.region, site.region, () => {
+        const { gate, postgres } = site;
+        if (!gate || !postgres) return;
+        gate.process.deliver(() => {
+          if (number !== gate.sessions || !gate.admits() || !postgres.isPrimary) {
+            this.#session = null;
+            return this.#fail(turn, retryEvery);
+          }
+          postgres.process.deliver(() =>
+            postgres.commit((timeline, position) => {
+              const releasedAt = this.#kernel.now;
+              gate.passOut(number, () => {
+                this.#world.onAcknowledged(site, timeline, position, releasedAt);
+                if (this.#network.reaches(site.region, this.region)) this.committedAt = this.#kernel.now;
+                // After a timeout, the reply belongs to a session that the client has closed.
+                if (turn !== this.#turn) return;
+                if (this.#told && this.#told.site !== site)
+                  this.#world.onMoved(this.#told, { timeline, position });
+                this.#told = this.pooled ? { timeline, position, site } : null;
+                this.#think();
+              });
+            }),
+          );
+        });
       });
-    });
     if (!sent) {
       this.#session = null;
       return this.#fail(turn, retryEvery);

@@ -235,6 +235,12 @@ export class FaultInjector {
           });
         return;
       }
+      case "gate-blocked":
+      case "replication-blocked": {
+        if (site === other) return;
+        const port = fault.kind === "gate-blocked" ? "gate" : "replication";
+        return this.#until(fault.lasts, network.block(other.region, site.region, port));
+      }
       case "store-down":
         store.down = true;
         return this.#until(fault.lasts, () => {
@@ -490,7 +496,8 @@ function around(site: Site, others: readonly Site[]): readonly (readonly [Site, 
 export function describeFault(fault: Fault, a: string, b: string): string {
   const lasts = fault.lasts > 0 ? ` for ${(fault.lasts / 1_000_000).toFixed(2)} s` : "";
   const size = fault.size > 0 ? ` (${Number(fault.size.toFixed(2))})` : "";
-  const between = fault.kind.startsWith("cut") || ["delay", "loss", "resend", "flap"].includes(fault.kind);
+  const between =
+    /^cut|-blocked$/.test(fault.kind) || ["delay", "loss", "resend", "flap"].includes(fault.kind);
   return `${fault.kind} ${between ? `${a} - ${b}` : fault.kind.startsWith("store-") || fault.kind === "restart-all" ? "" : a}${size}${lasts}`.replace(
     "  ",
     " ",

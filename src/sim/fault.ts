@@ -50,6 +50,9 @@ export const faultKinds = {
   loss: "a share of the messages is lost",
   resend: "a share of the packets between two regions is lost, and TCP sends them again",
   flap: "a link flaps every `size` milliseconds",
+  "gate-blocked": "a firewall drops the connections from one region to the gate of another",
+  "replication-blocked":
+    "a firewall drops the connections from one region to the replication port of another",
   "store-down": "the store does not answer",
   "store-deaf": "the store does not answer one region",
   "store-mute": "messages from one region to the store are lost, and those from the store arrive",

@@ -1,5 +1,6 @@
 /** The network between regions: delay, jitter, loss, and cuts in one direction or both. */
 
+import type { MemberPort } from "../core/model/database/reachability.ts";
 import type { Random } from "../core/model/primitives/random.ts";
 import { type Kernel, type Micros, millis } from "./kernel.ts";
 
@@ -17,6 +18,8 @@ export class Network {
   readonly #extra: Float64Array;
   readonly #loss: Float64Array;
   readonly #resent: Float64Array;
+  /** The number of firewall rules against each `client server port`. */
+  readonly #blocked = new Map<string, number>();
   /** Called after each change in which regions can reach each other. */
   readonly watchers: (() => void)[] = [];
 
@@ -43,6 +46,23 @@ export class Network {
 
   both(a: string, b: string): boolean {
     return this.reaches(a, b) && this.reaches(b, a);
+  }
+
+  /** Whether a firewall drops the connections from `client` to a port of `server`. */
+  isBlocked(client: string, server: string, port: MemberPort): boolean {
+    return this.#blocked.size > 0 && (this.#blocked.get(`${client} ${server} ${port}`) ?? 0) > 0;
+  }
+
+  connects(client: string, server: string, port: MemberPort): boolean {
+    return this.both(client, server) && !this.isBlocked(client, server, port);
+  }
+
+  /** Adds a firewall rule, and returns the function that removes it. */
+  block(client: string, server: string, port: MemberPort): () => void {
+    const key = `${client} ${server} ${port}`;
+    const add = (count: number) => void this.#blocked.set(key, (this.#blocked.get(key) ?? 0) + count);
+    add(1);
+    return () => add(-1);
   }
 
   /** The delay in one direction, with jitter, and with the time that lost packets take to be sent again. */

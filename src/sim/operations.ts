@@ -249,7 +249,7 @@ export class Operations {
     const reachable =
       primary?.isPrimary &&
       primary.process.running &&
-      this.#cluster.network.both(this.#member.region, primary.region);
+      this.#cluster.network.connects(this.#member.region, primary.region, "replication");
     if (
       primary?.disk.timeline &&
       reachable &&
@@ -296,7 +296,9 @@ export class Operations {
     };
     const stillOn = () => effect === this.#member.effect && isWanted();
     const reachable = () =>
-      primary.isPrimary && primary.process.running && network.both(this.#member.region, primary.region);
+      primary.isPrimary &&
+      primary.process.running &&
+      network.connects(this.#member.region, primary.region, "replication");
     const finish = () => {
       if (!stillOn()) return end(() => fail("it was stopped"));
       disk.upstream = upstream;

@@ -17,6 +17,8 @@ export interface Plan {
   readonly changesMax: number | null;
   /** Until the faults end, the primary stays in its first region and no write is lost (CLAIM-3). Absent: it may leave. */
   readonly staysLocal?: boolean;
+  /** The indexes of the regions whose faults never end (`liveness/plans.ts`). The field is absent in other plans. */
+  readonly minority?: readonly number[];
   /** An event that must have been counted by the end of the run. */
   readonly expects?: { readonly rule: string; readonly event: string };
 }

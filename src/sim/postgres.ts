@@ -312,7 +312,7 @@ export class Postgres {
       upstream?.isPrimary &&
       upstream.process.running &&
       !upstream.#stopping &&
-      network.both(this.region, upstream.region);
+      network.connects(this.region, upstream.region, "replication");
     if (!upstream || !reachable || !upstream.disk.timeline) return this.#connectSoon();
     if (!canFollow(disk.timeline, disk.position, upstream.disk.timeline, upstream.disk.position))
       return this.#connectSoon();
@@ -351,10 +351,14 @@ export class Postgres {
         const { from } = receiver;
         const sender = from.#senders.get(this.name);
         const alive = from.process.life === receiver.life && sender?.connection === connection;
-        if (alive && from.process.running && this.#cluster.network.both(this.region, from.region)) {
+        if (
+          alive &&
+          from.process.running &&
+          this.#cluster.network.connects(this.region, from.region, "replication")
+        ) {
           this.#heardAt = this.#cluster.kernel.now;
           from.#send(sender);
-        } else if (!alive && this.#cluster.network.both(this.region, from.region))
+        } else if (!alive && this.#cluster.network.connects(this.region, from.region, "replication"))
           return this.disconnect(true);
         else if (this.#cluster.kernel.now - this.#heardAt > receiverTimeout) return this.disconnect(true);
         this.#watchReceiver(connection);
@@ -368,7 +372,7 @@ export class Postgres {
     this.#receiver = null;
     const { from, connection } = receiver;
     // The primary notices at once if the network can carry the close, and otherwise by its own timeout.
-    const noticed = this.#cluster.network.both(this.region, from.region);
+    const noticed = this.#cluster.network.connects(this.region, from.region, "replication");
     const forget = () => from.#forget(this.name, connection);
     if (noticed) forget();
     else this.#cluster.kernel.after(receiverTimeout, forget);
@@ -391,6 +395,7 @@ export class Postgres {
 
   #send(sender: Sender): void {
     if (sender.sending || sender.flushed >= this.disk.position) return;
+    if (this.#cluster.network.isBlocked(sender.standby.region, this.region, "replication")) return;
     const { life } = this.process;
     const { position } = this.disk;
     const timeline = this.disk.timeline as Timeline;
@@ -400,7 +405,9 @@ export class Postgres {
         if (standby.#receiver?.connection !== connection) return;
         if (standby.diskHung) return;
         if (standby.diskFull) return standby.disconnect(true);
-        standby.#heardAt = this.#cluster.kernel.now;
+        // Without replies, `wal_sender_timeout` closes the connection.
+        if (this.#cluster.network.reaches(standby.region, this.region))
+          standby.#heardAt = this.#cluster.kernel.now;
         if (position > standby.disk.position) {
           standby.disk.position = position;
           standby.disk.timeline = lineAt(timeline, position);

@@ -16,6 +16,8 @@ export const leftOut: ReadonlySet<FaultKind> = new Set([
   "clone",
   "resume",
   "resend",
+  "gate-blocked",
+  "replication-blocked",
   "storage-stalled",
   "storage-slow",
   "storage-overloaded",

@@ -7,6 +7,7 @@ import type { Coverage } from "./coverage.ts";
 import { forever } from "./fault.ts";
 import { FaultInjector } from "./fault-injector.ts";
 import { type Micros, millis, type StoryLine, seconds, type Violation } from "./kernel.ts";
+import { expectService } from "./liveness/oracle.ts";
 import type { Plan } from "./plan.ts";
 import type { Postgres } from "./postgres.ts";
 import { storeName } from "./shapes.ts";
@@ -43,7 +44,8 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
   try {
     kernel.run(plan.healAt);
     if (plan.staysLocal) expectLocal(world);
-    if (!kernel.violation) settle(world, inflictor, plan);
+    if (plan.minority) expectService(world, inflictor, plan.minority, (lost) => mayLead(world, lost) !== "");
+    else if (!kernel.violation) settle(world, inflictor, plan);
     if (plan.expects && !kernel.sometimes.has(plan.expects.event))
       kernel.violate(plan.expects.rule, `this did not happen: ${plan.expects.event}`);
     const changes = oracle.committedEpochs - 1;

@@ -35,6 +35,8 @@ export interface Shape {
   readonly hasWalCopy?: boolean;
   /** Absent: agents do not measure storage, like versions before 0.4.0. */
   readonly storage?: StoragePolicy;
+  /** Whether agents probe the ports of members, as from version 0.6.0. */
+  readonly probesPorts?: boolean;
   /** The zone of each host, by region, such as `["abc", "ab", "a"]`. All numbers above then count hosts. Absent: one host per region. */
   readonly layout?: readonly string[];
   /** Number of hosts, counted from the last of the first region, that an agent knows only after its restart. Absent: none. */
@@ -177,13 +179,15 @@ export function topologyOf(shape: Shape): Topology {
         },
       },
     ],
-    edges: holding.slice(0, shape.edges).map((region) => ({
-      name: `edge-${region}`,
-      ...on(region),
-      http: { host: region, port: 8443 },
-      admin: { host: region, port: 7001 },
-      tcp: { [storeName]: { host: region, port: 5433 } },
-      stateDir: `/var/lib/holdfast/edge-${region}`,
-    })),
+    edges: votersOf({ regions })
+      .slice(0, shape.edges)
+      .map((region) => ({
+        name: `edge-${region}`,
+        ...on(region),
+        http: { host: region, port: 8443 },
+        admin: { host: region, port: 7001 },
+        tcp: { [storeName]: { host: region, port: 5433 } },
+        stateDir: `/var/lib/holdfast/edge-${region}`,
+      })),
   };
 }

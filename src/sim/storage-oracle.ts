@@ -38,6 +38,7 @@ export class StorageOracle {
   }
 
   #evidenceAgainst({ cause }: StorageMove, { holder }: LeaseRecord): readonly [string, string] | null {
+    if (cause === "unusable") return null;
     const { kernel, members, topology } = this.#world;
     const { volume } = members.get(holder) as Postgres;
     const policy = storagePolicyOf(topology);

@@ -8,6 +8,7 @@ import { firstVersion, version } from "../../core/model/version.ts";
 import { parseJson } from "../../host/files/json.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { type HuntReport, hunt } from "../../sim/hunt.ts";
+import { livenessPlan } from "../../sim/liveness/plans.ts";
 import type { Plan } from "../../sim/plan.ts";
 import { run } from "../../sim/run.ts";
 import { scanPlan, scanSize } from "../../sim/scan.ts";
@@ -25,6 +26,7 @@ interface Options {
   readonly seeds?: number;
   readonly seconds: number;
   readonly scan?: boolean;
+  readonly liveness?: boolean;
   readonly keep?: string;
   readonly profile?: ProfileName;
 }
@@ -42,6 +44,12 @@ export function register(program: Command): void {
     .option("--from <n>", "first seed", whole, 1)
     .option("--scan", `run all ${scanSize} pairs of faults instead of random ones`)
     .addOption(
+      new Option(
+        "--liveness",
+        "leave a minority of regions faulty for good; clients of a majority must commit",
+      ).conflicts("scan"),
+    )
+    .addOption(
       new Option("--profile <name>", "lease profile of all seeds; default: each seed has its own").choices(
         Object.keys(leaseProfiles),
       ),
@@ -49,9 +57,13 @@ export function register(program: Command): void {
     .option("--keep <plan.json>", "save the smallest plan that reproduces the first failure to this file")
     .action((options: Options) => {
       if (options.file !== undefined) return tellKept(options.file);
-      if (options.seed !== undefined) return tellOne(planFor(options.seed, false, options.profile));
+      if (options.seed !== undefined) return tellOne(planOf(options.seed, options));
       return tellHunt(options);
     });
+}
+
+function planOf(seed: number, { liveness, profile }: Options): Plan {
+  return liveness ? livenessPlan(seed, profile) : planFor(seed, false, profile);
 }
 
 /** With the version that kept it: another one may decide otherwise, and break nothing. */
@@ -94,7 +106,7 @@ function tellHunt(options: Options): void {
   const limit = options.scan ? scanSize : (options.seeds ?? Number.POSITIVE_INFINITY);
   const bounded = options.scan || options.seeds !== undefined;
   const report = hunt(
-    (index) => (options.scan ? scanPlan(index) : planFor(options.from + index, false, options.profile)),
+    (index) => (options.scan ? scanPlan(index) : planOf(options.from + index, options)),
     (runs, failures) =>
       runs < limit && failures < 20 && (bounded || performance.now() - startedAt < options.seconds * 1000),
   );
@@ -102,7 +114,8 @@ function tellHunt(options: Options): void {
   print(reportText(report, tookS, options));
   const [failure] = report.failures;
   if (!failure?.violation) {
-    const missing = options.scan ? [] : neverHappened(report.sometimes, options.from, report.runs);
+    const missing =
+      options.scan || options.liveness ? [] : neverHappened(report.sometimes, options.from, report.runs);
     if (missing.length > 0) {
       print(`these situations never occurred, so the run proves little: ${missing.join(", ")}`);
       exitWith(exit.failed);
@@ -110,9 +123,7 @@ function tellHunt(options: Options): void {
     return;
   }
   exitWith(exit.failed);
-  const plan = options.scan
-    ? scanPlan(failure.seed - scanPlan(0).world.seed)
-    : planFor(failure.seed, false, options.profile);
+  const plan = options.scan ? scanPlan(failure.seed - scanPlan(0).world.seed) : planOf(failure.seed, options);
   const { plan: small, runs } = shrink(plan, failure.violation.invariant);
   const { story } = run({ ...small, world: { ...small.world, tellStory: true } });
   print(

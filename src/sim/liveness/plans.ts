@@ -1,0 +1,126 @@
+/**
+ * Plans of the liveness mode, after TigerBeetle's: faults strike everywhere, a random majority of the regions recovers, and
+ * the faults of the other regions never end. `oracle.ts` judges what clients get meanwhile.
+ */
+
+import { Random } from "../../core/model/primitives/random.ts";
+import type { ProfileName } from "../../core/model/profile.ts";
+import { nothingAblated } from "../ablation.ts";
+import { type Fault, type FaultKind, fault, forever } from "../fault.ts";
+import { type Micros, seconds } from "../kernel.ts";
+import { nothingPromised, type Plan } from "../plan.ts";
+import { plainShape, type Shape } from "../shapes.ts";
+
+const shapes: readonly Partial<Shape>[] = [
+  {},
+  {},
+  { members: 2, witnesses: 1, hasWalCopy: true },
+  { members: 2, witnesses: 1, hasWalCopy: true },
+  { members: 2, witnesses: 1 },
+  { strict: true },
+  { replication: "asynchronous", rpoMs: 2000 },
+  { members: 5, acknowledgements: 2 },
+];
+
+const processFaults: readonly FaultKind[] = [
+  "kill-region",
+  "pause-region",
+  "crash-agent",
+  "pause-agent",
+  "pause-postgres",
+  "kill-fencer",
+  "pause-fencer",
+  "kill-gate",
+  "pause-gate",
+  "store-voter",
+  "store-deaf",
+  "store-mute",
+];
+const linkFaults: readonly FaultKind[] = [
+  "gate-blocked",
+  "replication-blocked",
+  "cut",
+  "cut-one-way",
+  "delay",
+  "resend",
+  "flap",
+];
+/** A restarted agent treats a port that is already blocked as never open (REACH-1), so agents of the majority only pause. */
+const passingFaults = [...processFaults, ...linkFaults, "kill-postgres" as const].filter(
+  (kind) => kind !== "kill-region" && kind !== "crash-agent",
+);
+
+/** By then all standbys are published. */
+const faultsFrom = seconds(10);
+const healAt = seconds(16);
+
+export function livenessPlan(seed: number, profile?: ProfileName): Plan {
+  const chance = new Random(seed, "liveness");
+  const drawn = {
+    ...plainShape,
+    ...chance.pick(shapes),
+    profile: chance.pick(["fitted", "balanced"] as const),
+  };
+  const count = drawn.members + drawn.witnesses;
+  const regions = Array.from({ length: count }, (_, index) => index);
+  // The first region has the primary, so its faults matter most.
+  const candidates = chance.chance(0.6)
+    ? [0, ...chance.shuffled(regions.slice(1))]
+    : chance.shuffled(regions);
+  const minority = candidates.slice(0, chance.between(1, Math.floor(count / 2)));
+  const faults: Fault[] = [];
+  for (let left = chance.below(3); left > 0; left--) {
+    const at = faultsFrom + chance.below(healAt - faultsFrom);
+    faults.push(
+      ...strike(chance, chance.pick(passingFaults), chance.pick(regions), regions, at, healAt - at),
+    );
+  }
+  for (const region of minority)
+    for (let left = chance.between(1, 2); left > 0; left--) {
+      const kind = chance.pick(chance.chance(0.5) ? processFaults : linkFaults);
+      faults.push(
+        ...strike(chance, kind, region, regions, faultsFrom + chance.below(healAt - faultsFrom), forever),
+      );
+    }
+  return {
+    ...nothingPromised,
+    world: {
+      seed,
+      shape: { ...drawn, ...(profile && { profile }), edges: count, probesPorts: true },
+      store: "etcd",
+      clients: count,
+      thinkMs: 400,
+      ablation: nothingAblated,
+      tellStory: false,
+      drift: chance.chance(0.5) ? 0.0049 : 0,
+    },
+    faults,
+    healAt,
+    minority,
+  };
+}
+
+/** A fault of a link strikes all links of the region or some of them, in one direction. */
+function strike(
+  chance: Random,
+  kind: FaultKind,
+  region: number,
+  regions: readonly number[],
+  at: Micros,
+  lasts: Micros,
+): readonly Fault[] {
+  if (!linkFaults.includes(kind)) return [fault(kind, at, { a: region, lasts })];
+  const sizes: Partial<Record<FaultKind, number>> = {
+    delay: chance.skewed(50, 3000),
+    resend: chance.pick([0.05, 0.15, 0.3]),
+    flap: chance.skewed(300, 6000),
+  };
+  const share = chance.pick([1, 1, 0.5]);
+  const isReversed = chance.chance(0.3);
+  return regions
+    .filter((other) => other !== region && chance.chance(share))
+    .map((other) => {
+      const [a, b] = isReversed ? [other, region] : [region, other];
+      return fault(kind, at, { a, b, lasts, size: sizes[kind] ?? 0 });
+    });
+}

@@ -1,0 +1,144 @@
+/** Lasting partial faults in a simulated world with the default limits: what moves the primary, and what operators see. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { viewStatus } from "../../src/agent/status/view.ts";
+import { defaultStoragePolicy } from "../../src/core/model/database/storage.ts";
+import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
+import { nothingAblated } from "../../src/sim/ablation.ts";
+import { type Fault, type FaultKind, fault, forever } from "../../src/sim/fault.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
+import { seconds } from "../../src/sim/kernel.ts";
+import { livenessPlan } from "../../src/sim/liveness/plans.ts";
+import { run } from "../../src/sim/run.ts";
+import { plainShape, type Shape, storeName } from "../../src/sim/shapes.ts";
+import { World } from "../../src/sim/world.ts";
+import { isThorough } from "../thorough.ts";
+
+const witness = { members: 2, witnesses: 1, hasWalCopy: true };
+const asynchronous = { replication: "asynchronous", rpoMs: 2000 } as const;
+const inRegion = (kind: FaultKind, a = 0, from = 12, lasts = forever) => [
+  fault(kind, seconds(from), { a, lasts }),
+];
+const onLinks = (kind: FaultKind, a = 0, from = 12, lasts = forever) =>
+  [0, 1, 2].filter((b) => b !== a).map((b) => fault(kind, seconds(from), { a, b, lasts }));
+const repeated = (faultsAt: (second: number) => Fault[]) => [12, 18, 24].flatMap(faultsAt);
+const flapping = (a = 0) => repeated((from) => onLinks("gate-blocked", a, from, seconds(2.5)));
+
+function start(faults: readonly Fault[], shape: Partial<Shape> = {}) {
+  const world = new World({
+    seed: 1,
+    shape: { ...plainShape, storage: defaultStoragePolicy, probesPorts: true, edges: 3, ...shape },
+    store: "etcd",
+    clients: 3,
+    thinkMs: 200,
+    ablation: nothingAblated,
+    tellStory: false,
+    drift: 0,
+  });
+  const injector = new FaultInjector(world);
+  injector.plan(faults);
+  return {
+    world,
+    injector,
+    leaseAt(second: number) {
+      world.kernel.run(seconds(second));
+      assert.equal(world.kernel.violation, null);
+      return world.store.records.get(recordKeys.lease(storeName))?.record as LeaseRecord;
+    },
+    /** Why an unusable primary stays, in the status of another region. */
+    blocker() {
+      const { agent, host } = world.site("east");
+      const { members, asks } = viewStatus(agent.state!, host.monotonicMs()).dataStores[0]!;
+      const found = members.flatMap(({ remarks = [] }) => remarks).find(({ key }) => key === "unusable");
+      return found && [found.code, found.urgency, asks?.kind];
+    },
+  };
+}
+
+const moves: readonly (readonly [string, Fault[], number, Partial<Shape>?])[] = [
+  ["a hung gate", inRegion("pause-gate"), 20],
+  ["a blocked gate", onLinks("gate-blocked"), 20],
+  ["a blocked gate beside a witness", onLinks("gate-blocked"), 20, witness],
+  ["blocked replication", onLinks("replication-blocked"), 22],
+  ["blocked replication beside a witness", onLinks("replication-blocked"), 22, witness],
+  ["blocked replication with a short lease", onLinks("replication-blocked"), 22, { profile: "fast" }],
+  ["a flapping gate port", flapping(), 23],
+  ["a dead gate with asynchronous replication", inRegion("kill-gate"), 20, asynchronous],
+  ["a blocked gate with asynchronous replication", onLinks("gate-blocked"), 22, asynchronous],
+];
+for (const [name, faults, by, shape] of moves)
+  test(`${name} moves the primary`, () => {
+    const { world, leaseAt } = start(faults, shape);
+    const { epoch, holder, durable } = leaseAt(by);
+    assert.deepEqual([epoch, holder === "pg-west"], [2, false]);
+    assert.equal(durable.acknowledgements, shape === asynchronous ? 0 : 1);
+    assert.ok(seconds(by - 1) < world.clients[1]!.committedAt);
+  });
+
+const everywhere = (faultsIn: (region: number) => Fault[]) => [0, 1, 2].flatMap(faultsIn);
+const stays: readonly (readonly [string, Fault[], string?])[] = [
+  ["one interruption of 4 s", onLinks("gate-blocked", 0, 12, seconds(4))],
+  ["a restart of the gate", inRegion("kill-gate", 0, 12, seconds(3))],
+  ["an overloaded gate", repeated((from) => inRegion("pause-gate", 0, from, seconds(3)))],
+  [
+    "a gate that gets no CPU time",
+    [...inRegion("pause-gate"), fault("cpu-starved", seconds(12), { size: 1, lasts: forever })],
+  ],
+  ["a starved host", repeated((from) => inRegion("pause-region", 0, from, seconds(2.5)))],
+  ["a gate that was never open", onLinks("gate-blocked", 0, 0)],
+  ["a gate that one region cannot reach", onLinks("gate-blocked").slice(1)],
+  ["a standby's hung gate", inRegion("pause-gate", 1)],
+  ["a firewall rule for all gates", everywhere((a) => onLinks("gate-blocked", a)), "no-better-target"],
+  ["the end of such a rule", everywhere((a) => onLinks("gate-blocked", a, 12, seconds(8 - a / 2)))],
+  ["a hang of all gates", everywhere((a) => inRegion("pause-gate", a)), "no-better-target"],
+  ["flapping everywhere", everywhere(flapping), "no-better-target"],
+  ["a firewall rule for all replication", everywhere((a) => onLinks("replication-blocked", a))],
+];
+for (const [name, faults, code] of stays)
+  test(`${name} moves nothing`, () => {
+    const { leaseAt, blocker } = start(faults);
+    assert.equal(leaseAt(30).epoch, 1);
+    assert.deepEqual(blocker(), code && [code, "page", undefined]);
+  });
+
+const approvals: readonly (readonly [string, Fault[], number, Partial<Shape>?])[] = [
+  ["mode", onLinks("gate-blocked"), 1, { mode: "approve" }],
+  ["off", flapping(), 1, { storage: { ...defaultStoragePolicy, onSlow: false } }],
+  ["would-lose-writes", onLinks("replication-blocked"), 1, asynchronous],
+  ["did-not-help", [...inRegion("pause-gate", 0, 12, seconds(8)), ...inRegion("pause-gate", -1, 21)], 2],
+];
+for (const [code, faults, epoch, shape] of approvals)
+  test(`a primary that stays because of "${code}" pages, and moves after an approval`, () => {
+    const { leaseAt, blocker, injector } = start(faults, shape);
+    const before = leaseAt(32);
+    assert.deepEqual([before.epoch, blocker()], [epoch, [code, "page", "approval"]]);
+    injector.ask("approve", null);
+    const after = leaseAt(36);
+    assert.deepEqual([after.epoch, after.holder === before.holder], [epoch + 1, false]);
+  });
+
+test("a move that helped does not prevent the next one", () => {
+  const { leaseAt } = start([
+    ...inRegion("pause-gate", 0, 12, seconds(8)),
+    ...inRegion("pause-gate", -1, 50),
+  ]);
+  assert.equal(leaseAt(58).epoch, 3);
+});
+
+test("neither a failover nor a failback chooses a member whose gate is blocked", () => {
+  const crash = start([...onLinks("gate-blocked", 1), ...inRegion("kill-postgres", 0, 25)]);
+  assert.equal(crash.leaseAt(29).holder, "pg-east");
+  assert.equal(start(onLinks("gate-blocked"), { failsBack: true }).leaseAt(45).epoch, 2);
+});
+
+test("the liveness mode finds a hung and a blocked gate if agents do not probe", () => {
+  const plan = livenessPlan(1);
+  const world = { ...plan.world, clients: 3, shape: { ...plainShape, edges: 3 } };
+  for (const faults of [inRegion("pause-gate"), onLinks("gate-blocked")])
+    assert.equal(run({ ...plan, world, faults, minority: [0] }).violation?.invariant, "LIVE-1");
+});
+
+test("a majority is served while random faults last", () => {
+  for (let seed = 1; seed <= (isThorough ? 500 : 10); seed++)
+    assert.equal(run(livenessPlan(seed)).violation, null, `seed ${seed}`);
+});
