@@ -25,6 +25,8 @@ const networkKinds: readonly Kind[] = [
   "cut-out",
   "link",
   "replication-cut",
+  "gate-cut",
+  "flap",
   "loss",
   "clients-cut",
 ];
@@ -55,6 +57,11 @@ const plannedWithinMs = 12_000;
 /** From shorter than any lease to longer than a failover with `balanced`. */
 const shortestMs = 500;
 const longestMs = 15_000;
+/** A lasting fault outlasts the limits of `availability.ts`, so that its round cannot pass by waiting for the end. */
+const lastingMs = 40_000;
+const lastingShare = 0.3;
+/** The others are over in a moment, or leave no healthy majority. */
+const lastingKinds: readonly ScenarioFault["fault"][] = [...networkKinds, "pause", "region-kill"];
 const apartMs = 6000;
 /** During two faults there may be no member that can write. So this covers both faults and the time of a failover after them. */
 const resumesWithinMs = 30_000;
@@ -72,8 +79,10 @@ export function drawRound(
   links: Scenario["links"],
   isInstalled = false,
 ): Scenario {
-  const drawn = [drawFault(chance, 0)];
-  if (chance() < secondFaultShare) drawn.push(drawBeside(drawn[0] as ScenarioFault, chance));
+  const first = drawFault(chance, 0);
+  const isLasting = lastingKinds.includes(first.fault) && chance() < lastingShare;
+  const drawn = [isLasting ? { ...first, for: lastingMs } : first];
+  if (!isLasting && chance() < secondFaultShare) drawn.push(drawBeside(first, chance));
   if (chance() < plannedShare) drawn.push(drawPlanned(chance));
   const faults = isInstalled ? drawn.flatMap((fault) => fitToInstallation(fault, chance)) : drawn;
   // TLS, edge workers, archives and the relay that adds the distance take their share of two cores.
@@ -91,7 +100,7 @@ export function drawRound(
       leaderChangesMax: 2 * faults.length + 1,
       writeGapMax: plannedMs(faults) + resumesWithinMs,
       oldPrimaryAcksMax: null,
-      // Not judged, only reported, because two faults may leave no way to answer a request.
+      // Faults in two regions may leave no way to serve a request. `availability.ts` limits the other rounds.
       safeFailedMax: Number.MAX_SAFE_INTEGER,
       // With asynchronous replication the age of the lost writes counts, and not their number.
       lostMax: topology.replication === "synchronous" ? 0 : Number.MAX_SAFE_INTEGER,
@@ -132,7 +141,7 @@ function fitToInstallation(fault: ScenarioFault, chance: () => number): readonly
   const target = "process" in fault ? fault.process : fault.fault;
   if (target === "service") return [at(pickFrom([west, central], chance))];
   if (target === "etcd") return [fault.at === "etcd-leader" ? fault : at(pickFrom(regionNames, chance))];
-  if (["postgres", "fencer", "primary-crash", "replication-cut"].includes(target))
+  if (["postgres", "fencer", "primary-crash", "replication-cut", "gate-cut"].includes(target))
     return [fault.at === "etcd-leader" ? at("primary") : fault];
   if (["blackhole", "region-kill", "everything"].includes(target) && chance() < bothZonesShare)
     return [at(west), at(neighbourName)];
@@ -187,6 +196,8 @@ function drawFault(chance: () => number, afterUpToMs: number): ScenarioFault {
       return { fault: kind, at: "primary", to: pick(["standby", "other-standby"]), ...timing };
     case "loss":
       return { fault: kind, at, percent: pick(lossesPercent), ...timing };
+    case "flap":
+      return { fault: kind, at, down: 2500, up: 3500, ...timing };
     case "pause":
       return { fault: kind, at, process: pick(processes), ...timing };
     case "process-kill":

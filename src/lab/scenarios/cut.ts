@@ -56,6 +56,22 @@ export function cut(network: Network, what: Cut, forMs: SpanMs): string {
   }
 }
 
+/** Cuts a region off again and again. Each cut ends by itself, and the returned function prevents further ones. */
+export function flap(
+  network: Network,
+  region: string,
+  spans: Readonly<Record<"down" | "up" | "for", SpanMs>>,
+): () => void {
+  let timer: NodeJS.Timeout | undefined;
+  const cutOnce = (leftMs: SpanMs) => {
+    cut(network, { kind: "blackhole", region }, Math.min(spans.down, leftMs));
+    const periodMs = spans.down + spans.up;
+    if (periodMs < leftMs) timer = setTimeout(cutOnce, periodMs, leftMs - periodMs);
+  };
+  cutOnce(spans.for);
+  return () => clearTimeout(timer);
+}
+
 /** The directions from all other places to the region. */
 function around(network: Network, region: string): Direction[] {
   const to = placeOf(network, region);

@@ -11,7 +11,7 @@ import { hostsFileOf, serveEmptyDns, writeHostsFile } from "../net/host-names.ts
 import type { Network } from "../net/network.ts";
 import { setClock } from "../net/wall-clock.ts";
 import type { World } from "../world.ts";
-import { cut } from "./cut.ts";
+import { cut, flap } from "./cut.ts";
 import { damagePage } from "./damage.ts";
 import { awaitEtcdLeader, moveEtcdLeader } from "./etcd-leader.ts";
 import { type SubmittedRequest, submitRequest } from "./operator-request.ts";
@@ -32,6 +32,8 @@ export interface InjectedFault {
   /** Just before the first effect, by CLOCK_MONOTONIC in milliseconds. */
   readonly at: number;
   readonly text: string;
+  /** The host that it struck, if it has a place. */
+  readonly host?: string;
   /** Only for the fault `request` and `backup`: the request with its answer. */
   readonly asked?: SubmittedRequest;
   end(signal: AbortSignal): Promise<void>;
@@ -39,6 +41,10 @@ export interface InjectedFault {
 
 export async function injectFault(parts: FaultContext, fault: ScenarioFault): Promise<InjectedFault> {
   const region = "at" in fault ? await regionOf(parts, fault.at) : "";
+  return { ...(await injectAt(parts, fault, region)), ...(region !== "" && { host: region }) };
+}
+
+async function injectAt(parts: FaultContext, fault: ScenarioFault, region: string): Promise<InjectedFault> {
   const forMs = fault.for;
   const at = monotonicNow();
   const byItself = (text: string): InjectedFault => ({ at, text, end: async () => undefined });
@@ -52,9 +58,21 @@ export async function injectFault(parts: FaultContext, fault: ScenarioFault): Pr
       return byItself(
         cut(parts.network, { kind: "link", region, to: await regionOf(parts, fault.to) }, forMs),
       );
-    case "replication-cut": {
-      const { postgres } = parts.world.region(region).ports;
-      return byItself(cut(parts.network, { kind: "port", region, port: postgres }, forMs));
+    case "replication-cut":
+    case "gate-cut": {
+      const { postgres, gate } = parts.world.region(region).ports;
+      return byItself(
+        cut(
+          parts.network,
+          { kind: "port", region, port: fault.fault === "gate-cut" ? gate : postgres },
+          forMs,
+        ),
+      );
+    }
+    case "flap": {
+      const stop = flap(parts.network, region, fault);
+      const text = `${region} is cut off for ${fault.down} ms of every ${fault.down + fault.up} ms`;
+      return { at, text, end: async () => stop() };
     }
     case "loss":
       return byItself(cut(parts.network, { kind: "loss", region, percent: fault.percent }, forMs));

@@ -1,4 +1,5 @@
 /** Plays one scenario from end to end: clients outside and inside the regions, the faults, their end, and the verdict. */
+
 import { randomUUID } from "node:crypto";
 import { mkdirSync, readFileSync } from "node:fs";
 import { loadavg } from "node:os";
@@ -13,6 +14,7 @@ import { type Load, startLoad } from "../load/load.ts";
 import type { LoadHistory } from "../load/record.ts";
 import type { StoredOrders } from "../oracle/evidence.ts";
 import { readOrders } from "../oracle/rows.ts";
+import { withAvailability } from "./availability.ts";
 import { withHostStartTime } from "./chaos.ts";
 import { etcdLeader, moveEtcdLeader } from "./etcd-leader.ts";
 import { type InjectedFault, injectFault, regionOf } from "./inject-fault.ts";
@@ -108,7 +110,7 @@ export async function play(options: PlayOptions): Promise<Verdict> {
     const stored = await readOrders(world.databaseUrl(primary.ports.gate, primary.host));
     options.onOrders?.(histories, stored);
     const faultAt = Math.min(...faults.map(({ at }) => at));
-    return judge({
+    const verdict = judge({
       scenario: options.isRandom ? withHostStartTime(scenario, healedAt - faultAt) : scenario,
       ...{ faultAt, healedAt, epoch, loadAverage, stalls },
       groups: histories.map((history, at) => ({ inside: clients[at]?.inside ?? null, history })),
@@ -123,6 +125,10 @@ export async function play(options: PlayOptions): Promise<Verdict> {
       asked: faults.flatMap(({ asked }) => asked ?? []),
       history: written ? withProblems(checkHistory(written.history), written.problems) : null,
     });
+    if (!options.isRandom) return verdict;
+    const struck = faults.flatMap(({ host }) => host ?? []);
+    const requests = histories[0]?.requests ?? [];
+    return withAvailability(verdict, { scenario, hosts: world.layout.regions, struck, requests });
   } finally {
     workload?.stop();
     await workload?.result.catch(() => {});

@@ -60,6 +60,16 @@ const fault = z.discriminatedUnion("fault", [
   z.strictObject({ fault: z.literal("link"), at: place, to: place, ...timing }),
   /** Stops only replication: drops packets to PostgreSQL's port in the region. */
   z.strictObject({ fault: z.literal("replication-cut"), at: place, ...timing }),
+  /** Drops the packets of other regions to the gate in the region. */
+  z.strictObject({ fault: z.literal("gate-cut"), at: place, ...timing }),
+  /** Drops all packets to and from the region for `down`, passes them for `up`, and repeats. */
+  z.strictObject({
+    fault: z.literal("flap"),
+    at: place,
+    down: span.default(2500),
+    up: span.default(3500),
+    ...timing,
+  }),
   /** Drops this share of the packets to and from the region. */
   z.strictObject({ fault: z.literal("loss"), at: place, percent: z.number().gt(0).max(100), ...timing }),
   /** Separates the region from clients elsewhere, and not from other regions. */

@@ -17,14 +17,15 @@ test("the same seed draws the same rounds, another seed draws others", () => {
   assert.notDeepEqual(rounds(7, 50), rounds(8, 50));
 });
 
-test("every fault ends within seconds, and writes are given until after the last of them", () => {
+test("every fault ends, some only after 40 s, and writes are given until after the last of them", () => {
   const drawn = rounds(1, 500);
   for (const { faults, expect } of drawn)
     for (const fault of faults) {
-      assert.ok(fault.for >= 500 && fault.for <= 15_000, `${fault.fault} for ${fault.for} ms`);
+      assert.ok(fault.for >= 500 && fault.for <= 40_000, `${fault.fault} for ${fault.for} ms`);
       assert.ok(expect.writeGapMax > fault.after + fault.for);
     }
-  assert.equal(new Set(drawn.flatMap(({ faults }) => faults.map(({ fault }) => fault))).size, 14);
+  assert.equal(new Set(drawn.flatMap(({ faults }) => faults.map(({ fault }) => fault))).size, 16);
+  assert.ok(drawn.some(({ faults }) => faults[0]?.for === 40_000));
   assert.ok(drawn.some(({ faults }) => faults.length === 3));
 });
 
@@ -44,8 +45,18 @@ test("nothing is done to the leader of etcd while every member of it is dead", (
 });
 
 test("of two faults of the network the second ends no earlier than the first, whose packets may be the same", () => {
-  const ofNetwork = ["blackhole", "cut-in", "cut-out", "link", "replication-cut", "loss", "clients-cut"];
-  const pairs = rounds(3, 2000)
+  const ofNetwork = [
+    "blackhole",
+    "cut-in",
+    "cut-out",
+    "link",
+    "replication-cut",
+    "gate-cut",
+    "flap",
+    "loss",
+    "clients-cut",
+  ];
+  const pairs = rounds(3, 3000)
     .map(({ faults }) => faults)
     .filter((faults) => faults.length === 2 && faults.every(({ fault }) => ofNetwork.includes(fault)));
   assert.ok(100 < pairs.length);
@@ -58,7 +69,7 @@ test("of two faults of the network the second ends no earlier than the first, wh
 test("an installed lab also loses whole regions and its witness, and no fault aims at a process that its host may lack", () => {
   const chance = seededRandom(1, "faults");
   const faults = Array.from(
-    { length: 1000 },
+    { length: 3000 },
     (_, n) => drawRound(chance, n, topology, links, true).faults,
   ).flat();
   const placesOf = (target: string) =>
