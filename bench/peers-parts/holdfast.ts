@@ -13,6 +13,8 @@ interface HoldfastSettings {
   readonly replication: System["replication"];
   /** With TLS and the default rules of a service, as after `holdfast init`. */
   readonly withDefaults?: boolean;
+  /** Whether the third region is a witness with a WAL copy. */
+  readonly witness?: boolean;
 }
 
 /** Of asynchronous data: how much may be lost, and how old a copy may be that is promoted. */
@@ -33,13 +35,13 @@ export function holdfast(settings: HoldfastSettings): System {
 }
 
 async function start(
-  { profile, replication, withDefaults = false }: HoldfastSettings,
+  { profile, replication, withDefaults = false, witness = false }: HoldfastSettings,
   { say, signal, roundTripMs = 0 }: Surroundings,
 ): Promise<RunningSystem> {
   // The PostgreSQL of the peers, or its speed would be compared as well.
   process.env.HOLDFAST_PG_BIN = postgresPrograms;
   const lab = await startLab({
-    topology: { profile, witness: false, replication, rpo: asynchronousRpoMs },
+    topology: { profile, witness, replication, rpo: asynchronousRpoMs },
     links: linksWithRoundTrip(roundTripMs),
     installed: { withDefaults },
     disks: null,
@@ -85,6 +87,7 @@ function regionsOf({ world }: Lab): SystemRegion[] {
             dataDir: member.dataDir,
             writerUrl: world.databaseUrl(ports.edgeTcp, host),
             directUrl: world.databaseUrl(ports.postgres, host),
+            gatePort: ports.gate,
             httpUrl: `http://${host}:${ports.edge}`,
           },
         ],

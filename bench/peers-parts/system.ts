@@ -49,6 +49,8 @@ export interface SystemRegion {
   readonly writerUrl: string;
   /** Straight to the member, past every edge and proxy. */
   readonly directUrl: string;
+  /** The port for clients of other regions, if it is not PostgreSQL's own. */
+  readonly gatePort?: number;
   /** The HTTP service, through the edge or the proxy of the region. */
   readonly httpUrl: string;
 }

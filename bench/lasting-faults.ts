@@ -1,0 +1,159 @@
+/**
+ * `npm run bench -- lasting-faults`: what the users of healthy regions get while one region has a fault that does not heal.
+ *
+ *     sudo npm run bench -- lasting-faults [--cases SYSTEM/PLACE/FAULT,...] [--seconds N] [--json FILE] [--logs DIRECTORY]
+ *
+ * Systems: `members` (three), `witness` (two members and a witness, as after `holdfast init`) and `patroni`. Places: `primary`,
+ * `standby` and `witness`. Each case gets a new deployment with the defaults, and 70 ms between regions. Users in each healthy
+ * region with a member send 8 requests a second, a quarter of them POSTs, and never retry. A second is bad if a request sent in it
+ * fails or takes over 2 s. Exits 1 if an acknowledged order is lost.
+ */
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { regionNames } from "../src/lab/layout.ts";
+import { faults } from "./lasting-parts/faults.ts";
+import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
+import { writeResults } from "./parts/results.ts";
+import { holdfast } from "./peers-parts/holdfast.ts";
+import { patroni } from "./peers-parts/patroni.ts";
+import { untilRow } from "./peers-parts/peer-database.ts";
+import type { RunningSystem, System } from "./peers-parts/system.ts";
+
+const published = {
+  "members/primary":
+    "cut-off sends-nothing loss-30 flapping gate-blocked replication-blocked edge-frozen edge-down agent-frozen postgres-frozen",
+  "members/standby": "cut-off flapping edge-frozen",
+  "witness/primary": "cut-off flapping gate-blocked replication-blocked edge-frozen",
+  "witness/standby": "flapping",
+  "witness/witness": "cut-off flapping",
+  "patroni/primary": "cut-off flapping replication-blocked edge-frozen postgres-frozen",
+};
+const defaults = { profile: "fitted", replication: "synchronous", withDefaults: true } as const;
+const systems: Readonly<Record<string, System>> = {
+  members: holdfast(defaults),
+  witness: holdfast({ ...defaults, witness: true }),
+  patroni: patroni({ pace: "default", mode: "synchronous" }),
+};
+const requestsPerSecond = 8;
+/** Agents measure the distances meanwhile, which decide where requests are served. */
+const warmUpSeconds = 8;
+const patienceMs = 10_000;
+const slowMs = 2000;
+
+const values = benchFlags(import.meta.url, {
+  cases: { type: "string" },
+  seconds: { type: "string", default: "30" },
+  json: { type: "string" },
+  logs: { type: "string" },
+});
+const seconds = numberFlag("seconds", values.seconds);
+const names =
+  values.cases?.split(",") ??
+  Object.entries(published).flatMap(([where, list]) => list.split(" ").map((fault) => `${where}/${fault}`));
+const cases = names.map((name) => {
+  const [system = "", place = "", fault = ""] = name.split("/");
+  if (!["primary", "standby", system].includes(place)) refuse(`${name}: ${system} has no such place`);
+  return {
+    name,
+    place,
+    system: systems[system] ?? refuse(`${name}: the systems are ${Object.keys(systems).join(", ")}`),
+    fault: faults[fault] ?? refuse(`${name}: the faults are ${Object.keys(faults).join(", ")}`),
+  };
+});
+const stop = new AbortController();
+const { signal } = stop;
+for (const name of ["SIGINT", "SIGTERM"] as const) process.on(name, () => stop.abort());
+
+async function request(url: string, isPost: boolean, second: number) {
+  const item = crypto.randomUUID();
+  const post = {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ item, quantity: 1 }),
+  };
+  const sentAt = performance.now();
+  const status = await fetch(`${url}/orders?limit=10`, {
+    ...(isPost && post),
+    signal: AbortSignal.timeout(patienceMs),
+  })
+    .then((response) => response.arrayBuffer().then(() => response.status))
+    .catch(() => 0);
+  return {
+    item,
+    isPost,
+    second,
+    hasFailed: status !== (isPost ? 201 : 200),
+    isSlow: slowMs < performance.now() - sentAt,
+  };
+}
+
+async function load(urls: readonly string[], forSeconds: number) {
+  const requests = [];
+  const startedAt = performance.now();
+  for (let index = 0; index < forSeconds * requestsPerSecond; index++) {
+    const dueS = index / requestsPerSecond;
+    await sleep(Math.max(0, startedAt + 1000 * dueS - performance.now()), undefined, { signal });
+    requests.push(...urls.map((url) => request(url, index % 4 === 0, Math.floor(dueS))));
+  }
+  return Promise.all(requests);
+}
+
+/** The lab's service reads from its local standby, which would hide the fault from GETs. An ordinary one has a single address. */
+async function readFromPrimary(system: RunningSystem): Promise<void> {
+  for (const service of system.regions.flatMap(({ name }) => system.processes(name))) {
+    if (service.spec.role !== "service") continue;
+    Object.assign(service.spec.env, { DATABASE_URL_READ: "" });
+    await service.end(0);
+    service.start();
+    await service.ready(signal);
+  }
+}
+
+async function measure(system: RunningSystem, { name, place, fault }: (typeof cases)[number]) {
+  const primaryQuery = "SELECT member FROM holdfast.epoch ORDER BY epoch DESC LIMIT 1";
+  const { member: primary } = await untilRow(system.regions[0]?.writerUrl ?? "", primaryQuery, signal);
+  const member = system.regions.find((one) => (one.member === primary) === (place === "primary"));
+  const region = place === "witness" ? regionNames[2] : (member?.name ?? "");
+  const healthy = system.regions.filter((one) => one.name !== region);
+  const urls = healthy.map(({ httpUrl }) => httpUrl);
+  await readFromPrimary(system);
+  await load(urls, warmUpSeconds);
+  const end = fault({ system, region, forMs: 1000 * seconds + patienceMs });
+  const requests = await load(urls, seconds).finally(() => typeof end === "function" && end());
+  const query = `SELECT (${primaryQuery}) AS member, array_agg(item) AS items FROM orders`;
+  const after = await untilRow(healthy[0]?.writerUrl ?? "", query, AbortSignal.timeout(patienceMs)).catch(
+    () => null,
+  );
+  const stored = new Set(after?.items as string[] | undefined);
+  const timeline = Array.from({ length: seconds }, (_, second) => {
+    const sent = requests.filter((one) => one.second === second);
+    if (sent.some(({ hasFailed }) => hasFailed)) return "x";
+    return sent.some(({ isSlow }) => isSlow) ? "s" : ".";
+  }).join("");
+  return {
+    name,
+    badSeconds: timeline.replaceAll(".", "").length,
+    failedGets: requests.filter(({ isPost, hasFailed }) => hasFailed && !isPost).length,
+    failedPosts: requests.filter(({ isPost, hasFailed }) => hasFailed && isPost).length,
+    // Both are null if the database is still unavailable.
+    hasMoved: after && after.member !== primary,
+    lost:
+      after &&
+      requests.filter(({ item, isPost, hasFailed }) => isPost && !hasFailed && !stored.has(item)).length,
+    timeline,
+  };
+}
+
+const results = [];
+for (const one of cases) {
+  const system = await one.system.start({ roundTripMs: 70, say: () => undefined, signal });
+  try {
+    results.push(await measure(system, one));
+    console.log(JSON.stringify(results.at(-1)));
+  } finally {
+    if (values.logs) system.keepLogs(join(values.logs, one.name));
+    await system.close();
+  }
+}
+writeResults(values.json, { seconds, results });
+process.exitCode = results.some(({ lost }) => lost) ? 1 : 0;

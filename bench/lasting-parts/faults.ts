@@ -1,0 +1,66 @@
+/** The faults of `lasting-faults`. None is undone, because each gets a deployment of its own. */
+import { findTree } from "../../src/adapters/adapters.ts";
+import { signalTo } from "../../src/host/signal.ts";
+import type { Role } from "../../src/lab/process.ts";
+import { cut, flap } from "../../src/lab/scenarios/cut.ts";
+import type { RunningSystem } from "../peers-parts/system.ts";
+
+interface Target {
+  readonly system: RunningSystem;
+  readonly region: string;
+  readonly forMs: number;
+}
+
+/** Returns the function that stops the fault's timers, if it has any. */
+type Fault = (target: Target) => unknown;
+
+function memberIn({ system, region }: Target) {
+  const member = system.regions.find(({ name }) => name === region);
+  if (!member) throw new Error(`${region} has no member`);
+  return member;
+}
+
+const processesOf = ({ system, region }: Target, role: Role) =>
+  system.processes(region).filter(({ spec }) => spec.role === role);
+const frozen =
+  (role: Role): Fault =>
+  (target) => {
+    for (const one of processesOf(target, role)) one.signal("SIGSTOP");
+  };
+const down =
+  (role: Role): Fault =>
+  (target) => {
+    for (const one of processesOf(target, role)) one.stop();
+  };
+const severed =
+  (kind: "blackhole" | "cut-in" | "cut-out"): Fault =>
+  ({ system, region, forMs }) =>
+    cut(system.network, { kind, region }, forMs);
+const lossy =
+  (percent: number): Fault =>
+  ({ system, region, forMs }) =>
+    cut(system.network, { kind: "loss", region, percent }, forMs);
+const block = ({ system, region, forMs }: Target, port: number) =>
+  cut(system.network, { kind: "port", region, port }, forMs);
+const postgresPortOf = (target: Target) => Number(new URL(memberIn(target).directUrl).port);
+
+export const faults: Readonly<Record<string, Fault>> = {
+  "cut-off": severed("blackhole"),
+  "sends-nothing": severed("cut-out"),
+  "receives-nothing": severed("cut-in"),
+  "loss-8": lossy(8),
+  "loss-30": lossy(30),
+  flapping: ({ system, region, forMs }) => flap(system.network, region, { down: 2500, up: 3500, for: forMs }),
+  "gate-blocked": (target) => block(target, memberIn(target).gatePort ?? postgresPortOf(target)),
+  "replication-blocked": (target) => block(target, postgresPortOf(target)),
+  "edge-frozen": frozen("edge"),
+  "edge-down": down("edge"),
+  "agent-frozen": frozen("agent"),
+  "etcd-frozen": frozen("etcd"),
+  "application-frozen": frozen("service"),
+  "postgres-frozen"(target) {
+    const { dataDir } = memberIn(target);
+    for (const { pid } of findTree({ dataDir, pidFile: `${dataDir}/postmaster.pid` }))
+      signalTo(pid, "SIGSTOP");
+  },
+};
