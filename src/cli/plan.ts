@@ -1,6 +1,7 @@
 /** The plan of `holdfast apply`, for people and as JSON. */
 
 import { localEtcdMember, membersOnlyIn } from "../agent/process/local-etcd-member.ts";
+import { placementChanges } from "../agent/status/placement-changes.ts";
 import { type Change, diffTopologies } from "../core/config/diff.ts";
 import {
   hostChanges,
@@ -27,6 +28,8 @@ export interface Plan {
   readonly refused: readonly string[];
   /** What gets worse with it. */
   readonly costs: readonly string[];
+  /** The services whose requests go elsewhere, with the latency to expect. */
+  readonly placement: readonly string[];
   /** What stays although it is taken back. */
   readonly lasting: readonly string[];
   /** Packages and folders that hosts lack for it: their members go without. */
@@ -65,6 +68,7 @@ export function planOf(
       ...lacks.flatMap(({ refused }) => refused),
     ],
     costs: regressionsOf(before, after),
+    placement: placementChanges(before, after, status),
     lasting: irreversibleChanges(changes),
     missing: lacks.flatMap(({ missing }) => missing),
     byHand: [...hostWork(before, after), ...etcdWork(before, after), ...processWork(before, after, status)],
@@ -149,7 +153,7 @@ function handWork({ region, process, act, name }: ProcessChange, status: StatusV
 }
 
 export function describePlan(
-  { changes, refused, costs, lasting, missing, byHand }: Plan,
+  { changes, refused, costs, placement, lasting, missing, byHand }: Plan,
   paint: Paint,
   text: string,
 ): string {
@@ -158,6 +162,7 @@ export function describePlan(
   return [
     ...changeLines(changes, paint, text),
     ...part("what it costs", costs),
+    ...part("where requests go", placement),
     ...part("not undone by a rollback", lasting),
     ...part("missing on hosts", missing),
     ...part(

@@ -167,8 +167,11 @@ const edgeConfig = z.strictObject({
   accessLog: accessLog.optional(),
   /** Format of the edge's own log on standard error. Default: `text`. */
   log: z.enum(["text", "json"]).optional(),
-  /** Whether the edge serves cached responses while they are fresh, as a shared cache. Needs `staleMaxMs` of the service above 0. */
-  cache: z.boolean().default(false),
+  /**
+   * Whether the edge serves cached responses while they are fresh, for services with `staleMaxMs` above 0. Unless this is false, it
+   * serves those that are `public` and `immutable`, for every service.
+   */
+  cache: z.boolean().optional(),
   /** Bounds of the learned concurrency limit (`core/traffic/concurrency`). If `least` is too high, a small pool of workers gets a queue. */
   concurrency: z
     .strictObject({

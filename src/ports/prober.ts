@@ -10,6 +10,8 @@ export interface Sample {
   readonly tookMs: SpanMs;
   /** The error message, or "" on success. */
   readonly problem: string;
+  /** Set for a failed health check whose connection was accepted. */
+  readonly wasAccepted?: true;
 }
 
 export interface DependencySample extends Sample {

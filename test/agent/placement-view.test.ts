@@ -26,11 +26,10 @@ function viewOf(change: Partial<Service>, health = facts.health) {
 
 test("the status names the preferred region, the distances and the exceptions", () => {
   assert.match(viewOf({}).text, /^requests go to west, beside .*20 ms from central, 140 ms from east/);
-  assert.match(viewOf({ traffic: { affinity: { kind: "client" } } }).text, /without an affinity key/);
   assert.match(viewOf({}, { orders: { west: "down" } }).text, /central, nearest to/);
 });
 
-test("a region that measured faster is named once, and only for its service", () => {
+test("a region that serves locally is named once, and only for its service", () => {
   const services = ["orders", "search"].map((name) => ({ name, placement: viewOf({}) }) as ServiceView);
   const report = { service: "orders", region: "east" };
   const [orders, search] = withLocalRegions(services, [report, report]);

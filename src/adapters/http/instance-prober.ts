@@ -36,13 +36,18 @@ export class InstanceProber {
   }
 
   /** Empty: an instance is healthy. Normally it costs one request, to the instance that passed last. Never rejects. */
-  async problemOf(group: RegionalGroup, timeoutMs: SpanMs, path?: string): Promise<string> {
+  async problemOf(
+    group: RegionalGroup,
+    timeoutMs: SpanMs,
+    path?: string,
+    onAccepted?: () => void,
+  ): Promise<string> {
     const probe = new AbortController();
     this.#probes.add(probe);
     const timer = setTimeout(() => probe.abort(new Error(`no response within ${timeoutMs} ms`)), timeoutMs);
     const aborted = once(probe.signal, "abort").then(() => (probe.signal.reason as Error).message);
     try {
-      return await Promise.race([this.#search(group, timeoutMs, probe.signal, path), aborted]);
+      return await Promise.race([this.#search(group, timeoutMs, probe.signal, path, onAccepted), aborted]);
     } finally {
       clearTimeout(timer);
       probe.abort();
@@ -67,6 +72,7 @@ export class InstanceProber {
     timeoutMs: SpanMs,
     signal: AbortSignal,
     path?: string,
+    onAccepted?: () => void,
   ): Promise<string> {
     const { instances, problem, isUnlisted } = await this.#discovery.findSoon(group, timeoutMs);
     // The routing table is published last in a rollout. Until then only the region's own agent can judge the instances.
@@ -76,7 +82,7 @@ export class InstanceProber {
     let failure = "";
     const check = async (found: Instance): Promise<void> => {
       const instance = { ...found, healthPath: path ?? found.healthPath };
-      const why = await this.#check(group, instance, signal).catch((error) =>
+      const why = await this.#check(group, instance, signal, onAccepted).catch((error) =>
         describeServiceError(error, timeoutMs),
       );
       if (why === "") return void this.#healthy.set(key, instance.url);
@@ -103,9 +109,15 @@ export class InstanceProber {
     return { url, serverName, ...(relay && { tunnel: () => relay.tunnel(group, url) }) };
   }
 
-  async #check(group: RegionalGroup, instance: Instance, signal: AbortSignal): Promise<string> {
+  async #check(
+    group: RegionalGroup,
+    instance: Instance,
+    signal: AbortSignal,
+    onAccepted?: () => void,
+  ): Promise<string> {
     const address = this.#locate(group, instance);
     const socket = await dialInstance(address, group.protocol ? "h2" : "http/1.1", signal);
+    onAccepted?.();
     const { healthPath: path } = instance;
     if (group.protocol) return checkHttp2(socket, address, group, path);
     const asked = request({ path, headers: { host: hostFieldOf(address) }, createConnection: () => socket });

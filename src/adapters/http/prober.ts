@@ -52,14 +52,23 @@ export class HttpProber implements Prober {
 
   async http(url: string, timeoutMs: SpanMs, group?: RegionalGroup, path?: string): Promise<Sample> {
     const began = performance.now();
+    let wasAccepted = false;
+    const onAccepted = () => {
+      wasAccepted = true;
+    };
     const problem = await (group
-      ? this.#instances.problemOf(group, timeoutMs, path)
-      : this.#look(url, timeoutMs));
-    return { ok: problem === "", tookMs: performance.now() - began, problem };
+      ? this.#instances.problemOf(group, timeoutMs, path, onAccepted)
+      : this.#look(url, timeoutMs, onAccepted));
+    return {
+      ok: problem === "",
+      tookMs: performance.now() - began,
+      problem,
+      ...(problem !== "" && wasAccepted ? { wasAccepted } : {}),
+    };
   }
 
   /** Empty: the whole answer arrived in time, with a status of 200 to 399. Never rejects. */
-  #look(url: string, timeoutMs: SpanMs): Promise<string> {
+  #look(url: string, timeoutMs: SpanMs, onAccepted: () => void): Promise<string> {
     return new Promise((resolve) => {
       let looking: ClientRequest | null = null;
       const end = (problem: string) => {
@@ -84,7 +93,7 @@ export class HttpProber implements Prober {
           answer.on("error", fail).on("end", () => end(""));
         });
         this.#looking.add(looking);
-        looking.on("error", fail);
+        looking.on("error", fail).on("socket", (socket) => socket.once("connect", onAccepted));
       } catch (error) {
         fail(error);
       }

@@ -11,7 +11,7 @@ import type { AgentEventBody } from "../../core/machine/event.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Endpoint, Service } from "../../core/model/topology.ts";
-import { agentTimeoutMs } from "../../core/model/traffic/health.ts";
+import { agentTimeoutMs, busyTimeoutMs } from "../../core/model/traffic/health.ts";
 import { groupKey } from "../../core/model/traffic/instances.ts";
 import { emptyWindow, type Observation, observe, type Window } from "../../core/observe/window.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -58,6 +58,9 @@ interface Place {
   /** Of `checks`. Absent: the health path of each instance. */
   readonly path: string | undefined;
   readonly timeoutMs: SpanMs;
+  readonly isTimeoutDeclared: boolean;
+  /** Whether the last check was accepted, and then waited for longer than `timeoutMs`. */
+  isBusy?: boolean;
   readonly region: RegionName;
   /** `service/region` */
   readonly targets: readonly string[];
@@ -117,9 +120,16 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
   const look = async (place: Place, beganAt: InstantMs): Promise<void> => {
     const before = place.window;
     place.isUnderWay = true;
-    const timeoutMs = place.timeoutMs * (place.group?.relays ? relayedFactor : 1);
-    const { ok, tookMs, problem } = await prober.http(place.url, timeoutMs, place.group, place.path);
+    const usualMs = place.timeoutMs * (place.group?.relays ? relayedFactor : 1);
+    const timeoutMs = place.isBusy ? Math.max(usualMs, busyTimeoutMs) : usualMs;
+    const {
+      ok,
+      tookMs,
+      problem,
+      wasAccepted = ok,
+    } = await prober.http(place.url, timeoutMs, place.group, place.path);
     place.isUnderWay = false;
+    place.isBusy = !place.isTimeoutDeclared && wasAccepted && usualMs - lateMs < tookMs;
     if (signal.aborted) return;
     if (!ok && timeoutMs + lateMs < tookMs) {
       place.dueAt = beganAt + everyMs + tookMs;
@@ -182,20 +192,32 @@ function isTurn({ failures }: Window, ok: boolean): boolean {
 function placesOf({ services, isCautious = false }: ProbingOptions): Place[] {
   const found = new Map<
     string,
-    Pick<Place, "url" | "region" | "group" | "path" | "timeoutMs"> & { targets: string[] }
+    Pick<Place, "url" | "region" | "group" | "path" | "timeoutMs" | "isTimeoutDeclared"> & {
+      targets: string[];
+    }
   >();
   for (const { name, endpoints, traffic } of services)
     for (const endpoint of endpoints) {
       const { region, protocol, healthService } = endpoint;
       const path = traffic?.checks?.path ?? undefined;
       const timeoutMs = agentTimeoutMs(traffic?.checks?.timeoutMs, isCautious);
+      const isTimeoutDeclared = traffic?.checks !== undefined;
       const url = `${endpoint.url}${path ?? endpoint.healthPath}`;
       const group = endpoint.instances && endpoint;
       const address = group ? `${protocol} ${healthService} ${path} ${groupKey(group)}` : url;
       const place = `${timeoutMs} ${address}`;
       const known = found.get(place);
       if (known) known.targets.push(`${name}/${region}`);
-      else found.set(place, { url, region, group, path, timeoutMs, targets: [`${name}/${region}`] });
+      else
+        found.set(place, {
+          url,
+          region,
+          group,
+          path,
+          timeoutMs,
+          isTimeoutDeclared,
+          targets: [`${name}/${region}`],
+        });
     }
   const groups = Math.ceil(found.size / togetherMax);
   return [...found.values()].map((place, index) => ({

@@ -2,17 +2,9 @@
 import type { AgentState } from "../../core/machine/state.ts";
 import type { PlacementView, ServiceView } from "../../core/model/status.ts";
 import type { Service } from "../../core/model/topology.ts";
-import { type LocalReason, placeService } from "../../core/traffic/distance/placement.ts";
+import { localReasons, placeService } from "../../core/traffic/distance/placement.ts";
 import { roundTripsIn } from "../../core/traffic/distance/round-trips.ts";
 import { sharedCapacitiesOf } from "../../core/traffic/share.ts";
-
-const localReasons: Readonly<Record<LocalReason, string>> = {
-  configured: "set by balance.regions",
-  observe: "the mode is observe",
-  "read-replicas": 'the data store has read replicas; consider "balance.regions: writes-follow-primary"',
-  capacity: "that region's declared capacity is below the demand",
-  "no-target": "the service has no usable endpoint there",
-};
 
 /** The returned function gives undefined where distance does not matter. */
 export function placementViews(state: AgentState): (service: Service) => PlacementView | undefined {
@@ -37,9 +29,7 @@ export function placementViews(state: AgentState): (service: Service) => Placeme
     }
     // The publisher of the table may be an older agent.
     if (!route.prefer) return undefined;
-    const isKeyed = (service.traffic?.affinity?.kind ?? "cookie") !== "cookie";
-    const subject =
-      (route.prefer.writesOnly ? "writes" : "requests") + (isKeyed ? " without an affinity key" : "");
+    const subject = route.prefer.writesOnly ? "writes" : "requests";
     const where = route.prefer.regions.includes(primary) ? "beside" : "nearest to";
     const why = reason === "faster" ? `each query would take ${cost}` : localReasons.configured;
     const text = `${subject} go to ${route.prefer.regions.join(", ")}, ${where} the primary (${why})`;
@@ -47,15 +37,15 @@ export function placementViews(state: AgentState): (service: Service) => Placeme
   };
 }
 
-/** Adds the regions whose edges have measured that forwarding is slower. */
+/** Adds the regions whose edges serve users locally because of a queue. */
 export function withLocalRegions(
   services: readonly ServiceView[],
   fasterLocally: readonly { readonly service: string; readonly region: string }[],
 ): readonly ServiceView[] {
   return services.map((view) => {
     const regions = fasterLocally.flatMap(({ service, region }) => (service === view.name ? region : []));
-    if (view.placement?.reason !== "faster" || regions.length === 0) return view;
-    const text = `${view.placement.text}, but stay in ${[...new Set(regions)].join(", ")}, where local responses were measured to be faster`;
+    if (!view.placement?.regions.length || regions.length === 0) return view;
+    const text = `${view.placement.text}, but some stay in ${[...new Set(regions)].join(", ")}, where they avoid a queue`;
     return { ...view, placement: { ...view.placement, text } };
   });
 }

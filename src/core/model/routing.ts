@@ -119,8 +119,8 @@ export interface Preference {
   readonly regions: readonly RegionName[];
   /** Whether the preference applies only to requests with unsafe methods. */
   readonly writesOnly?: boolean | undefined;
-  /** Regions whose edges ignore the preference while they measure that serving locally is faster. */
-  readonly optionalIn?: readonly RegionName[] | undefined;
+  /** Regions whose edges serve users locally while requests queue in the preferred regions. Edges before 0.6 ignore it. */
+  readonly overflowIn?: readonly RegionName[] | undefined;
 }
 
 export interface RegionCapacity {

@@ -29,7 +29,7 @@ export function attributesOfSetCookie(headers: readonly string[], name: string):
   return value?.replace(/^[^;]*/, "") ?? null;
 }
 
-function fieldOf(headers: readonly string[], name: string): string | null {
+export function fieldOf(headers: readonly string[], name: string): string | null {
   const lower = name.toLowerCase();
   for (let at = 0; at < headers.length; at += 2) {
     const field = headers[at] as string;

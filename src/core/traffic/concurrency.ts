@@ -98,7 +98,7 @@ export interface ResponseSample {
   readonly tookMs: SpanMs;
   /** Requests under way when this one began, itself included. */
   readonly inFlight: number;
-  /** Whether it was refused or timed out, which shows a lack of capacity. */
+  /** Whether it timed out, which shows a lack of capacity. */
   readonly dropped: boolean;
 }
 

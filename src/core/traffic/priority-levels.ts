@@ -44,7 +44,7 @@ export interface UpstreamRanking<T> {
   readonly spill: readonly T[];
   /** Levels that get a share of the load. */
   readonly levels: readonly Level<T>[];
-  /** Upstreams for requests with a key: the healthy ones in the best state. */
+  /** Upstreams for requests with a key: the healthy ones in the preferred regions, or else in the best state. */
   readonly keyed: readonly Candidate<T>[];
   /** Upstreams where a session may stay: all healthy ones, since a login may have spilled over to a standby region. */
   readonly sticky: readonly Candidate<T>[];
@@ -65,7 +65,8 @@ export const defaultRankingRules: RankingRules = {
 export function rankUpstreams<T>(all: readonly Candidate<T>[], rules: RankingRules): UpstreamRanking<T> {
   const candidates = shareWithCanaries(all);
   const healthy = candidates.filter(({ isEjected }) => !isEjected);
-  // A preferred standby region comes first, but takes no key away from an active one.
+  // During a partial drain, the weights of all regions divide the keys.
+  const preferred = healthy.filter(({ isPreferred, target }) => isPreferred && target.keeps === undefined);
   const best = healthy.some(({ state }) => state === "active") ? "active" : healthy[0]?.state;
   const ordered = [...healthy, ...candidates.filter(({ isEjected }) => isEjected)].map(
     ({ upstream }) => upstream,
@@ -74,7 +75,7 @@ export function rankUpstreams<T>(all: readonly Candidate<T>[], rules: RankingRul
     ordered,
     spill: healthy.length > 0 ? ordered.slice(0, healthy.length) : ordered,
     levels: levelsOf(candidates, rules),
-    keyed: healthy.filter(({ state }) => state === best),
+    keyed: 0 < preferred.length ? preferred : healthy.filter(({ state }) => state === best),
     sticky: healthy,
   };
 }
@@ -177,7 +178,7 @@ function drawFrom<T>({ upstreams, weightsUpTo }: Level<T>, random: RandomSource)
 
 /** The eligible upstream that a key hashes to, or null if none is eligible. */
 export function pickByHash<T>(
-  { keyed }: UpstreamRanking<T>,
+  { keyed }: Pick<UpstreamRanking<T>, "keyed">,
   keyHash: number,
   isEligible: (upstream: T) => boolean,
 ): T | null {

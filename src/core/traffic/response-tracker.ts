@@ -78,6 +78,10 @@ export class ResponseTracker {
     return true;
   }
 
+  get respondedAt(): InstantMs {
+    return this.#respondedAt;
+  }
+
   /** PACE-2. */
   get isLongPoll(): boolean {
     return 0.5 <= this.#waiting;

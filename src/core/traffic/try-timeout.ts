@@ -18,6 +18,8 @@ export interface WaitFacts {
   readonly target: "answers" | "accepts" | "silent";
   /** How long the target has been `silent` without a break. A single look can miss a sign of life, if either host is busy. */
   readonly silentMs: SpanMs;
+  /** Whether slow requests may be occupying all workers of a target that only `accepts` (`ServiceHabits`). */
+  readonly mayBeBusy?: boolean;
   /** Whether the request may be sent again. */
   readonly mayRetry: boolean;
   /** Whether another healthy target has room for it. */
@@ -65,7 +67,7 @@ export function decideWait(rules: ServiceRules, facts: WaitFacts): WaitDecision 
   if (failover && (target === "answers" || (target === "accepts" && !failover.isInPrimaryRegion)))
     return { kind: "wait", forMs };
   if (mayRetry && facts.isPrimaryLost) return { kind: "leave", isTargetFault: target !== "answers" };
-  if (target === "answers") return { kind: "wait", forMs };
+  if (target === "answers" || (target === "accepts" && facts.mayBeBusy)) return { kind: "wait", forMs };
   if (mayRetry && (facts.hasOtherTarget || target === "silent"))
     return { kind: "leave", isTargetFault: true };
   // Nobody takes a connection there: it is waited for as long as a request is held, in case only the network was away.

@@ -1,6 +1,6 @@
 /**
  * The response cache. The edge serves stale responses when no service responds (TABLE-5: stale content is better than an
- * error), and fresh ones to save a request, if `cache` is on.
+ * error), and fresh ones to save a request, if `cache` is on or they are `public` and `immutable`.
  *
  * The cache is limited in bytes and evicts the least recently used entry first. The core decides what may be stored and
  * served (`core/traffic/stale`, `core/traffic/freshness`).
@@ -26,6 +26,8 @@ import {
 
 /** 64 MiB: a thousand responses of the largest size that the edge buffers. */
 export const cacheBytesMax = 64 * 1024 * 1024;
+/** The largest immutable file. Few bundles of scripts are larger. */
+const streamedBytesMax = 4 * 1024 * 1024;
 /** Memory overhead of one entry beyond its strings, such as its map slot and objects. */
 const entryBytes = 512;
 /** Responses per path that vary by request headers. A response with more variants varies by too many values to be worth caching. */
@@ -91,6 +93,9 @@ export class ResponseCache {
   readonly #edge: string;
   /** Whether the cache also serves responses while the service is healthy. */
   readonly #servesFresh: boolean;
+  readonly #servesImmutable: boolean;
+  /** The bytes of streamed responses that are being collected for the cache. */
+  collectedBytes = 0;
   readonly #bytesMax: number;
   readonly #entries = new Map<string, readonly CacheEntry[]>();
   readonly #refreshing = new Set<CacheEntry>();
@@ -101,9 +106,10 @@ export class ResponseCache {
   /** Called with the keys that a write made invalid, because other processes may have cached them too. */
   onInvalidated: (keys: readonly string[]) => void = () => undefined;
 
-  constructor(edge: string, servesFresh: boolean, bytesMax = cacheBytesMax) {
+  constructor(edge: string, servesFresh: boolean | undefined, bytesMax = cacheBytesMax) {
     this.#edge = edge;
-    this.#servesFresh = servesFresh;
+    this.#servesFresh = servesFresh === true;
+    this.#servesImmutable = servesFresh !== false;
     this.#bytesMax = bytesMax;
   }
 
@@ -114,6 +120,21 @@ export class ResponseCache {
   /** The number of invalidations so far. */
   get invalidations(): number {
     return this.#invalidations;
+  }
+
+  /** Whether a response is cached regardless of its service's `staleMaxMs`. An error may be a file that is not deployed yet. */
+  isImmutable({ status, headers }: Pick<UpstreamResponse, "status" | "headers">): boolean {
+    if (!this.#servesImmutable || status !== 200) return false;
+    if (!valuesOf(headers, "cache-control").some((value) => /immutable/i.test(value))) return false;
+    const directives = directivesOf(headers);
+    return directives.has("public") && directives.has("immutable");
+  }
+
+  /** Whether a streamed response of this size may be collected. */
+  mayCollect(bytes: number): boolean {
+    return (
+      bytes <= Math.min(streamedBytesMax, this.#bytesMax / 4) && this.collectedBytes <= this.#bytesMax / 2
+    );
   }
 
   /** Stores the complete response to a GET, if the rules permit it. */
@@ -152,7 +173,8 @@ export class ResponseCache {
       age: valuesOf(headers, "age"),
     };
     const stalePolicy = stalePolicyOf(facts, staleMaxMs);
-    const freshness = this.#servesFresh ? freshnessOf(facts, Date.now(), staleMaxMs) : null;
+    const isReused = (this.#servesFresh && 0 < staleMaxMs) || this.isImmutable(response);
+    const freshness = isReused ? freshnessOf(facts, Date.now(), staleMaxMs) : null;
     if (stalePolicy === null && freshness === null) return null;
     const storedHeaders = copyStrings(withoutFields(headers, "age"));
     // A service may redirect http to https. Served to an https client, that response would cause a redirect loop.
@@ -188,9 +210,9 @@ export class ResponseCache {
   }
 
   /** Finds a response to use while the service is healthy. Returns null if the request must be sent as usual. */
-  reuse(request: CacheRequest): CacheLookup | null {
-    const entry = this.#servesFresh ? this.#lookUp(request) : null;
-    if (!entry?.freshness) return null;
+  reuse(request: CacheRequest, isImmutableOnly = false): CacheLookup | null {
+    const entry = this.#lookUp(request);
+    if (!entry?.freshness || (isImmutableOnly && !this.isImmutable(entry))) return null;
     const reuse = mayReuse(
       entry.freshness,
       entry.storedAt,
@@ -256,8 +278,8 @@ export class ResponseCache {
       if (url?.host === host) keys.push(keyOf({ ...request, path: url.pathname + url.search }));
     }
     this.evict(keys);
-    // With a `staleMaxMs` of 0, no process caches responses of this service.
-    if (staleMaxMs > 0) this.onInvalidated(keys);
+    // With a `staleMaxMs` of 0, only immutable responses are cached, which no POST changes.
+    if (staleMaxMs > 0 || request.method !== "POST") this.onInvalidated(keys);
   }
 
   /** Drops the responses for `keys`. Responses to requests that are already in flight will not be stored either. */

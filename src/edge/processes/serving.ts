@@ -131,6 +131,7 @@ export class Serving implements Frontend {
     const counters = new TrafficCounters(metrics);
     const context = {
       edge: config.name,
+      hasConcurrencySetting: limits.least !== concurrencyRules.least || limits.most !== concurrencyRules.most,
       holdQueue,
       primaries,
       outages,

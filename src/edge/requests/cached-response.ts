@@ -12,6 +12,8 @@ export class CachedResponse {
   readonly #invalidationsAtStart: number;
   /** The cached response that the service is asked to revalidate. */
   #validating: CacheEntry | null = null;
+  /** The parts of a streamed immutable response so far. */
+  #stream: { head: ParsedHead; region: string; chunks: Buffer[]; bytes: number } | null = null;
 
   constructor(scope: ExchangeScope, outgoing: OutgoingRequest) {
     this.#scope = scope;
@@ -30,9 +32,9 @@ export class CachedResponse {
     };
   }
 
-  /** Whether a complete response to this request is stored in the cache. */
+  /** Whether a complete response to this request may be stored in the cache. */
   get isCacheable(): boolean {
-    return this.#staleMaxMs > 0 && this.#scope.request.upstream.method === "GET";
+    return this.#scope.request.upstream.method === "GET";
   }
 
   /** Finds a cached response of any age up to `staleMaxMs`, from an allowed region. */
@@ -44,8 +46,9 @@ export class CachedResponse {
 
   /** Returns a fresh cached response. For a stale one, adds conditional headers so that the service can revalidate it. */
   reuse(allowed: AllowedRegions | null): Extract<CacheLookup, { kind: "hit" }> | null {
-    if (this.#staleMaxMs <= 0 || !isPlainRead(this.#scope.request)) return null;
-    const reused = this.#scope.context.cache.reuse(this.request);
+    const { cache } = this.#scope.context;
+    if (cache.bytes === 0 || !isPlainRead(this.#scope.request)) return null;
+    const reused = cache.reuse(this.request, this.#staleMaxMs <= 0);
     // Region restrictions also apply to cached responses (EXCHANGE-4 in `exchange.ts`).
     if (reused === null || allowed?.has(reused.region) === false) return null;
     if (reused.kind === "hit") return reused;
@@ -66,7 +69,38 @@ export class CachedResponse {
   }
 
   store(head: ParsedHead, body: Buffer | null, region: string): void {
-    this.#scope.context.cache.store(this.request, { ...head, body }, region, this.#staleMaxMs);
+    const { cache } = this.#scope.context;
+    if (0 < this.#staleMaxMs || this.#validating !== null || cache.isImmutable(head))
+      cache.store(this.request, { ...head, body }, region, this.#staleMaxMs);
+  }
+
+  /** A response that ends by closing its connection is not collected, because it may be incomplete. */
+  beginStream(head: ParsedHead, region: string): void {
+    const { cache } = this.#scope.context;
+    if (!this.isCacheable || (head.contentLength === null && !head.chunked)) return;
+    if (cache.isImmutable(head) && cache.mayCollect(head.contentLength ?? 0))
+      this.#stream = { head: { ...head, headers: [...head.headers] }, region, chunks: [], bytes: 0 };
+  }
+
+  addChunk(chunk: Buffer): void {
+    if (this.#stream === null) return;
+    const { cache } = this.#scope.context;
+    this.#stream.chunks.push(Buffer.from(chunk));
+    this.#stream.bytes += chunk.length;
+    cache.collectedBytes += chunk.length;
+    if (!cache.mayCollect(this.#stream.bytes)) this.dropStream();
+  }
+
+  endStream(): void {
+    if (this.#stream === null) return;
+    const { head, region, chunks, bytes } = this.#stream;
+    if (head.contentLength === null) head.headers.push("content-length", String(bytes));
+    this.store(head, Buffer.concat(chunks), region);
+  }
+
+  dropStream(): void {
+    this.#scope.context.cache.collectedBytes -= this.#stream?.bytes ?? 0;
+    this.#stream = null;
   }
 
   /** RFC 9111 section 4.4: a write makes the cached responses for its URL invalid. */

@@ -35,6 +35,8 @@ export interface ExchangeRequest {
 
 export interface ExchangeContext {
   readonly edge: string;
+  /** Whether the operator has set `concurrency` for this edge. */
+  readonly hasConcurrencySetting: boolean;
   readonly holdQueue: HoldQueue;
   readonly primaries: PrimaryWatch;
   readonly paths: Paths;

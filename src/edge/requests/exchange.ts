@@ -22,7 +22,6 @@ import { classOf } from "../../core/traffic/classes.ts";
 import { degradationActionOf } from "../../core/traffic/degrade.ts";
 import { type GrpcOutcome, outcomeOf } from "../../core/traffic/endpoints/grpc.ts";
 import { admitByMode, holdForPrimary } from "../../core/traffic/mode.ts";
-import { requestKindOf } from "../../core/traffic/response-tracker.ts";
 import { decideRetry, type RetryHint, type TryOutcome } from "../../core/traffic/retry.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -36,7 +35,6 @@ import type { Attempt, AttemptListener } from "../upstreams/attempt.ts";
 import { defaultBackendRules } from "../upstreams/backend-rules.ts";
 import type { ServiceBackend } from "../upstreams/service-backend.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
-import type { Upstream } from "../upstreams/upstream.ts";
 import { holdLeftMs, mayResendNow, timeLeftMs } from "./budgets.ts";
 import { CachedResponse } from "./cached-response.ts";
 import { divertRegions } from "./divert.ts";
@@ -66,11 +64,13 @@ import {
   unavailable,
 } from "./refusals.ts";
 import { RequestAccounting } from "./request-accounting.ts";
-import { setRouteCookie, stickyUpstream } from "./route-cookie.ts";
+import { setRouteCookie } from "./route-cookie.ts";
 import { livenessTimeoutMs, watchWebSocket } from "./streams.ts";
+import { hasStableAlternative, pinnedTarget, targetWithCapacity } from "./target-choice.ts";
 import { Tries } from "./tries.ts";
 import type { Try } from "./try.ts";
-import { checkResponsiveness, isUnstable } from "./unresponsive-region.ts";
+import { checkResponsiveness } from "./unresponsive-region.ts";
+import { UserRegion } from "./user-region.ts";
 
 const cancelledCall = outcomeOf("1");
 const unavailableCall = outcomeOf("14");
@@ -94,6 +94,7 @@ export class Exchange implements AttemptListener {
   readonly #outgoing: OutgoingRequest;
   readonly #cache: CachedResponse;
   readonly #tries: Tries;
+  readonly #user: UserRegion;
   readonly #measurement: Measurement;
   /** Retries after a 5xx that a missing primary caused, and whether the last response was discarded for that. */
   #outageRetries = 0;
@@ -122,7 +123,8 @@ export class Exchange implements AttemptListener {
     this.#outgoing = new OutgoingRequest(request);
     this.#cache = new CachedResponse(scope, this.#outgoing);
     this.#tries = new Tries(scope, this.#outgoing, this.#accounting, this);
-    this.#measurement = new Measurement(scope);
+    this.#user = new UserRegion(scope);
+    this.#measurement = new Measurement(scope, this.#user);
     backend.active++;
     backend.requests++;
     backend.retryCounter.request(this.#accounting.arrivedAt);
@@ -184,31 +186,27 @@ export class Exchange implements AttemptListener {
     if (!this.#request.safe) this.#picker = this.#picker.forWrites;
     const { affinity } = this.#backend.rules;
     const key = affinity === null ? null : this.#outgoing.keyHash(affinity);
-    const isUntried = this.#tries.tried.length === 0;
-    const pinned =
-      (isUntried ? stickyUpstream(this.#scope, this.#picker, key) : null) ?? this.#targetNearPrimary(key);
-    const preferred = pinned ?? this.#picker.choose(this.#tries.tried, key);
+    const { tried } = this.#tries;
+    const { arrivedAt } = this.#accounting;
+    const facts = { scope: this.#scope, picker: this.#picker, user: this.#user, tried, key, arrivedAt };
+    const pinned = pinnedTarget(facts);
+    const preferred = pinned ?? this.#picker.choose(tried, key);
     if (!preferred) {
       this.#tries.clearTried();
       this.#hold("every target failed");
       return;
     }
-    const { priority } = this.#class;
-    const { method, path } = this.#request.upstream;
-    const upstream =
-      preferred.hasCapacity(priority) || preferred.acceptsLongPoll(requestKindOf(method, path))
-        ? preferred
-        : this.#picker.chooseWithCapacity(this.#tries.tried, priority, key);
+    const upstream = targetWithCapacity(preferred, facts);
     if (!upstream) {
       this.#handleOverload(degradationAction);
       return;
     }
-    const action = checkResponsiveness(this.#scope, upstream, this.#accounting.arrivedAt);
+    const action = checkResponsiveness(this.#scope, upstream, arrivedAt);
     if (action === "hold") {
       this.#hold("the region is silent");
       return;
     }
-    if (action === "avoid" || this.#hasStableAlternative(upstream)) {
+    if (action === "avoid" || hasStableAlternative(upstream, facts)) {
       this.#tries.skip(upstream);
       this.proceed();
       return;
@@ -220,25 +218,7 @@ export class Exchange implements AttemptListener {
     const isPinned = upstream !== preferred || pinned !== null;
     const isFirst = this.#accounting.tries === 0;
     const target = isFirst ? this.#measurement.begin(upstream, this.#picker, key, isPinned) : upstream;
-    this.#tries.begin(target, this.#picker, this.#measurement.hedgeAfterMs);
-  }
-
-  #hasStableAlternative(upstream: Upstream): boolean {
-    if (!isUnstable(this.#scope, upstream)) return false;
-    return this.#picker.ordered.some(
-      (other) => !other.isEjected && !this.#tries.tried.includes(other) && !isUnstable(this.#scope, other),
-    );
-  }
-
-  /**
-   * The target in the primary's region, which a write tries first while the primary recovers. Returns null if the target
-   * should be chosen as usual.
-   */
-  #targetNearPrimary(key: number | null): Upstream | null {
-    const { route, table, writes } = this.#backend;
-    if (this.#request.safe || key !== null || !writes.prefersPrimaryRegion) return null;
-    const primary = table.stores[route.dataStores[0] ?? ""]?.writer;
-    return primary ? this.#picker.chooseIn(primary.region, this.#tries.tried, this.#class.priority) : null;
+    this.#tries.begin(target, this.#picker);
   }
 
   /** Handles a request that finds all targets at capacity: sheds it if it is sheddable and not queued, otherwise holds it. */
@@ -278,6 +258,13 @@ export class Exchange implements AttemptListener {
       if (this.#isDiscardedForOutage) return true;
     }
     if (next.kind !== "repeat") return false;
+    // A 503 may be a rate limit, which must not move a session to another region.
+    if (
+      status === 503 &&
+      this.#user.hasSession &&
+      !this.#picker.chooseAtHome(attempt.upstream.region, this.#tries.tried, null)
+    )
+      return false;
     // After an error status, each other target is tried once. If all fail, or the budget is spent, the client gets the error.
     const hasOtherTarget = this.#tries.isHedged || this.#picker.choose(this.#tries.tried, null) !== null;
     return hasOtherTarget && mayResendNow(this.#backend);
@@ -295,6 +282,10 @@ export class Exchange implements AttemptListener {
       this.#retryAfterOutage(current);
       return;
     }
+    if (this.#tries.resendsOnNewConnection(current)) {
+      this.proceed();
+      return;
+    }
     if (end.kind === "unreadable") logMalformedResponse(current.target, this.#backend.name, end.because);
     const isLost = end.kind === "no-answer" && !attempt.isWaitingForClient;
     const isCausedByPrimary = isLost && this.#tries.isCausedByPrimary(current);
@@ -306,6 +297,8 @@ export class Exchange implements AttemptListener {
     this.#measurement.failed(end, isCausedByPrimary || attempt.isWaitingForClient || next.kind === "hold");
     // The service was waiting for its primary, so its targets may be tried again.
     if (isCausedByPrimary) this.#tries.clearTried();
+    else if (next.kind === "repeat" && end.kind === "answered" && end.status === 503)
+      current.target.refused();
     else if (isLost || end.kind === "not-sent" || next.kind === "repeat") current.target.failed();
     // The other try of a hedged pair may still get a response.
     if (this.#isFinished || this.#tries.isInFlight) return;
@@ -409,6 +402,7 @@ export class Exchange implements AttemptListener {
       this.#measurement.headAt = monotonicNow();
     }
     this.#request.call?.body.release();
+    this.#cache.beginStream(head, attempt.upstream.region);
     this.#recordResponse(attempt, head);
     current?.beginStreaming();
     current?.watchLiveness(() => livenessTimeoutMs(this.#scope));
@@ -418,11 +412,13 @@ export class Exchange implements AttemptListener {
 
   chunk(_attempt: Attempt, chunk: Buffer): boolean {
     this.#accounting.addBytes(chunk.length);
+    this.#cache.addChunk(chunk);
     return this.#responder.chunk(chunk);
   }
 
   finished(_attempt: Attempt, trailers?: readonly string[]): void {
     if (this.#streaming !== null) this.#countCall(outcomeOf(valuesOf(trailers ?? [], "grpc-status")[0]));
+    if (trailers === undefined) this.#cache.endStream();
     this.#finish();
     this.#responder.end(trailers);
   }
@@ -504,6 +500,7 @@ export class Exchange implements AttemptListener {
     }
     if (!this.#request.safe && 200 <= status && status < 400) this.#cache.invalidate(headers);
     if (current !== null) setRouteCookie(this.#scope, current.target, headers);
+    this.#user.addCookie(attempt.upstream.region, headers);
     headers.push("x-holdfast-region", attempt.upstream.region);
     this.#accounting.addHeaders(headers);
     if (isFinal) this.#accounting.count(attempt.upstream.region, status, grpcStatus && `grpc-${grpcStatus}`);
@@ -600,6 +597,7 @@ export class Exchange implements AttemptListener {
     this.#isFinished = true;
     this.#tries.finish();
     this.#measurement.finish();
+    this.#cache.dropStream();
     this.#request.call?.finish();
     this.#backend.active--;
     this.#accounting.finish();

@@ -1,6 +1,6 @@
 /**
- * Records the outcome and latency of a request's first attempt, for traffic failover and outlier ejection. Some requests are
- * sent to another region as samples, so that the regions can be compared.
+ * Records the outcome and latency of a request's first attempt, for traffic failover and outlier ejection. While a region
+ * is suspected, some requests are sent to another one, so that the regions can be compared.
  */
 import type { Readable } from "node:stream";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
@@ -11,17 +11,18 @@ import { hashOf } from "../../core/traffic/rendezvous.ts";
 import { requestKindOf } from "../../core/traffic/response-tracker.ts";
 import type { TryOutcome } from "../../core/traffic/retry.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import type { Forwarding } from "../upstreams/forwarding.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { type ExchangeScope, hasStreamedBody, isPlainRead, latencyStartAt } from "./exchange-context.ts";
+import { type ExchangeScope, hasStreamedBody, latencyStartAt } from "./exchange-context.ts";
 import { isUnstable, probeIfUnresponsive } from "./unresponsive-region.ts";
+import type { UserRegion } from "./user-region.ts";
 
 /** A later truncation is not a failure: the response is a stream or a download, which any restart of its instance interrupts. */
 const truncationWindowMs = 10_000;
 
 export class Measurement {
   readonly #scope: ExchangeScope;
+  readonly #user: UserRegion;
   /** The region of the try that is measured, or null if there is none, or it has ended. */
   #region: string | null = null;
   /** The upstream of the measured try. It is set even while a canary suspends the comparison of regions. */
@@ -33,14 +34,11 @@ export class Measurement {
   #affinityHash: number | null = null;
   #sample: OpenSample | null = null;
   #wasOverdue = false;
-  #hasResponse = false;
-  /** The latency comparison between the local and the primary's region, and whether this try is one of its samples. */
-  #forwarding: Forwarding | null = null;
-  #isForwardingSample = false;
   /** When the headers of a gRPC response arrived whose status is still pending; otherwise null. */
   headAt: number | null = null;
 
-  constructor(scope: ExchangeScope) {
+  constructor(scope: ExchangeScope, user: UserRegion) {
+    this.#user = user;
     this.#scope = scope;
   }
 
@@ -55,16 +53,13 @@ export class Measurement {
     // Regions are not compared during a canary release, whose rollout evaluates the versions itself.
     if (backend.versions !== null) return chosen;
     this.#region = chosen.region;
-    this.#forwarding = backend.forwarding;
-    const needsNoComparison = !backend.isPartlyDrained && !backend.sampler.isSuspicious(this.#startedAt);
-    if (needsNoComparison && this.#forwarding === null) return chosen;
+    if (!backend.isPartlyDrained && !backend.sampler.isSuspicious(this.#startedAt)) return chosen;
     // A WebSocket would stay in the other region.
     if (isPinned || request.upstream.webSocketKey) return chosen;
     if (this.#scope.context.outages.hadOutageSince(backend.route.dataStores, this.#startedAt)) return chosen;
-    if (needsNoComparison) return this.#sampleForwarding(chosen, picker);
     const isSpreadOverRegions = picker.spreadsOverRegions(affinityHash !== null);
     const alternative =
-      isSpreadOverRegions || affinityHash !== null
+      isSpreadOverRegions || affinityHash !== null || !this.#user.mayBeCompared
         ? null
         : this.#ifResponsive(alternativeTo(chosen, picker, this.#scope.class.priority));
     const placement = {
@@ -75,6 +70,7 @@ export class Measurement {
     this.#sample = backend.sampler.place(this.#origin(), placement, this.#startedAt);
     this.#region = this.#sample?.region ?? chosen.region;
     this.#upstream = alternative?.region === this.#region ? alternative : chosen;
+    if (this.#upstream !== chosen && this.#user.isMovable) this.#user.moveTo(this.#region);
     return this.#upstream;
   }
 
@@ -98,25 +94,6 @@ export class Measurement {
     );
   }
 
-  /** Bounds the wait of a user whose request is a sample. The value is null if the wait needs no bound. */
-  get hedgeAfterMs(): number | null {
-    return this.#isForwardingSample ? (this.#forwarding?.hedgeAfterMs ?? null) : null;
-  }
-
-  #sampleForwarding(chosen: Upstream, picker: TargetPicker): Upstream {
-    const alternative = this.#forwarding?.sample(
-      chosen,
-      isPlainRead(this.#scope.request),
-      this.#startedAt,
-      (region) => this.#ifResponsive(picker.chooseIn(region, [], this.#scope.class.priority)),
-    );
-    if (!alternative) return chosen;
-    this.#isForwardingSample = true;
-    this.#region = alternative.region;
-    this.#upstream = alternative;
-    return alternative;
-  }
-
   #ifResponsive(upstream: Upstream | null): Upstream | null {
     if (upstream === null || isUnstable(this.#scope, upstream)) return null;
     return probeIfUnresponsive(this.#scope, upstream) === null ? upstream : null;
@@ -135,7 +112,6 @@ export class Measurement {
   }
 
   responded(status: number): void {
-    this.#hasResponse = true;
     if (500 <= status) this.#recordOutcome("failed");
     else this.#recordOutcome(400 <= status ? "rejected" : "ok", status === 429);
   }
@@ -176,12 +152,10 @@ export class Measurement {
     const now = monotonicNow();
     const tookMs = this.#tookMs(now);
     if (this.#sample !== null) Object.assign(this.#sample, { outcome, tookMs });
-    const isServed = this.#hasResponse && outcome !== "failed" && !isUnserved;
-    this.#forwarding?.count(upstream.region, isServed ? tookMs : null, this.#isForwardingSample, now);
-    this.#forwarding = null;
     if (outcome === "open" && !isUnserved) return;
     const { backend } = this.#scope;
     const isFailed = outcome === "failed";
+    if (isFailed) this.#user.recordFailure();
     if (region !== null)
       backend.sampler.tried(
         region,

@@ -33,7 +33,7 @@ export function refresh(
     },
     ended: () => finish(true),
     complete(_attempt, head, body) {
-      finish(head.status === 503);
+      finish(false);
       if (head.status === 304) cache.storeRevalidated(entry, cacheRequest, head.headers, staleMaxMs);
       else cache.store(cacheRequest, { ...head, body }, upstream.region, staleMaxMs);
     },

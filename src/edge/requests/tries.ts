@@ -18,6 +18,7 @@ import { sessionsAwaitFailover } from "./primary-retry.ts";
 import type { RequestAccounting } from "./request-accounting.ts";
 import { livenessTimeoutMs } from "./streams.ts";
 import { Try } from "./try.ts";
+import { isRegionSilent } from "./unresponsive-region.ts";
 
 /** EXCHANGE-8. The first two tries may each have reached an instance that was just shutting down. */
 const droppedMax = 3;
@@ -91,10 +92,9 @@ export class Tries {
     return !this.#nextIsRetry || mayRetryNow(this.#scope.backend, this.#nextIsResend);
   }
 
-  /** `hedgeAfterMs` replaces the setting of the service. */
-  begin(upstream: Upstream, picker: TargetPicker, hedgeAfterMs: number | null): void {
+  begin(upstream: Upstream, picker: TargetPicker): void {
     const { backend, request } = this.#scope;
-    const afterMs = hedgeAfterMs ?? (backend.rules.hedgePercentile === null ? 0 : backend.hedgeAfterMs);
+    const afterMs = backend.rules.hedgePercentile === null ? 0 : backend.hedgeAfterMs;
     const isRetry = this.#nextIsRetry;
     const isResend = this.#nextIsResend;
     this.#nextIsRetry = this.#nextIsResend = false;
@@ -189,7 +189,7 @@ export class Tries {
 
   /** Updates latency, capacity and health from a response. `status` is null if a gRPC status follows at its end. */
   recordResponse(current: Try, status: number | null): void {
-    const { backend, request } = this.#scope;
+    const { context, backend, request } = this.#scope;
     const { hedgePercentile } = backend.rules;
     // For a hedged pair, measure the first try: its latency would have been at least this.
     const { elapsedMs } = this.#main ?? current;
@@ -197,7 +197,10 @@ export class Tries {
       backend.hedgeAfterMs = updatePercentile(backend.hedgeAfterMs, elapsedMs, hedgePercentile);
     this.abandonOther(current);
     this.#accounting.setUpstreamTime(current.elapsedMs);
-    current.recordLatency(status === 503);
+    // A refusal may be one client's rate limit, and its time says nothing about capacity.
+    if (status !== 503 && status !== 429) current.recordLatency(false);
+    if (!context.outages.hadOutageSince(backend.route.dataStores, current.since))
+      backend.recordResponse(current.kind, current.target.region, status, current.waitedMs);
     if (status !== null) current.target.recordStatus(status);
   }
 
@@ -218,6 +221,8 @@ export class Tries {
     if (current.request.isGrpc) current.watchLiveness(() => livenessTimeoutMs(this.#scope));
     const decision = current.checkProgress({
       mayRetry: this.#mayRetry,
+      // A host whose edge is silent too is frozen.
+      mayBeBusy: !isRegionSilent(this.#scope, current.target),
       failover: this.#failoverOf(current),
       hasOtherTarget: hasTimedOut && this.#hasOtherTarget,
       isPrimaryLost:
@@ -256,6 +261,15 @@ export class Tries {
       this.#scope.backend.route.dataStores,
     );
     return { isInPrimaryRegion: current.beganInPrimaryRegion };
+  }
+
+  /** An instance may close an idle connection just as a request leaves. That is no failure, so the same instance may get it again. */
+  resendsOnNewConnection(current: Try): boolean {
+    if (!current.wasClosedWhileIdle || this.isHedged || !this.#mayRetry) return false;
+    current.target.pool.closeIdle();
+    this.release(current);
+    this.#tried = this.#tried.filter((each) => each !== current.target);
+    return true;
   }
 
   /** EXCHANGE-8. Counts a try that lost its connection, and returns whether to stop retrying. */

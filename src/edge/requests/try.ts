@@ -1,6 +1,7 @@
 /** One try of a request: its target, its start, the load on the target, and the budgets that it counts against while it runs. */
 import type { Readable } from "node:stream";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { responseTimeoutOf } from "../../core/model/traffic/rules.ts";
 import { type ResponseTracker, requestKindOf } from "../../core/traffic/response-tracker.ts";
 import {
   decideWait,
@@ -27,6 +28,9 @@ export interface TryKind {
 export class Try extends Attempt {
   readonly target: Upstream;
   readonly isWrite: boolean;
+  readonly kind: string;
+  /** Whether the try counts in `slowTries` of its target. */
+  #mayBeSlow: boolean;
   /** The try was kept while its primary was gone. If it outlasts the failover, it hangs on the old primary. */
   hasAwaitedFailover = false;
   /** The routing table when the try began. */
@@ -73,7 +77,10 @@ export class Try extends Attempt {
     this.isWrite = isWrite;
     upstream.inFlight++;
     this.#concurrency = upstream.activeTries;
-    this.#kindTracker = upstream.trackerOf(requestKindOf(request.method, request.path));
+    this.kind = requestKindOf(request.method, request.path);
+    this.#mayBeSlow = backend.habits.mayBeSlow(this.kind);
+    if (this.#mayBeSlow) upstream.slowTries++;
+    this.#kindTracker = upstream.trackerOf(this.kind);
     this.#trackers = [this.#kindTracker, upstream.tracker];
     for (const tracker of this.#trackers) tracker.inFlight++;
     if (isRetry) backend.activeRetries++;
@@ -142,7 +149,7 @@ export class Try extends Attempt {
     this.target.pool.markActive();
   }
 
-  /** Updates the upstream's latency and capacity estimates. `dropped`: the target refused the try or did not respond. */
+  /** Updates the upstream's latency and capacity estimates. `dropped`: the target did not respond. */
   recordLatency(dropped: boolean): void {
     const now = monotonicNow();
     const tookMs = now - this.#requestSentAt;
@@ -163,6 +170,8 @@ export class Try extends Attempt {
   #untrack(): void {
     for (const tracker of this.#trackers) tracker.inFlight--;
     this.#trackers = [];
+    if (this.#mayBeSlow) this.target.slowTries--;
+    this.#mayBeSlow = false;
   }
 
   /** Whether the try waits by design, like a long poll, so that its latency does not represent other requests. */
@@ -198,6 +207,7 @@ export class Try extends Attempt {
     this.#checkedAt = now;
     const decision = decideWait(rules, {
       ...facts,
+      mayBeBusy: facts.mayBeBusy !== false && this.#mayBeBusy(now),
       quietMs: noProgressMs,
       silentMs: unreachableMs,
       target: liveness,
@@ -205,8 +215,18 @@ export class Try extends Attempt {
     });
     if (isWaitingForClient || decision.kind === "leave" || decision.kind === "too-slow") return decision;
     target.liveness.probe(decision.forMs);
+    if (isOverdue(rules, noProgressMs)) target.isBlocked = observed === "accepts";
     if (isOverdue(rules, noProgressMs) && !this.#isOverdue) this.#becomeOverdue(decision.kind === "doubt");
     return decision;
+  }
+
+  #mayBeBusy(now: InstantMs): boolean {
+    const { habits, route } = this.#backend;
+    const busyForMs =
+      0 < this.target.slowTries ? Number.POSITIVE_INFINITY : habits.busyForMs(route.rules.tryTimeoutMs);
+    // A queue that moves is no silence. The last quarter of the time limit is left for a retry.
+    const silentMs = now - Math.max(this.#progressAt, this.target.tracker.respondedAt);
+    return !isOverdue({ tryTimeoutMs: Math.min(busyForMs, 0.75 * responseTimeoutOf(route.rules)) }, silentMs);
   }
 
   /** Releases the try's retry and write slots (SAFE-16), and counts it as a sign of overload (LIMIT-4) or of a failing target. */
@@ -236,6 +256,11 @@ export class Try extends Attempt {
     return monotonicNow() - this.since;
   }
 
+  /** The time since the target had the whole request. */
+  get waitedMs(): SpanMs {
+    return monotonicNow() - this.#requestSentAt;
+  }
+
   get timeoutMs(): SpanMs {
     return this.#backend.route.rules.tryTimeoutMs;
   }
@@ -246,7 +271,7 @@ export class Try extends Attempt {
     const hasWaiters = this.#hasWaiters;
     this.#holdsSlots = false;
     this.#untrack();
-    this.target.inFlight--;
+    if (--this.target.inFlight === 0) this.target.isBlocked = false;
     if (this.#watched !== null) this.target.streams.delete(this.#watched);
     if (this.#isPassive) this.#markActive();
     if (!this.#isOverdue) {

@@ -28,6 +28,11 @@ export function probeIfUnresponsive(
   return hasResponded ? liveness.probingSince : since;
 }
 
+export function isRegionSilent({ context: { paths } }: ExchangeScope, { region }: Upstream): boolean {
+  const since = paths.unresponsiveSince(region);
+  return since !== undefined && since + avoidAfterMs <= monotonicNow() && !paths.hasRelayTo(region);
+}
+
 /** The primary's region is exempt, because the queries of every other region would cross the same link. */
 export function isUnstable({ context, backend }: ExchangeScope, { region }: Upstream): boolean {
   if (!context.paths.unstableRegions.includes(region)) return false;

@@ -58,7 +58,7 @@ const serviceRoute = z.object({
     .object({
       regions: z.array(z.string()),
       writesOnly: z.boolean().optional(),
-      optionalIn: z.array(z.string()).optional(),
+      overflowIn: z.array(z.string()).optional(),
     })
     .optional(),
   relayed: z.array(target).optional(),

@@ -77,6 +77,7 @@ export class Attempt implements ResponseReceiver {
   #chunks: Buffer[] | null = null;
   #bytes = 0;
   #wasWaitingForClient = false;
+  wasClosedWhileIdle = false;
 
   constructor(
     upstream: AttemptTarget,
@@ -276,6 +277,8 @@ export class Attempt implements ResponseReceiver {
 
   failed(parseError?: string): void {
     const phase = this.#phase;
+    this.wasClosedWhileIdle =
+      phase === "sent" && parseError === undefined && this.#connection?.wasClosedWhileIdle === true;
     this.#finish();
     if (parseError !== undefined && phase === "sent")
       this.#listener.ended(this, { kind: "unreadable", because: parseError });

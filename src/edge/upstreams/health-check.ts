@@ -16,14 +16,14 @@ const concurrentMax = 64;
 const queues = new Map<string, { running: number; readonly waiting: (() => void)[] }>();
 
 export class HealthCheck {
-  readonly #address: UpstreamAddress;
+  readonly address: UpstreamAddress;
   readonly #region: string;
   #pool: UpstreamPool | null = null;
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
 
   constructor(address: UpstreamAddress, region: string) {
-    this.#address = address;
+    this.address = address;
     this.#region = region;
   }
 
@@ -51,12 +51,12 @@ export class HealthCheck {
   async run(path: string, timeoutMs: number): Promise<CheckResult> {
     if (this.#isClosed) return "unreachable";
     // One connection for the periodic check, one for the probe of the circuit breaker, one for `/.holdfast/servez`.
-    this.#pool ??= new UpstreamPool(this.#address, { connections: 3, pending: 0, countsStreaming: true });
+    this.#pool ??= new UpstreamPool(this.address, { connections: 3, pending: 0, countsStreaming: true });
     const target = { region: this.#region, pool: this.#pool };
-    const request = healthRequestOf(this.#address, path);
+    const request = healthRequestOf(this.address, path);
     return new Promise((resolve) => {
       const listener = request.isGrpc
-        ? grpcListenerOf(this.#address.healthService ?? "", timeoutMs, resolve)
+        ? grpcListenerOf(this.address.healthService ?? "", timeoutMs, resolve)
         : listenerOf(resolve);
       new Attempt(target, request, timeoutMs, listener).start();
     });

@@ -75,6 +75,9 @@ export class Liveness {
   /** Sends a liveness probe with the timeout `timeoutMs`. Any response counts, including an error. */
   probe(timeoutMs: SpanMs): void {
     this.probingSince ??= monotonicNow();
+    // The running probe waits for a worker, and its connection stands for the one that this call would open.
+    if (this.#runningProbe !== null && this.#probedAt <= this.#connectedAt)
+      this.#connectedAt = monotonicNow();
     if (this.#timer !== null) return;
     const waitMs = this.#probedAt + Math.min(probeEveryMs, timeoutMs / 4) - monotonicNow();
     if (waitMs <= 0) this.#sendProbe(timeoutMs);
@@ -93,6 +96,8 @@ export class Liveness {
         ? request
         : { ...request, headers: [...request.headers, "connection", "close"] },
       connected: onConnected,
+      // An instance that shuts down closes its port, and finishes its requests. Had it died, their connections would be closed too.
+      portClosed: onConnected,
       sent: () => {
         onConnected();
         if (address.protocol) this.#handshakeAt = this.#connectedAt;
@@ -110,18 +115,21 @@ export class Liveness {
       },
     };
     this.#timer = setTimeout(() => this.close(), timeoutMs);
-    if (!address.protocol) {
-      this.#runningProbe = new UpstreamConnection(address, 0, noopOwner, receiver);
-      return;
-    }
+    this.#runningProbe = this.dial(receiver);
+  }
+
+  /** Sends a probe on a new connection. */
+  dial(receiver: ResponseReceiver): Pick<UpstreamConnection, "abandon"> {
+    const address = this.#address;
+    if (!address.protocol) return new UpstreamConnection(address, 0, noopOwner, receiver);
     const pool = new Http2Pool(address, { ...noopOwner, bounds: { connections: 1, pending: 0 } });
     const abandon = () => {
       // The failure of this probe must not cancel the next one.
       receiver.failed = () => undefined;
       pool.destroyConnections();
     };
-    this.#runningProbe = { abandon };
     pool.send(receiver);
+    return { abandon };
   }
 
   close(): void {

@@ -3,16 +3,18 @@
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { RoutingTable, ServiceRoute, Target } from "../../core/model/routing.ts";
-import type { InstantMs } from "../../core/model/time.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { rulesOf, type ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
 import { mayServe } from "../../core/traffic/choose.ts";
 import { type ConcurrencyRules, concurrencyRules } from "../../core/traffic/concurrency.ts";
+import { Overflow } from "../../core/traffic/distance/overflow.ts";
 import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
 import { Outliers } from "../../core/traffic/failover/outliers.ts";
 import { type SamplingContext, TrafficSampler } from "../../core/traffic/failover/sampler.ts";
 import { RetryCounter } from "../../core/traffic/retry-budget.ts";
 import { compileServiceFinder, type ServiceFinder } from "../../core/traffic/service.ts";
+import { ServiceHabits } from "../../core/traffic/service-habits.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { mergeRules, type UpstreamRules } from "../../core/traffic/upstream-rules.ts";
 import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/worker-share.ts";
@@ -21,7 +23,6 @@ import { WriteLimiter } from "../sql/write-limiter.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { type BackendRules, backendRules } from "./backend-rules.ts";
 import { EjectionGauges } from "./ejection-gauges.ts";
-import { Forwarding } from "./forwarding.ts";
 import { type InstanceOptions, InstanceRoutes } from "./instance-routes.ts";
 import { keyOf, type PickerContext, TargetPicker } from "./target-picker.ts";
 import { Upstream } from "./upstream.ts";
@@ -64,7 +65,8 @@ export class ServiceBackend {
   outliers: Outliers<Upstream> | null = null;
   #upstreams: readonly Upstream[] | null = null;
   /** The value is null if the routing table alone orders the regions. */
-  forwarding: Forwarding | null = null;
+  overflow: Overflow | null = null;
+  #habits: ServiceHabits | null = null;
 
   constructor(name: string, route: ServiceRoute, context: PickerContext, sampling: SamplingContext) {
     this.#sampling = sampling;
@@ -88,6 +90,22 @@ export class ServiceBackend {
     return this.#sampler;
   }
 
+  get habits(): ServiceHabits {
+    this.#habits ??= new ServiceHabits();
+    return this.#habits;
+  }
+
+  /** Learns from the time of a response that no outage has delayed. */
+  recordResponse(kind: string, region: string, status: number | null, tookMs: SpanMs): void {
+    const now = monotonicNow();
+    this.habits.recordResponse(kind, tookMs, now);
+    if (this.overflow === null || (status !== null && 400 <= status)) return;
+    // A redirect to the login page says nothing about the time of the page itself.
+    const key = `${kind} ${status}`;
+    if (region === this.#context.ownRegion) this.overflow.recordLocal(key, tookMs, now);
+    else if (this.route.prefer?.regions.includes(region)) this.overflow.recordForwarded(key, tookMs, now);
+  }
+
   /**
    * The fault for one try, or null if the try has none. Only tries to the edge's own region get one, so moving the traffic
    * helps.
@@ -106,7 +124,7 @@ export class ServiceBackend {
   /** Returns null if the service had no recent requests. */
   trafficAt(now: InstantMs): ServiceTraffic | null {
     const traffic = this.#sampler?.report(this.name, now) ?? null;
-    return traffic && this.forwarding?.isLocal ? { ...traffic, isFasterLocally: true } : traffic;
+    return traffic && this.overflow?.newUserShare(now) ? { ...traffic, isFasterLocally: true } : traffic;
   }
 
   /** A request that has waited through a long pause keeps its extended timeouts, because the normal ones would expire at once. */
@@ -119,28 +137,19 @@ export class ServiceBackend {
   setRoute(route: ServiceRoute): void {
     const { rules } = this.route;
     if (route.rules.holdMaxMs < rules.holdMaxMs) this.#extendedRules = { rules, until: monotonicNow() };
-    if (route.prefer?.regions.join() !== this.route.prefer?.regions.join())
+    if (route.prefer?.regions.join() !== this.route.prefer?.regions.join()) {
       this.#sampler?.primaryChanged(monotonicNow());
+      this.overflow = null;
+    }
     if (this.#sampler) this.#sampler.rules = rulesOf(route);
     this.isPartlyDrained = isPartlyDrained(route);
     this.route = route;
     this.versions = versionsOf(route);
     this.rules = backendRules(route.traffic);
-    this.forwarding = Forwarding.for(route, this.#context.ownRegion, this.forwarding, () => {
-      this.#sampler?.primaryChanged(monotonicNow());
-      this.#updatePickers();
-    });
-    this.#updatePickers();
-  }
-
-  #updatePickers(): void {
-    this.picker.setRoute(this.#pickerRoute, this.rules);
+    const mayStayLocal = route.prefer?.overflowIn?.includes(this.#context.ownRegion);
+    this.overflow = mayStayLocal ? (this.overflow ?? new Overflow()) : null;
+    this.picker.setRoute(route, this.rules);
     this.#restrictedPickers = null;
-  }
-
-  get #pickerRoute(): ServiceRoute {
-    if (!this.forwarding?.isLocal) return this.route;
-    return { ...this.route, prefer: { regions: [this.#context.ownRegion] } };
   }
 
   get upstreams(): readonly Upstream[] {
@@ -181,7 +190,7 @@ export class ServiceBackend {
     this.#restrictedPickers ??= new WeakMap();
     const known = this.#restrictedPickers.get(allowedRegions);
     if (known) return known;
-    const picker = new TargetPicker(this.#context, this.#pickerRoute, this.rules, allowedRegions);
+    const picker = new TargetPicker(this.#context, this.route, this.rules, allowedRegions);
     this.#restrictedPickers.set(allowedRegions, picker);
     return picker;
   }
@@ -425,6 +434,7 @@ export class ServiceBackends {
     const upstream = new Upstream(this.#instances.addressOf(target), this.#limits, () => {
       for (const backend of backends.keys()) backend.invalidatePickers();
     });
+    if (target.region !== this.#ownRegion) upstream.pool.keepWarm();
     upstream.peers = () => backends.keys().next().value?.upstreams ?? [];
     const retired = this.#retired.get(key);
     if (retired && mayServe(this.#context?.table.regions[target.region])) upstream.takeOverStreams(retired);

@@ -141,6 +141,20 @@ export class TargetPicker {
     return this.#firstOf(this.#currentRanking().ordered, isEligible);
   }
 
+  /** A healthy upstream of a user's region that is not in `tried`. Returns null if there is none, or the region is being drained. */
+  chooseAtHome(region: string, tried: readonly Upstream[], affinityHash: number | null): Upstream | null {
+    const { sticky: healthy } = this.#currentRanking();
+    if (triesPerRegion <= tried.length) return null;
+    const keyed = healthy.filter(
+      ({ target, state }) => target.region === region && target.keeps === undefined && state !== "draining",
+    );
+    return pickByHash(
+      { keyed },
+      affinityHash ?? Math.floor(random() * 2 ** 32),
+      (each) => !tried.includes(each),
+    );
+  }
+
   /** The next upstream that is not in `tried`, or null. `affinityHash`: hash of the affinity key. */
   choose(tried: readonly Upstream[], affinityHash: number | null): Upstream | null {
     const ranking = this.#currentRanking();

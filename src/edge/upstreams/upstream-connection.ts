@@ -10,10 +10,12 @@
  * - UPSTREAM-4. A response counts even if the upstream sent it and closed the connection before it had read the whole request, as
  *   services do that refuse a long upload.
  */
+
 import { isIP, Socket } from "node:net";
 import type { Readable } from "node:stream";
 import { connect as connectTls } from "node:tls";
 import { dialInstance, type InstanceAddress } from "../../host/instances/instance-dialer.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
 import { systemTrustStore } from "../../host/network/certificate-authorities.ts";
 import { ChunkedReader } from "../clients/chunked.ts";
 import { withFields } from "../clients/fields.ts";
@@ -35,6 +37,7 @@ const headMaxBytes = 64 * 1024;
 export const connectTimeoutMs = 3000;
 /** Gunicorn closes an idle connection after 2 s and does not announce it. */
 const defaultSafeIdleMs = 1000;
+const longestRoundTripMs = 500;
 const headEnd = Buffer.from("\r\n\r\n");
 const tooLong = `headers of more than ${headMaxBytes} bytes`;
 
@@ -65,6 +68,8 @@ export interface UpstreamChannel {
   hasProgressed(): boolean;
   /** Whether the upstream waits for the rest of a streamed body, which the client has not sent yet. */
   readonly isWaitingForClient: boolean;
+  /** Whether the connection closed just after it was reused, at an age at which the upstream may close it. */
+  readonly wasClosedWhileIdle?: boolean;
 }
 
 export interface ResponseReceiver {
@@ -74,6 +79,8 @@ export interface ResponseReceiver {
   sent(connection: UpstreamChannel): void;
   /** The upstream has accepted an HTTP/2 connection, on which the request is sent later. */
   connected?(): void;
+  /** Called before `failed` if the host has refused the connection. */
+  portClosed?(): void;
   /** After `sent`: the upstream has refused the request unread. This is the last call. */
   refused?(): void;
   /** An interim response, such as 103 (Early Hints). */
@@ -124,6 +131,8 @@ export class UpstreamConnection implements UpstreamChannel {
   /** The idle time within which the upstream is certain not to close the connection. */
   safeIdleMs = defaultSafeIdleMs;
   idleSince = 0;
+  /** When the connection was reused after more than `safeIdleMs`. */
+  reusedLateAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     address: InstanceAddress,
@@ -177,7 +186,10 @@ export class UpstreamConnection implements UpstreamChannel {
   #attachListeners(socket: Socket): Socket {
     return socket
       .on("end", () => this.#ended())
-      .on("error", () => this.destroy())
+      .on("error", ({ code }: NodeJS.ErrnoException) => {
+        if (code === "ECONNREFUSED") this.#receiver?.portClosed?.();
+        this.destroy();
+      })
       .on("close", () => this.destroy());
   }
 
@@ -190,6 +202,10 @@ export class UpstreamConnection implements UpstreamChannel {
   send(receiver: ResponseReceiver): void {
     this.#receiver = receiver;
     this.#send(receiver);
+  }
+
+  get wasClosedWhileIdle(): boolean {
+    return this.#isClosed && monotonicNow() < this.reusedLateAt + longestRoundTripMs;
   }
 
   /** Closes the connection and reports the failure to the receiver, if there is one. */

@@ -7,6 +7,8 @@ import { type ConnectionOwner, type ResponseReceiver, UpstreamConnection } from 
 
 /** Node's servers close a connection after 5 s without a request by default. */
 const keepAliveMs = 4000;
+/** A new connection to another region costs round trips. Most load balancers close an idle one after 60 s. */
+const warmKeepAliveMs = 55_000;
 const sweepEveryMs = 1000;
 
 /** The bulkhead: a slow upstream ties up at most this much, so that the others keep their share. */
@@ -32,6 +34,7 @@ export class UpstreamPool implements ConnectionOwner {
   readonly #outdated = new Set<UpstreamConnection>();
   #isClosed = false;
   #passive = 0;
+  #keepAliveMs = keepAliveMs;
   /** The limits may change at any time. Surplus connections close when they become idle. */
   bounds: PoolBounds;
 
@@ -65,6 +68,7 @@ export class UpstreamPool implements ConnectionOwner {
       if (mayBeClosed && this.#countedConnections < this.bounds.connections) break;
       this.#idle.pop();
       if (!mayBeClosed && idleMs < idle.keepAliveMs) {
+        if (idle.safeIdleMs <= idleMs) idle.reusedLateAt = now;
         idle.send(receiver);
         return;
       }
@@ -97,10 +101,19 @@ export class UpstreamPool implements ConnectionOwner {
     this.#passive--;
   }
 
+  /** Keeps idle connections for longer, unless the upstream announces a limit. */
+  keepWarm(): void {
+    this.#keepAliveMs = warmKeepAliveMs;
+  }
+
+  closeIdle(): void {
+    for (const connection of this.#idle.splice(0)) connection.destroy();
+  }
+
   /** Sends later requests over new connections. Requests in flight may finish. */
   recycleConnections(): void {
     for (const connection of this.#connections) this.#outdated.add(connection);
-    for (const connection of this.#idle.splice(0)) connection.destroy();
+    this.closeIdle();
     this.#http2?.retire();
   }
 
@@ -108,7 +121,7 @@ export class UpstreamPool implements ConnectionOwner {
   retire(): void {
     this.#isClosed = true;
     clearInterval(this.#sweeper);
-    for (const connection of this.#idle.splice(0)) connection.destroy();
+    this.closeIdle();
     for (const receiver of this.#queue) receiver.failed();
     this.#queue.clear();
     this.#http2?.retire();
@@ -160,7 +173,7 @@ export class UpstreamPool implements ConnectionOwner {
   }
 
   #open(receiver: ResponseReceiver): void {
-    this.#connections.add(new UpstreamConnection(this.#address, keepAliveMs, this, receiver));
+    this.#connections.add(new UpstreamConnection(this.#address, this.#keepAliveMs, this, receiver));
   }
 
   #takeQueued(): ResponseReceiver | null {

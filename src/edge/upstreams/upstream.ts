@@ -2,11 +2,13 @@
  * One instance of a service as the edge sees it: its connections, circuit breaker, concurrency limit, and health checks.
  *
  * HEALTH-1. A health check that fails at every upstream of a service ejects none that takes requests. Real responses decide then.
+ * HEALTH-2. Without `checks`, a check that the upstream has accepted may be waiting for a worker. Its timeout counts only after
+ *     `busyTimeoutMs` without any response.
  */
 
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
-import { healthTimeoutMs } from "../../core/model/traffic/health.ts";
+import { busyTimeoutMs, healthTimeoutMs } from "../../core/model/traffic/health.ts";
 import {
   afterFailure,
   afterProbeFailure,
@@ -79,6 +81,11 @@ export class Upstream implements AttemptTarget {
   readonly #check: HealthCheck;
   /** Tries in flight, those that stream included. */
   inFlight = 0;
+  /** Tries without a response, of kinds that may take any time. */
+  slowTries = 0;
+  /** Whether requests wait here while it responds to nothing. It then counts as full. */
+  isBlocked = false;
+  #firstTimeoutAt: InstantMs | null = null;
   /** Whether it was added to a running endpoint, and has not left service since. */
   isAddition = false;
   #rules: UpstreamRules = defaultUpstreamRules;
@@ -113,7 +120,11 @@ export class Upstream implements AttemptTarget {
     this.#onEjectionChange = onEjectionChange;
     this.liveness = new Liveness(target, () => this.healthPath);
     this.streams = new StreamWatch(this.liveness);
-    this.pool = new UpstreamPool(target, defaultUpstreamRules.bulkhead, () => this.liveness.recordResponse());
+    this.pool = new UpstreamPool(target, defaultUpstreamRules.bulkhead, () => {
+      this.isBlocked = false;
+      this.#firstTimeoutAt = null;
+      this.liveness.recordResponse();
+    });
     this.#check = new HealthCheck(target, target.region);
   }
 
@@ -129,10 +140,19 @@ export class Upstream implements AttemptTarget {
     if (rules.checks === null) this.#setCheckState(unchecked);
     const onResult = (result: CheckResult) => {
       this.#recordResult(result);
+      if (this.#mayWaitForWorker(result)) return;
       const passed = result === "passed" || (result !== "unreachable" && this.#failsOpen());
       if (this.#rules.checks) this.#setCheckState(afterCheck(this.#checkState, passed, this.#rules.checks));
     };
     this.#check.schedule(rules.checks, () => this.healthPath, onResult, this.#needsChecks);
+  }
+
+  /** HEALTH-2 */
+  #mayWaitForWorker(result: CheckResult): boolean {
+    const now = monotonicNow();
+    this.#firstTimeoutAt = result === "timeout" ? (this.#firstTimeoutAt ?? now) : null;
+    if (this.#firstTimeoutAt === null || this.#rules.checks !== instanceChecks) return false;
+    return now < this.#firstTimeoutAt + busyTimeoutMs;
   }
 
   /** Keeps the upstream out of service until it has passed its first health check. */
@@ -181,15 +201,17 @@ export class Upstream implements AttemptTarget {
   }
 
   hasCapacity(priority: Priority): boolean {
-    return this.#isBelowBulkhead && isWithinLimit(this.#limit.limit, this.activeTries, priority);
+    return (
+      this.isBelowBulkhead && !this.isBlocked && isWithinLimit(this.#limit.limit, this.activeTries, priority)
+    );
   }
 
   /** PACE-2. Whether a request of this kind is admitted outside the adaptive concurrency limit. */
   acceptsLongPoll(kind: string): boolean {
-    return this.#isBelowBulkhead && (this.#trackers.get(kind)?.isLongPoll ?? false);
+    return this.isBelowBulkhead && (this.#trackers.get(kind)?.isLongPoll ?? false);
   }
 
-  get #isBelowBulkhead(): boolean {
+  get isBelowBulkhead(): boolean {
     return this.inFlight < this.#rules.bulkhead.requests;
   }
 
@@ -273,7 +295,7 @@ export class Upstream implements AttemptTarget {
 
   /**
    * Updates the latency and the concurrency limit. `inFlight`: the upstream's active tries when this one began, including
-   * itself. `dropped`: the upstream refused the try or did not respond.
+   * itself. `dropped`: the upstream did not respond.
    */
   recordLatency(tookMs: number, inFlight: number, dropped: boolean): void {
     if (this.#rules.tracksLatency) this.#latency = afterLatency(this.#latency, tookMs, monotonicNow());
@@ -295,6 +317,12 @@ export class Upstream implements AttemptTarget {
   succeeded(): void {
     if (this.#breaker.failuresInRow === 0 || isOpen(this.#breaker)) return;
     this.#breaker = afterSuccess(this.#breaker, monotonicNow());
+  }
+
+  /** Counts a 503 as a failure only if the health check fails too, because it may concern a single client. */
+  refused(): void {
+    if (this.#lastCheckAt + resultTtlMs < monotonicNow()) void this.#runCheck();
+    if (this.#lastCheckResult === "failed") this.failed();
   }
 
   failed(): void {

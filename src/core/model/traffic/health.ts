@@ -5,6 +5,12 @@ import type { SpanMs } from "../time.ts";
 export const healthTimeoutMs: SpanMs = 1000;
 
 /**
+ * The timeout without `checks.timeout`, once an instance has accepted a check and not responded in time. Three failures then take 13 s;
+ * with HAProxy's defaults they take 10 to 12 s.
+ */
+export const busyTimeoutMs: SpanMs = 6000;
+
+/**
  * Agents open a connection for each check, from every region, so a timeout that suits the nearest edge may be too short for them.
  * Without `checks`, the profile `cautious` keeps its released 3 s.
  */

@@ -89,7 +89,7 @@ export interface ServiceTraffic {
   readonly unreached?: readonly StoreName[];
   /** The data stores whose primary the edge reaches through a third region, if any. */
   readonly detoured?: readonly StoreName[];
-  /** The edge has measured that forwarding to the primary's region is slower, and does not forward. */
+  /** Requests queue in the primary's region, so the edge serves some locally. */
   readonly isFasterLocally?: true;
 }
 

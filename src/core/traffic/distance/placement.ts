@@ -1,7 +1,7 @@
 /**
  * Decides whether a service is served beside its primary, so that a request crosses the distance once instead of once per query.
  *
- * A preference only orders the targets that the routing table lists anyway. Sovereignty, drains, health, concurrency limits and affinity
+ * A preference only orders the targets that the routing table lists anyway. Sovereignty, drains, health and concurrency limits
  * therefore apply as they do without it.
  */
 import type { RegionName } from "../../model/id.ts";
@@ -17,7 +17,14 @@ export interface PlacementFacts extends Pick<RoutingTable, "regions" | "stores">
 }
 
 /** Why requests are served far from their primary. */
-export type LocalReason = "configured" | "observe" | "read-replicas" | "capacity" | "no-target";
+export type LocalReason = "configured" | "observe" | "capacity" | "no-target";
+
+export const localReasons: Readonly<Record<LocalReason, string>> = {
+  configured: "set by balance.regions",
+  observe: "the mode is observe",
+  capacity: "that region's declared capacity is below the demand",
+  "no-target": "the service has no usable endpoint there",
+};
 
 export type Placement =
   /** The service has no single primary, or all its regions are near it. */
@@ -37,6 +44,11 @@ export function placeService(service: Service, targets: readonly Target[], facts
   const serving = targets
     .filter(({ region, weight }) => 0 < weight && ["active", "standby"].includes(facts.regions[region] ?? ""))
     .map(({ region }) => region);
+  const active = serving.filter((region) => facts.regions[region] === "active");
+  const withOverflow = (regions: readonly RegionName[]): Preference => ({
+    regions,
+    overflowIn: [...new Set(active.filter((region) => !regions.includes(region)))],
+  });
 
   const setting = service.traffic?.balance?.regions;
   if (setting === "follow-primary" || setting === "writes-follow-primary") {
@@ -45,11 +57,10 @@ export function placeService(service: Service, targets: readonly Target[], facts
     if (setting === "writes-follow-primary")
       return { kind: "follow", primary, reason: "configured", prefer: { regions, writesOnly: true } };
     if (!hasCapacity(regions, facts)) return local("capacity");
-    return { kind: "follow", primary, reason: "configured", prefer: { regions } };
+    return { kind: "follow", primary, reason: "configured", prefer: withOverflow(regions) };
   }
 
   const isNear = (region: RegionName) => facts.roundTripOf(region, primary) === 0;
-  const active = serving.filter((region) => facts.regions[region] === "active");
   if ((active.length > 0 ? active : serving).every(isNear)) return { kind: "anywhere" };
   const reason = reasonToStayLocal(service, facts.topology);
   if (reason !== null) return local(reason);
@@ -58,11 +69,7 @@ export function placeService(service: Service, targets: readonly Target[], facts
   if (near.length === 0) return local("no-target");
   const regions = [...new Set(near.includes(primary) ? [primary, ...near] : near)];
   if (!hasCapacity(regions, facts)) return local("capacity");
-  // A sample would move a session, and all edges must agree on the region of a key.
-  const optionalIn = service.traffic?.affinity
-    ? []
-    : [...new Set(active.filter((region) => !near.includes(region)))];
-  return { kind: "follow", primary, reason: "faster", prefer: { regions, optionalIn } };
+  return { kind: "follow", primary, reason: "faster", prefer: withOverflow(regions) };
 }
 
 /** The regions that are less than twice as far from the primary as the nearest; none if all are. */
@@ -83,14 +90,11 @@ function primaryRegionOf({ dataStores }: Service, { topology, stores }: Placemen
   return first !== undefined && others.every((region) => region === first) ? first : null;
 }
 
-function reasonToStayLocal({ traffic, dataStores }: Service, { mode, edges }: Topology): LocalReason | null {
+function reasonToStayLocal({ traffic }: Service, { mode }: Topology): LocalReason | null {
   const balance = traffic?.balance;
   const wantsFastest = balance === undefined || (balance.regions === "shared" && balance.pick === "latency");
   if (!wantsFastest) return "configured";
-  if (mode === "observe") return "observe";
-  // Its reads may never cross the distance, and then forwarding them would be slower.
-  const hasReplicas = edges.some(({ tcpReads = {} }) => dataStores.some((name) => name in tcpReads));
-  return hasReplicas ? "read-replicas" : null;
+  return mode === "observe" ? "observe" : null;
 }
 
 /** Whether the regions can carry the whole demand of all services that run there. An undeclared capacity counts as sufficient. */

@@ -10,7 +10,7 @@ export type RoundTripOf = (from: RegionName, to: RegionName) => SpanMs;
 
 const stepMs: SpanMs = 10;
 /** More than half a step, so that a round trip between two steps does not alternate between them and move traffic each time. */
-const toleranceMs: SpanMs = 7.5;
+export const toleranceMs: SpanMs = 7.5;
 
 /** What an agent publishes next. `measured`: its shortest recent round trip to each host. undefined: every region is a neighbour. */
 export function publishedRoundTrips(

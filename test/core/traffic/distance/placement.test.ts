@@ -24,17 +24,17 @@ const withRegion = (name: string, change: Partial<Region>) => ({
   regions: topology.regions.map((region) => (region.name === name ? { ...region, ...change } : region)),
 });
 const west = { regions: ["west"] };
-const ifFaster = { ...west, optionalIn: ["central"] };
+const ifFaster = { ...west, overflowIn: ["central"] };
 
 test("each setting decides the preference, near and far", () => {
   const writes = { ...west, writesOnly: true };
   for (const [service, ...expected] of [
     [{}, undefined, ifFaster],
-    [{ traffic: { affinity: { kind: "client" } } }, undefined, { ...west, optionalIn: [] }],
+    [{ traffic: { affinity: { kind: "client" } } }, undefined, ifFaster],
     [balance("local-first"), undefined, undefined],
     [balance("shared"), undefined, undefined],
     [balance("shared", "latency"), undefined, ifFaster],
-    [balance("follow-primary"), west, west],
+    [balance("follow-primary"), ifFaster, ifFaster],
     [balance("writes-follow-primary"), writes, writes],
   ] as const)
     assert.deepEqual([preferenceOf(service, facts), preferenceOf(service)], expected);
@@ -46,17 +46,17 @@ test("the table of a promotion moves the service, into a standby region too", ()
   const stores = { "orders-db": { epoch: 4, writer: "pg-central", changing: false } };
   const promoted = { topology: standby, facts: { ...far, stores } };
   const next = compile({ ...promoted, previous });
-  assert.deepEqual(next.services.orders!.prefer, { regions: ["central"], optionalIn: ["west"] });
+  assert.deepEqual(next.services.orders!.prefer, { regions: ["central"], overflowIn: ["west"] });
   assert.equal(compile({ ...promoted, previous: next }), next);
 });
 
 test("a neighbour of the primary keeps its requests", () => {
   const known = { ...facts, roundTripOf: (from: string) => (from === "east" ? 80 : 0) };
   const preference = preferenceOf({}, known, withRegion("east", { role: "active" }));
-  assert.deepEqual(preference, { regions: ["west", "central"], optionalIn: ["east"] });
+  assert.deepEqual(preference, { regions: ["west", "central"], overflowIn: ["east"] });
 });
 
-test("sovereignty, health, capacity, read replicas and the mode keep requests local", () => {
+test("sovereignty, health, capacity and the mode keep requests local, and a read address does not", () => {
   assert.equal(preferenceOf({ dataStores: [] }), undefined);
   assert.equal(preferenceOf({ allow: ["central", "east"] }), undefined);
   assert.equal(preferenceOf({}, { ...far, health: { orders: { west: "down" } } }), undefined);
@@ -66,7 +66,10 @@ test("sovereignty, health, capacity, read replicas and the mode keep requests lo
   assert.deepEqual(preferenceOf({ demandRps: 100 }, far, small), ifFaster);
   const admin = { host: "127.0.0.1", port: 1 };
   const edge: Edge = { name: "e", region: "central", http: null, admin, tcp: {}, stateDir: "/e" };
-  assert.equal(preferenceOf({}, far, { edges: [{ ...edge, tcpReads: { "orders-db": admin } }] }), undefined);
+  assert.deepEqual(
+    preferenceOf({}, far, { edges: [{ ...edge, tcpReads: { "orders-db": admin } }] }),
+    ifFaster,
+  );
 });
 
 test("jitter around a step does not change the published round trip", () => {

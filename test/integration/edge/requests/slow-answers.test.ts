@@ -60,7 +60,7 @@ test("a slow request is executed once, and gets its response", async () => {
   assert.match(await it.edge.metrics(), /breaker_open\{region="west"[^}]*\} 0/);
 });
 
-test("services whose only worker is busy with a slow request execute it at most once each", async () => {
+test("services whose only worker is busy with a slow request execute it once", async () => {
   let asked = 0;
   // Whoever comes later waits in its queue, health checks too.
   const oneWorker = (): Listener => {
@@ -73,8 +73,9 @@ test("services whose only worker is busy with a slow request execute it at most 
     };
   };
   await using it = await startTwo(oneWorker(), oneWorker());
+  await (await fetch(it.edge.http)).text();
   assert.equal(await (await fetch(`${it.edge.http}/report`)).text(), "done");
-  assert.equal(asked, 2);
+  assert.equal(asked, 1);
 });
 
 test("a request whose response does not begin in time is not retried elsewhere", async () => {
@@ -141,4 +142,17 @@ test("PACE-3: open event streams do not make an idle service count as hung", asy
   assert.equal(await (await fetch(`${it.edge.http}/report`)).text(), "done");
   assert.deepEqual([seen, streams.length], [["GET /report"], 10]);
   end.abort();
+});
+
+test("a GET on an idle connection that its instance closes is sent to the same instance again", async () => {
+  const used = new Set<unknown>();
+  const closesIdle: Listener = ({ socket }, response) => {
+    if (used.has(socket)) socket.destroy();
+    else response.setHeader("connection", "keep-alive").end("west");
+    used.add(socket);
+  };
+  await using it = await startTwo(closesIdle, (_, response) => response.end("central"), patient);
+  await (await fetch(it.edge.http)).text();
+  await sleep(1100);
+  assert.equal(await (await fetch(it.edge.http)).text(), "west");
 });

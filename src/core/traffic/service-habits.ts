@@ -1,0 +1,53 @@
+/**
+ * What an edge has seen of a service's requests. From outside, an instance whose workers are all busy looks like a frozen one: it accepts
+ * connections, and responds to nothing. Only the work that it may be doing tells them apart.
+ */
+import type { InstantMs, SpanMs } from "../model/time.ts";
+
+/** A slow route may be rare, and requests from other edges occupy the same workers. */
+const slowestKeptMs: SpanMs = 3_600_000;
+const quickMs: SpanMs = 2000;
+const kindsMax = 2000;
+const failedSessionsMax = 4096;
+const failureKeptMs: SpanMs = 60_000;
+
+export class ServiceHabits {
+  /** Whether any request had a session, and whether one had it in `Authorization`, where no cookie can keep it in a region. */
+  hasSessions = false;
+  hasTokens = false;
+  readonly #quickKinds = new Set<string>();
+  #slowest = { ms: 0, at: Number.NEGATIVE_INFINITY };
+  readonly #failedAt = new Map<number, InstantMs>();
+
+  recordResponse(kind: string, tookMs: SpanMs, now: InstantMs): void {
+    if (this.#slowest.ms <= tookMs || this.#slowest.at + slowestKeptMs < now)
+      this.#slowest = { ms: tookMs, at: now };
+    if (tookMs < quickMs) this.#quickKinds.add(kind);
+    else this.#quickKinds.delete(kind);
+    dropOldest(this.#quickKinds, kindsMax);
+  }
+
+  /** Whether this kind of request was slow last time, or is new. A service that has never responded is not known to be alive. */
+  mayBeSlow(kind: string): boolean {
+    return 0 < this.#slowest.ms && !this.#quickKinds.has(kind);
+  }
+
+  /** How long known requests may keep an instance from responding. A retry elsewhere may cost a session, so those wait longer. */
+  busyForMs(tryTimeoutMs: SpanMs): SpanMs {
+    return Math.max((this.hasSessions ? 3 : 1) * tryTimeoutMs, 2 * this.#slowest.ms);
+  }
+
+  recordFailure(session: number, now: InstantMs): void {
+    this.#failedAt.set(session, now);
+    dropOldest(this.#failedAt, failedSessionsMax);
+  }
+
+  /** Whether a request of this session has failed recently. */
+  hasFailed(session: number, now: InstantMs): boolean {
+    return now < (this.#failedAt.get(session) ?? Number.NEGATIVE_INFINITY) + failureKeptMs;
+  }
+}
+
+function dropOldest<Key>(known: Set<Key> | Map<Key, unknown>, sizeMax: number): void {
+  if (sizeMax < known.size) known.delete(known.keys().next().value as Key);
+}

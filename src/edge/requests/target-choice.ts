@@ -1,0 +1,74 @@
+/** Chooses the instance for the next try of a request, from its user's region, the balancer, and the load of the instances. */
+import type { InstantMs } from "../../core/model/time.ts";
+import { requestKindOf } from "../../core/traffic/response-tracker.ts";
+import type { TargetPicker } from "../upstreams/target-picker.ts";
+import type { Upstream } from "../upstreams/upstream.ts";
+import { holdLeftMs } from "./budgets.ts";
+import type { ExchangeScope } from "./exchange-context.ts";
+import { stickyUpstream } from "./route-cookie.ts";
+import { isUnstable } from "./unresponsive-region.ts";
+import type { UserRegion } from "./user-region.ts";
+
+/** Longer than one pause of a held request. */
+const lastPauseMs = 1500;
+
+export interface ChoiceFacts {
+  readonly scope: ExchangeScope;
+  readonly picker: TargetPicker;
+  readonly user: UserRegion;
+  readonly tried: readonly Upstream[];
+  /** The hash of the affinity key. */
+  readonly key: number | null;
+  readonly arrivedAt: InstantMs;
+}
+
+/** The instance that the request is bound to, or null if the balancer chooses. */
+export function pinnedTarget({ scope, picker, user, tried, key }: ChoiceFacts): Upstream | null {
+  const sticky = tried.length === 0 ? stickyUpstream(scope, picker, key) : null;
+  if (sticky !== null) {
+    user.home = sticky.region;
+    return sticky;
+  }
+  if (user.home !== null) return picker.chooseAtHome(user.home, tried, key);
+  // While the primary recovers, a write tries its region first.
+  const { route, table, writes } = scope.backend;
+  if (scope.request.safe || key !== null || !writes.prefersPrimaryRegion) return null;
+  const primary = table.stores[route.dataStores[0] ?? ""]?.writer;
+  return primary ? picker.chooseIn(primary.region, tried, scope.class.priority) : null;
+}
+
+/** Returns `preferred`, another instance if that one is full, or null if the request has to wait. */
+export function targetWithCapacity(preferred: Upstream, facts: ChoiceFacts): Upstream | null {
+  const { scope, picker, user, tried, key } = facts;
+  const { priority } = scope.class;
+  const { method, path } = scope.request.upstream;
+  if (preferred.hasCapacity(priority) || preferred.acceptsLongPoll(requestKindOf(method, path)))
+    return preferred;
+  const isBinding = !preferred.isBelowBulkhead || isLimitBinding(facts);
+  if (!isBinding && key !== null) return preferred;
+  const sibling = key === null ? picker.chooseIn(preferred.region, tried, priority) : null;
+  if (sibling !== null) return sibling;
+  const other = isBinding || user.isMovable ? picker.chooseWithCapacity(tried, priority, key) : null;
+  if (other !== null && user.isMovable) user.moveTo(other.region);
+  return other ?? (isBinding ? null : preferred);
+}
+
+/**
+ * The adaptive limit is an estimate, so it refuses requests only where the operator has asked for load shedding. Around a failover it also
+ * delays them, until their hold time is nearly over.
+ */
+function isLimitBinding({ scope: { context, backend }, arrivedAt }: ChoiceFacts): boolean {
+  const { classes, levels, dataStores } = backend.route;
+  const shedsLoad = classes !== undefined || levels !== undefined || context.hasConcurrencySetting;
+  if (shedsLoad) return true;
+  return (
+    context.outages.hadOutageSince(dataStores, arrivedAt) && lastPauseMs < holdLeftMs(backend, arrivedAt)
+  );
+}
+
+export function hasStableAlternative(upstream: Upstream, { scope, picker, tried }: ChoiceFacts): boolean {
+  if (!isUnstable(scope, upstream)) return false;
+  return picker.ordered.some(
+    (other) => !other.isEjected && !tried.includes(other) && !isUnstable(scope, other),
+  );
+}

@@ -1,0 +1,44 @@
+/** When users stay local because of a queue in the primary's region. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Overflow } from "../../../../src/core/traffic/distance/overflow.ts";
+
+/** The shares of new users and of sessions, after ten responses a second for a page of 100 ms. */
+function sharesAfter(seconds: number, delayAt: (now: number) => number, localMs?: number) {
+  const overflow = new Overflow();
+  overflow.recordForwarded("page", 100, 0);
+  for (let now = 100; now <= 1000 * seconds; now += 100) {
+    overflow.recordForwarded("page", 100 + delayAt(now), now);
+    if (localMs) overflow.recordLocal("page", localMs, now);
+  }
+  return [overflow.newUserShare(1000 * seconds), Math.ceil(overflow.sessionShare(1000 * seconds))];
+}
+
+test("OVERFLOW-1: slow requests among fast ones move nothing", () => {
+  assert.deepEqual(
+    sharesAfter(60, (now) => (now % 500 === 0 ? 0 : 30_000)),
+    [0, 0],
+  );
+});
+
+test("OVERFLOW-2: new users stay local as far as the queue costs more than the distance", () => {
+  assert.deepEqual(
+    sharesAfter(10, () => 300),
+    [0.5, 0],
+  );
+  assert.deepEqual(
+    sharesAfter(10, () => 800, 1500),
+    [0, 0],
+  );
+});
+
+test("OVERFLOW-3: sessions move for a queue that keeps growing, and not for a backlog that shrinks", () => {
+  assert.deepEqual(
+    sharesAfter(15, (now) => now / 2),
+    [1, 1],
+  );
+  assert.deepEqual(
+    sharesAfter(15, (now) => 20_000 - now),
+    [1, 0],
+  );
+});

@@ -1,0 +1,75 @@
+/** Without a fault, users stay in their region, one client's refusals affect no other, and static files are fetched once. */
+import assert from "node:assert/strict";
+import type { ServerResponse } from "node:http";
+import { test } from "node:test";
+import type { EdgeConfig } from "../../../src/edge/config.ts";
+import { accustom, edgeConfig, folder, startHere, until } from "../parts/edges.ts";
+import { type Listener, startOrigin } from "../parts/origins.ts";
+import { patient, service, signed, table, target } from "../parts/tables.ts";
+
+async function start(stack: AsyncDisposableStack, listener: Listener, config: Partial<EdgeConfig> = {}) {
+  const west = stack.use(await startOrigin(listener));
+  const central = stack.use(
+    await startOrigin((_, response) => response.setHeader("set-cookie", "id=2").end("central")),
+  );
+  const edge = stack.use(await startHere(edgeConfig(stack.use(folder()).path, config)));
+  const route = service([target("west", west.port), target("central", central.port)], { rules: patient });
+  await edge.apply(signed(table(1, { services: { orders: { ...route, traffic: {} } } })));
+  const get = async (path: string, cookie?: string) =>
+    (await fetch(edge.http + path, { headers: cookie ? { cookie } : {} })).text();
+  return { edge, get };
+}
+
+test("a rate-limited client lowers no limit, and moves no other session", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { edge, get } = await start(stack, ({ url, headers }, response) => {
+    if (url === "/healthz" || headers.cookie) response.end("west");
+    else response.writeHead(503, url === "/?later" ? { "retry-after": "1" } : {}).end();
+  });
+  for (let round = 0; round < 8; round++) {
+    for (const path of ["/", "/?later", "/?later", "/?later"]) await get(path);
+    assert.equal(await get("/", "id=1"), "west");
+  }
+  const { upstreams } = (await edge.state()) as { upstreams: { limit: number }[] };
+  assert.equal(upstreams[0]?.limit, 64);
+});
+
+test("a full region keeps its sessions, and a new user stays where the first request went", async () => {
+  await using stack = new AsyncDisposableStack();
+  const waiting: ServerResponse[] = [];
+  const { edge, get } = await start(stack, ({ url }, response) =>
+    url === "/?waits" ? waiting.push(response) : response.end("west"),
+  );
+  await accustom(edge.http, "/");
+  const pages = Array.from({ length: 60 }, () => get("/?waits", "id=1"));
+  await until(() => waiting.length === 60, "all are in west");
+  const cookies = (await fetch(edge.http)).headers.getSetCookie().map((text) => text.split(";")[0]);
+  for (const response of waiting) response.end();
+  await Promise.all(pages);
+  assert.deepEqual(cookies, ["id=2", "holdfast-region-orders=central"]);
+  assert.equal(await get("/", cookies.join("; ")), "central");
+});
+
+test("by default, only complete responses that are public and immutable are cached", async () => {
+  const control = "public, max-age=60, immutable";
+  const listener: Listener = ({ url = "" }, response) => {
+    seen.push(url);
+    response.setHeader("cache-control", control.replace(url.slice(1), "other"));
+    if (url === "/cookie") response.setHeader("set-cookie", "id=1");
+    if (url === "/missing") response.statusCode = 404;
+    if (url === "/broken") response.write(body, () => response.destroy());
+    else if (url === "/chunked") response.write(body, () => response.end());
+    else response.end(body);
+  };
+  const body = "0123456789".repeat(15_000);
+  const seen: string[] = [];
+  const uncached = ["/public", "/immutable", "/cookie", "/missing", "/broken"];
+  const paths = ["/file", "/chunked", ...uncached];
+  for (const config of [{ cache: undefined }, { cache: false }]) {
+    await using stack = new AsyncDisposableStack();
+    const { get } = await start(stack, listener, config);
+    for (const path of [...paths, ...paths])
+      assert.equal((await get(path).catch(() => "")) === body, path !== "/broken", path);
+    assert.deepEqual(seen.splice(0), [...paths, ...(config.cache === false ? paths : uncached)]);
+  }
+});

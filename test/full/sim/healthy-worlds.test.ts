@@ -1,0 +1,17 @@
+/** A few of the worlds of `npm run bench -- healthy-worlds`, including those in which an earlier rule did harm. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { compareBalancers, harms } from "../../sim/traffic/healthy/simulation.ts";
+import { healthyWorldOf } from "../../sim/traffic/healthy/world.ts";
+
+test("without a fault, edges cause no more failures, executions or logouts than a plain balancer", async () => {
+  for (const seed of [1, 2, 3, 4, 14, 18, 35, 40, 61, 70, 77, 87, 90, 95]) {
+    const { edges, local } = await compareBalancers(healthyWorldOf(seed));
+    assert.ok(0 < edges.requests);
+    assert.deepEqual(
+      harms.filter((harm) => local[harm] < edges[harm]),
+      [],
+      `world ${seed}`,
+    );
+  }
+});
