@@ -40,6 +40,7 @@ export { EtcdCluster } from "./etcd/members.ts";
 export { FencerClient } from "./fencer/fencer-client.ts";
 export { fencerArguments, fencerEnvironment } from "./fencer/fencer-command.ts";
 export { AgentClient } from "./http/agent-client.ts";
+export { openOutcomeSources } from "./http/outcomes-client.ts";
 export { PeersClient } from "./http/peers-client.ts";
 export { HttpProber } from "./http/prober.ts";
 export { migrate, undo } from "./migration/migrate.ts";

@@ -11,6 +11,7 @@ import { liveRegions } from "../core/model/liveness.ts";
 import type { MemberDiagnostic } from "../core/model/member-diagnostic.ts";
 import { inspectEveryMs } from "../core/model/profile.ts";
 import type { CheckView } from "../core/model/review/checks.ts";
+import type { RecentView } from "../core/model/review/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { hostViews } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
@@ -23,6 +24,7 @@ import { createDrillRecords, type DrillRecords } from "../features/drills/record
 import { startFeatureLevel } from "../features/feature-level/controller.ts";
 import { startHostChecks } from "../features/host-checks/controller.ts";
 import { type MajorUpgrades, startMajorUpgrades } from "../features/major-upgrade/controller.ts";
+import { type Outcomes, startOutcomes } from "../features/outcomes/controller.ts";
 import { startPackageUpdates } from "../features/package-updates/controller.ts";
 import { startRestoring } from "../features/restore/controller.ts";
 import { type SecretsController, startSecrets } from "../features/secrets/controller.ts";
@@ -71,6 +73,7 @@ export interface AgentOptions {
   readonly delays?: StartOptions["delays"];
   /** What this process has seen in the last hour, with the topology before. */
   readonly seenBefore?: HistoryState | null;
+  readonly savedHistory?: RecentView | null;
   /** Called with the options that the machine starts with. */
   readonly onStart?: (start: StartOptions) => void;
   /** Called after every event, with the resulting commands and state. */
@@ -92,6 +95,7 @@ export interface Agent {
   readonly healthProblems: ReadonlyMap<string, string>;
   readonly secrets: SecretsController;
   readonly trail: RunningHistory;
+  readonly outcomes: Outcomes;
   readonly notifying: Alerting;
   readonly losses: Losses;
   readonly reviews: Reviews;
@@ -257,6 +261,7 @@ export function startAgent(options: AgentOptions): Agent {
       ...status,
       services: withLocalRegions(status.services, trafficFailover.fasterLocally(living)),
       ...(traffic && { traffic }),
+      ...outcomes.status(),
       saidAt: parts.clock.wall(),
       ...alertStatus(notifying, topology),
       ...(journeys.view().length > 0 && { journeys: journeys.view() }),
@@ -289,14 +294,21 @@ export function startAgent(options: AgentOptions): Agent {
     incidents: () => readIncidents(parts),
     whyNoEvacuation: (service, from) => whyNoEvacuation(controller.state(), service, from, parts.clock),
   });
-  // These two loops wake together, and the status is most of their cost.
+  // These loops wake together, and the status is most of their cost.
   let shared: { state: AgentState; at: number; view: StatusView } | undefined;
   const sharedView = () => {
     const [state, at] = [controller.state(), parts.clock.now()];
     if (shared?.state !== state || shared.at + sharedViewMs < at) shared = { state, at, view: view() };
     return shared.view;
   };
-  const trail = startRecentHistory(sharedView, runtime, options.seenBefore);
+  const outcomes: Outcomes = startOutcomes(runtime, {
+    topology,
+    region,
+    parts,
+    dataStores: () => sharedView().dataStores,
+    checks: journeys.view,
+  });
+  const trail = startRecentHistory(sharedView, runtime, options.seenBefore, options.savedHistory);
   const notifying: Alerting = startAlerts(runtime, { topology, region, parts, trail, view: sharedView });
   const watching = watchStore(parts.store, heard, parts.log, stopping.signal, (record) => {
     for (const listener of runtime.listeners) listener(record);
@@ -351,7 +363,14 @@ export function startAgent(options: AgentOptions): Agent {
   every("expiring orders", ordersEveryMs, () =>
     expireOrders(parts, seenOrders, ordersOf(controller.state())),
   );
-  const reviews = createReviews({ topology, region, parts, trail, alarm: notifying.last });
+  const reviews = createReviews({
+    topology,
+    region,
+    parts,
+    trail,
+    measure: outcomes.impact,
+    alarm: notifying.last,
+  });
   every("recording the evidence of an alert", evidenceEveryMs, reviews.look);
   const demand = createDemand(topology, region, parts, view);
   every("recording the request rate", countEveryMs, demand.look);
@@ -370,6 +389,7 @@ export function startAgent(options: AgentOptions): Agent {
     state: controller.state,
     view,
     secrets,
+    outcomes,
     trail,
     notifying,
     losses,

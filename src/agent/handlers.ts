@@ -97,6 +97,8 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     },
     status: () => complete(status()),
     recent: () => agent.trail.recent(),
+    outcomeHistory: (id) => agent.outcomes.history(id),
+    outcomeReport: (edges) => agent.outcomes.report(edges),
     outlook: () => outlookOf(agent.state().topology, status()),
     routers: () => parts.planes.view(clock.timeout(readTimeoutMs)),
     sessions: () =>
@@ -193,6 +195,8 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
         drills: await agent.rehearsals.all(),
         availabilities: agent.state().topology.services.map(({ objectives }) => objectives.availability),
         now: clock.wall(),
+        measure: agent.outcomes.impact,
+        measureBudget: agent.outcomes.budgetUsed,
         monthOf: (at) => new Date(at).toISOString().slice(0, 7),
       }),
     readiness,

@@ -9,6 +9,7 @@ import type { AlertParts } from "../features/alerts/controller.ts";
 import type { ArchiveParts } from "../features/archive/controller.ts";
 import type { AccessStatus } from "../features/auth/handlers.ts";
 import type { CheckHost } from "../features/host-checks/controller.ts";
+import type { OutcomeParts } from "../features/outcomes/controller.ts";
 import type { PlansOptions } from "../features/plans/catalog.ts";
 import type { EffectParts } from "../features/plans/effects.ts";
 import type { RecordParts } from "../features/plans/record.ts";
@@ -25,7 +26,7 @@ import type { Secrets } from "../ports/secrets.ts";
 import type { Ports } from "../runtime/runtime.ts";
 import type { Planes } from "./planes.ts";
 
-export interface AgentParts extends Ports, ArchiveParts, AlertParts, SingletonParts {
+export interface AgentParts extends Ports, ArchiveParts, AlertParts, OutcomeParts, SingletonParts {
   /** The members in this region. */
   readonly members: ReadonlyMap<MemberName, MemberParts>;
   /** The data planes of this region, which all receive each table. */

@@ -42,6 +42,7 @@ export interface AdminContext {
   servableServices(): Promise<readonly string[]>;
   state(): Promise<unknown>;
   traffic(): Promise<unknown>;
+  outcomes(): Promise<unknown>;
   /** Stores the roles of a data store with their password hashes, as PostgreSQL keeps them (LOGIN-1). */
   setRoles(store: string, roleKeys: SessionMoveSettings): void;
   inject(fault: TimedFault): void;
@@ -181,6 +182,8 @@ export class AdminServer {
       const ready = because === "";
       return { status: ready ? 200 : 503, body: { ready, because } };
     }
+    // A summary of `/metrics`, which the agents of all regions read.
+    if (route === "GET /v1/outcomes") return { status: 200, body: await this.#context.outcomes() };
     // The relay accepts certificates instead of the token.
     if (route.startsWith("GET /v1/instances/")) return this.#context.relay.list(request);
     if (route === "GET /v1/serving" && this.#isPeer(request))

@@ -1,5 +1,6 @@
 /** One edge: starts the listeners, the routing table and the gates, and stops them in order. */
 
+import { randomUUID } from "node:crypto";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { ownVersionInfo } from "../core/model/formats.ts";
@@ -7,6 +8,7 @@ import type { RoutingTable } from "../core/model/routing.ts";
 import type { Address } from "../core/model/topology.ts";
 import { version } from "../core/model/version.ts";
 import { RelayClient } from "../host/instances/relay-client.ts";
+import { monotonicNow } from "../host/monotonic.ts";
 import { failoverFields } from "../host/telemetry/failover-trace.ts";
 import { logResource } from "../host/telemetry/log-resource.ts";
 import { MetricsExporter } from "../host/telemetry/metrics-exporter.ts";
@@ -30,7 +32,8 @@ import { TableHolder } from "./table/table-holder.ts";
 import { Trust } from "./table/trust.ts";
 import { TcpRoutes } from "./tcp-routes/tcp-routes.ts";
 import { LogSink } from "./telemetry/log-sink.ts";
-import { Metrics } from "./telemetry/metrics.ts";
+import { Metrics, metricsText } from "./telemetry/metrics.ts";
+import { outcomesIn } from "./telemetry/outcomes.ts";
 import { logError, logEvent } from "./telemetry/process-log.ts";
 
 export interface RunningEdge extends ServingAddresses {
@@ -208,6 +211,8 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     if (tables.table === null) return "no routing table yet";
     return frontend.pids.length === 0 ? "none of the edge's processes serves requests" : "";
   };
+  const boot = randomUUID();
+  const startedAt = monotonicNow();
   const admin = new AdminServer({
     tables,
     gates: gates.byMember,
@@ -221,7 +226,11 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     traffic: async () => ({ services: await frontend.traffic() }),
     setRoles: (store, roleKeys) => frontend.setRoles(store, roleKeys),
     inject: (fault) => frontend.injectFault(fault),
-    metrics: async () => frontend.metrics(),
+    metrics: async () => metricsText(await frontend.metrics()),
+    async outcomes() {
+      const counters = outcomesIn(await frontend.metrics());
+      return { edge: config.name, boot, uptimeMs: Math.round(monotonicNow() - startedAt), counters };
+    },
     countGateCommand: (member, outcome) =>
       metrics.count("holdfast_edge_gate_orders_total", { member, outcome }),
     notReadyReason,
@@ -241,7 +250,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
         url: config.metrics.collector,
         everyMs: config.metrics.everyMs,
         resource: { ...logResource("edge", version, config.region), "service.instance.id": config.name },
-        read: async () => frontend.metrics(),
+        read: async () => metricsText(await frontend.metrics()),
       })
     : null;
 

@@ -46,6 +46,7 @@ function agent(records: Map<string, string>, alarm: AlertRecord | null, since = 
   const planes = { view: async () => ({ region: "west", wanted: null, tookMs: 1, planes: [] }) };
   return createReviews({
     topology: threeRegions(),
+    measure: () => null,
     region: "west",
     parts: {
       store,

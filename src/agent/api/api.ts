@@ -119,6 +119,7 @@ export function createApi(options: ApiOptions): Api {
   });
   // An hour of samples.
   app.use(routes.recent.path, compress());
+  app.use(routes.outcomeHistory.path, compress());
   serve("live", (c) => c.json({ live: true }));
   serve("ready", (c) => {
     const { ready, because, replay } = handlers.ready();
@@ -129,6 +130,10 @@ export function createApi(options: ApiOptions): Api {
   serve("openapi", (c) => c.json(openApi()));
   serve("status", (c) => c.json(handlers.status()));
   serve("recent", (c) => c.json(handlers.recent()));
+  serve("outcomeHistory", (c) =>
+    found(c, "service or data store", handlers.outcomeHistory(c.req.param("id") ?? "")),
+  );
+  serve("outcomeReport", (c, { body }) => c.json(handlers.outcomeReport(body.edges)));
   serve("outlook", (c) => c.json(handlers.outlook()));
   serve("checks", (c) => c.json(handlers.checks()));
   serve("routers", async (c) => c.json(await handlers.routers()));

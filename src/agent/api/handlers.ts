@@ -20,6 +20,7 @@ import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import type { Alerting } from "../../features/alerts/controller.ts";
 import type { FaultOutcome } from "../../features/drills/live-drills.ts";
 import type { MajorUpgrades } from "../../features/major-upgrade/controller.ts";
+import type { Outcomes } from "../../features/outcomes/controller.ts";
 import type { RunRequests } from "../../features/plans/requests.ts";
 import type { SecretsOutcome } from "../../features/secrets/controller.ts";
 import type { PeerRequest, PeerResponse, SealNotice, WalRequest } from "../../ports/peers.ts";
@@ -37,6 +38,8 @@ export interface ApiHandlers {
   ready(): { readonly ready: boolean; readonly because: string; readonly replay?: ReplayLags };
   status(): StatusView;
   recent(): RecentView;
+  outcomeHistory: Outcomes["history"];
+  outcomeReport: Outcomes["report"];
   outlook(): OutlookView;
   checks(): ChecksView;
   /**

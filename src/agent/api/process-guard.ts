@@ -31,6 +31,7 @@ const ofAgents: ReadonlySet<string> = new Set([
   routes.peer.path,
   routes.seal.path,
   routes.wal.path,
+  routes.outcomeReport.path,
   routes.upgradePiece.path,
 ]);
 

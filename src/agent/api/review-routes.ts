@@ -118,7 +118,12 @@ const trendsAnswer = z.looseObject({
           recovered: spread,
           failedRequests: wholeNumber,
           hurtMs: millis.describe("total duration of customer impact"),
-          budget: z.number().nullable().describe("share of the error budget that was used, by time"),
+          budget: z
+            .number()
+            .nullable()
+            .describe(
+              "share of the error budget that was used: by failed requests, or by time if none were measured",
+            ),
         }),
         drills: z.looseObject({
           count: wholeNumber,

@@ -6,6 +6,7 @@ import { alertRoutes } from "../../features/alerts/routes.ts";
 import { authRoutes } from "../../features/auth/routes.ts";
 import { faultRoutes } from "../../features/drills/routes.ts";
 import { majorUpgradeRoutes } from "../../features/major-upgrade/routes.ts";
+import { outcomeRoutes } from "../../features/outcomes/routes.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
 import { rolloutRoutes } from "../../features/rollout/routes.ts";
 import { secretsRoutes } from "../../features/secrets/routes.ts";
@@ -224,6 +225,7 @@ export const routes = {
     answers: { 200: "a stream", 503: "too many listeners" },
   },
   ...reviewRoutes,
+  ...outcomeRoutes,
   ...faultRoutes,
   ...majorUpgradeRoutes,
   ...planRoutes,

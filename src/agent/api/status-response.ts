@@ -4,6 +4,7 @@ import { z } from "zod";
 import { accessResponse } from "../../features/auth/routes.ts";
 import { faultResponse } from "../../features/drills/routes.ts";
 import { dataRequirements, hostCheck } from "../../features/host-checks/record.ts";
+import { outcomesResponse } from "../../features/outcomes/routes.ts";
 import { millis, openEnum, text, wholeNumber } from "../../runtime/routes.ts";
 import { drainOrder, levelOrder, requestResponse } from "./responses.ts";
 
@@ -345,6 +346,7 @@ export const statusResponse = z.looseObject({
     .optional()
     .describe("the last scheduled run of each synthetic check through the edge of this region"),
   traffic: traffic.optional(),
+  outcomes: outcomesResponse.optional(),
   dependencies: z
     .array(
       z.looseObject({

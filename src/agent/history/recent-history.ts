@@ -33,15 +33,16 @@ export interface HistoryState extends RecentView {
   readonly watched: Watched | null;
 }
 
-/** `former`: of the agent of this process with the topology before. */
+/** Continues the history of this process under its `former` topology, or else the one that was `saved` before a restart. */
 export function startRecentHistory(
   look: () => StatusView,
   { clock, every }: Pick<Runtime, "clock" | "every">,
   former: HistoryState | null = null,
+  saved: RecentView | null = null,
 ): RunningHistory {
   let watched = former?.watched ?? null;
-  let changes = former?.changes ?? [];
-  let samples = former?.samples ?? [];
+  let changes = (former ?? saved)?.changes ?? [];
+  let samples = (former ?? saved)?.samples ?? [];
   const since = former?.since ?? clock.wall();
   const startedAt = clock.now();
 

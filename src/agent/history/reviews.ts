@@ -19,6 +19,7 @@ import type { IncidentRecord } from "../../core/review/incident.ts";
 import { countsOf, difference } from "../../core/review/request-counts.ts";
 import { changedReview, reviewOf } from "../../core/review/review.ts";
 import { changesDuring } from "../../core/review/trends.ts";
+import type { Outcomes } from "../../features/outcomes/controller.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import { millis } from "../../runtime/routes.ts";
@@ -49,10 +50,13 @@ interface Options {
   readonly region: RegionName;
   readonly parts: Pick<AgentParts, "store" | "clock" | "planes" | "log">;
   readonly trail: RecentHistory;
+  readonly measure: Outcomes["impact"];
   /** The last alarm, open or over. */
   readonly alarm: () => AlertRecord | null;
 }
 
+/** Requests fail for up to this long before an agent diagnoses the fault. */
+const detectionMs = 20_000;
 const changesMax = 100;
 /** Alarms whose evidence is kept. */
 const alarmsMax = 50;
@@ -84,7 +88,7 @@ export const reviewRecord = z.looseObject({
     .optional(),
 });
 
-export function createReviews({ topology, region, parts, trail, alarm }: Options): Reviews {
+export function createReviews({ topology, region, parts, trail, measure, alarm }: Options): Reviews {
   const { store, clock, planes } = parts;
   let counting: {
     readonly alarm: string;
@@ -92,6 +96,18 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
     readonly changes: Set<EvidenceRecord["changes"][number]>;
   } | null = null;
   let written = "";
+
+  const ownEvidence = (of: AlertRecord): EvidenceRecord => {
+    const impact = measure({ from: beginningOf(of) - detectionMs, to: of.closedAt ?? clock.wall() });
+    return {
+      schema: 1,
+      region,
+      alarm: of,
+      changes: changesOf(trail, of),
+      requests: null,
+      ...(impact && { impact }),
+    };
+  };
 
   const evidence = async (prefix: string): Promise<readonly EvidenceRecord[]> => {
     const { records } = await store.list(prefix, clock.timeout(storeTimeoutMs));
@@ -122,7 +138,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
       const known = await evidence("evidence/");
       const last = alarm();
       if (last === null || known.some((one) => one.alarm.id === last.id)) return known;
-      return [...known, { schema: 1, region, alarm: last, changes: [], requests: null }];
+      return [...known, ownEvidence(last)];
     },
     async review(id, incidents, requests, runs = []) {
       const filed = await evidence(`${recordKeys.evidence(id, "")}`);
@@ -130,7 +146,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
       // Each region writes down what it saw some seconds after the alarm is over.
       const seen: readonly EvidenceRecord[] =
         last?.id === id && !filed.some((one) => one.region === region)
-          ? [...filed, { schema: 1, region, alarm: last, changes: changesOf(trail, last), requests: null }]
+          ? [...filed, ownEvidence(last)]
           : filed;
       const during = seen[0]?.alarm;
       const found = await store.get(recordKeys.review(id), clock.timeout(storeTimeoutMs));
@@ -139,6 +155,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
         evidence: seen,
         requests,
         runs,
+        measure,
         availabilities: topology.services.map(({ objectives }) => objectives.availability),
         incidents: during
           ? changesDuring(during, incidents, clock.wall())
@@ -175,9 +192,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
         return;
       }
       const record: EvidenceRecord = {
-        schema: 1,
-        region,
-        alarm: now,
+        ...ownEvidence(now),
         changes: [...counting.changes],
         requests:
           counting.counts &&

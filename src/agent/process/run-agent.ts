@@ -10,6 +10,7 @@ import {
   openChannel,
   openDestination,
   openHostCommands,
+  openOutcomeSources,
   openSingletons,
   openStore,
   PeersClient,
@@ -51,6 +52,7 @@ import { openerOf } from "./member-unit.ts";
 import { openMembers } from "./open-members.ts";
 import { openWalCopies } from "./open-wal-copies.ts";
 import type { AgentSetup } from "./setup.ts";
+import { historyEveryMs, openStoredHistory } from "./stored-history.ts";
 import { openRunMarks, storePlans } from "./stored-plans.ts";
 
 export interface RunAgentOptions extends AgentSetup {
@@ -127,6 +129,18 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   const alarmLinks = createAlertLinks(topology.name, () => secrets.tokens);
   const channels = new Map((topology.notifiers ?? []).map(({ name, to }) => [name, openChannel(to)]));
   const commands = openHostCommands(options.commandsFile);
+  const history = openStoredHistory(options.stateDir);
+  const { toAgents } = trust;
+  const sources = openOutcomeSources(
+    withToken(secrets, {
+      edges: topology.edges.map((edge) => ({
+        name: edge.name,
+        address: edge.admin,
+        connector: trust.toEdge(edge),
+      })),
+      agents: hostsOf(topology).map(({ name, agent }) => ({ name, address: agent, connector: toAgents })),
+    }),
+  );
   const parts: AgentParts = {
     ...(spans && { spans: (span) => spans.push(span) }),
     clock: systemClock,
@@ -144,6 +158,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     links: () => beacons.view(),
     distances: () => beacons.distances(),
     silence: beacons.silence,
+    outcomes: { sources, previous: former?.agent.outcomes.trackers, savedLedger: history.ledger },
     toldOfAccess: people.told,
     people: people.record,
     channels,
@@ -224,6 +239,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     parts,
     seenOrders: options.seenOrders,
     seenBefore: former?.agent.trail.memory() ?? null,
+    savedHistory: former ? null : history.recent(),
     delays: delaysOf(former?.agent.state(), systemClock.now()) ?? readDelays(options.stateDir),
     onStart: recorder.start,
     record(event, commands, state) {
@@ -253,6 +269,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     persistDelays(options.stateDir, running().state(), systemClock.now()).catch(() => undefined);
   const runtime = createRuntime(parts, stopping.signal);
   runtime.every("saving the measured delays of this host", delaysEveryMs, keep);
+  runtime.every("saving the history", historyEveryMs, () => history.save(running(), "due"), historyEveryMs);
   let resting: Promise<void> | null = null;
   const life: RunningAgent = {
     agent,
@@ -272,10 +289,11 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
       await life.rest();
       await runtime.idle();
       await keep();
+      await history.save(running(), "all").catch(() => undefined);
       await running().close();
       await life.releasePeople();
       await Promise.all([spans?.close(500), metrics?.close(500)]);
-      await Promise.all([parts.peers.close(), parts.prober.close(), parts.planes.close()]);
+      await Promise.all([parts.peers.close(), parts.prober.close(), parts.planes.close(), sources.close()]);
       await store.close();
     },
   };

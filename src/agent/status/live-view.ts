@@ -20,6 +20,7 @@ const ages = new Set([
   "roundTripMs",
   "servedBy",
   "saidAt",
+  "outcomes",
 ]);
 
 /** `complete`: adds what follows from the rest, and is asked only when somebody is told. */

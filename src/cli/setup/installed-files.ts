@@ -31,7 +31,7 @@ export interface InstalledFiles {
 
 /** Names in the state folders of each kind, and in the secrets folder. Each folder may hold more: the topology can name any. */
 const names = {
-  host: /^(audit|etcd|invitations|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|rollback\.allow|run\.pid|holdfast\.log)$/,
+  host: /^(audit|etcd|history|invitations|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|rollback\.allow|run\.pid|holdfast\.log)$/,
   edge: /^(tables|evacuate|(names|trust|certificate|(relayed-)?instances)\.json|(own|acme-(https|sql))\.pem)$/,
   router: /^(router\.lock|haproxy\.(cfg|sock)|holdfast\.map|servers\.state)$/,
   secrets:

@@ -37,8 +37,13 @@ function serviceRow(
   paint: Paint,
 ): Row {
   const { clients = [], failing = [], held = [] } = view.traffic ?? {};
-  const results = clients.find(({ service }) => service === name);
-  const isFailing = [...failing, ...held].some(({ service }) => service === name);
+  // An agent of 0.6.0 or later reports all regions, which have their own section.
+  const results = view.outcomes ? undefined : clients.find(({ service }) => service === name);
+  const isFailing =
+    [...failing, ...held].some(({ service }) => service === name) ||
+    view.outcomes?.subjects.some(
+      (one) => one.kind === "http" && one.name === name && one.regions.some(({ failing }) => failing),
+    );
   const isWhole = level === 0 && mode === "rw" && down.length === 0 && !unled && !isFailing;
   const but = unled ? ` but ${unled.join(", ")} without a known primary` : "";
   const mark = `  ${isDown ? paint("red", "×") : isWhole ? paint("green", "●") : paint("yellow", "●")}`;

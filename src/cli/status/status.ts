@@ -1,6 +1,8 @@
 /** The text of `holdfast status`: a verdict, the table of members, what to do, and then the details. */
+
 import { withAdvice } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
+import { recentMs } from "../../core/model/review/outcomes.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { conditionsOf } from "../../core/review/conditions.ts";
 import { operatorActionText } from "../../core/review/situation.ts";
@@ -8,6 +10,7 @@ import { verdictOf } from "../../core/review/verdict.ts";
 import type { Colour, Paint } from "../output/paint.ts";
 import { describePartialUpgrade } from "../upgrade/versions.ts";
 import { dataStoreLines, memberTable } from "./data-stores.ts";
+import { outcomeLines } from "./outcomes.ts";
 import { regionLines } from "./regions.ts";
 import { serviceLines } from "./services.ts";
 
@@ -19,6 +22,7 @@ export function statusText(view: StatusView, paint: Paint): string {
     memberTable(view, paint),
     [view.servedBy, ...accessLines(view, paint)].filter((line) => line !== ""),
     actionLines(view, paint),
+    titled(`Users, by entry region (last ${describeSpan(recentMs)})`, outcomeLines(view)),
     titled("Data stores", dataStoreLines(view, paint)),
     titled("Regions", regionLines(view, paint)),
     titled("Services", serviceLines(view, paint)),
@@ -40,10 +44,10 @@ const inks = {
 function verdictLine(view: StatusView, paint: Paint): string {
   const conditions = conditionsOf(view);
   // Older agents send no account.
-  const { tone, text } = view.account?.customers ?? verdictOf(view, conditions);
+  const { tone, text, served } = view.account?.customers ?? verdictOf(view, conditions);
   const problems = conditions.filter(({ severity }) => severity !== "notice").length;
   const hasProblem = tone !== "good" || problems > 0;
-  const isUnknown = view.storeSeenMsAgo === null || (view.isStoreLost && tone === "bad");
+  const isUnknown = view.storeSeenMsAgo === null || (view.isStoreLost && tone === "bad" && served !== "no");
   const level = isUnknown ? "UNKNOWN" : tone === "bad" ? "CRITICAL" : hasProblem ? "WARNING" : "OK";
   const but =
     tone === "good" && hasProblem

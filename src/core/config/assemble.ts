@@ -189,7 +189,7 @@ function service(
   isLed: (store: string) => boolean,
 ): Service {
   const spec = whole(draft);
-  const { availability, rto, rpo } = spec.objectives;
+  const { availability, latency, rto, rpo } = spec.objectives;
   const { holdMax, tryTimeout, answerTimeout, staleMax, ttl, ...counts } = spec.rules;
   const allow = regions.filter((candidate) =>
     mayServe(candidate, spec.sovereignty.regions, spec.sovereignty.jurisdictions),
@@ -201,7 +201,12 @@ function service(
   return {
     name: nameOf(draft),
     tier: spec.tier,
-    objectives: { availability, rtoMs: rto, rpoMs: rpo },
+    objectives: {
+      availability,
+      rtoMs: rto,
+      rpoMs: rpo,
+      ...(latency && { latency: { withinMs: latency.within, share: latency.share } }),
+    },
     dataStores: spec.dataStores.filter(isLed),
     allow: allow.map(nameOf),
     demandRps: spec.demand.requestsPerSecond,

@@ -32,6 +32,12 @@ export interface DiagnosticParams {
    * itself.
    */
   readonly hurtsInMs?: SpanMs;
+  /** The key of a diagnostic that states the same problem. While both exist, this one is listed under it. */
+  readonly causeKey?: string;
+  /** How long the problem had lasted when it was diagnosed. */
+  readonly lastedMs?: SpanMs;
+  /** The problem either passes within seconds or becomes another diagnostic, so it is neither a task nor an alert. */
+  readonly isPassing?: boolean;
   /** The values that a measurement should have. */
   readonly wanted?: string;
 }

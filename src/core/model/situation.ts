@@ -25,7 +25,7 @@ export interface Verdict {
   readonly text: string;
   /** Whether customers are served. */
   readonly served: "yes" | "no" | "unknown";
-  /** With `yes`: `requests` if one succeeded at this region's edges in the last minute. Absent from older agents. */
+  /** With `yes`: `requests` if a request or SQL connection has recently succeeded. Absent from older agents. */
   readonly basis?: "requests" | "health-checks";
 }
 

@@ -18,6 +18,7 @@ import type { LeaseProfile } from "./profile.ts";
 import type { LeaseRecord, MemberState, RequestRecord, RestoreTarget } from "./record.ts";
 import type { DependencyView } from "./review/checks.ts";
 import type { FaultOrder } from "./review/fault.ts";
+import type { OutcomesView } from "./review/outcomes.ts";
 import type { ActiveTopologyView } from "./rollout.ts";
 import type { RegionState } from "./routing.ts";
 import type { RunSummary } from "./run.ts";
@@ -101,6 +102,8 @@ export interface StatusView {
   readonly dependencies?: readonly DependencyView[];
   /** Measurements of real client requests. */
   readonly traffic?: TrafficView;
+  /** What users get in every region. */
+  readonly outcomes?: OutcomesView;
   /** The state of each archive destination. */
   readonly archives?: readonly ArchiveView[];
   /** The plans that are running, if any. */

@@ -364,6 +364,8 @@ export interface Service {
 export interface Objectives {
   /** Share of requests that succeed, 0 to 1, such as 0.9999. */
   readonly availability: number;
+  /** The share of responses, 0 to 1, that must begin within a time. */
+  readonly latency?: { readonly withinMs: SpanMs; readonly share: number };
   /** Recovery time objective. */
   readonly rtoMs: SpanMs;
   /** The recovery point objective. A value of 0 means that no acknowledged write may be lost. */

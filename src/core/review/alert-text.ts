@@ -127,7 +127,7 @@ function lineOf({ effects: [first, ...others], ...cause }: Cause): string {
     others.length === 0
       ? "1 more problem results from it"
       : `${1 + others.length} more problems result from it`;
-  return `${line} (${rest} from it)`;
+  return `${line} (${rest})`;
 }
 
 const linesMax = 10;
@@ -230,7 +230,7 @@ function forCustomers(view: StatusView, told: string): string {
 }
 
 function lowered(text: string): string {
-  return text.slice(0, 1).toLowerCase() + text.slice(1);
+  return text.replace(/^[A-Z](?![A-Z])/, (letter) => letter.toLowerCase());
 }
 
 const textMax = 160;

@@ -55,7 +55,8 @@ const tellAfterMs: Readonly<Record<string, SpanMs>> = {
   unprotected: 60_000,
 };
 
-export function isLasting({ code, severity }: Diagnostic, stoodMs: SpanMs): boolean {
+export function isLasting({ code, severity, params }: Diagnostic, stoodMs: SpanMs): boolean {
+  if (params.isPassing) return false;
   return stoodMs >= (tellAfterMs[code] ?? (severity === "error" ? 3_000 : 30_000));
 }
 

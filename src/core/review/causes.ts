@@ -15,6 +15,15 @@ const sharedMin = 2;
 
 /** In the order of `conditions`, so that the most urgent stay first. */
 export function causesOf(conditions: readonly Diagnostic[]): readonly Cause[] {
+  const keys = new Set(conditions.map(({ key }) => key));
+  const restated = conditions.filter(({ params }) => keys.has(params.causeKey ?? ""));
+  return groupedByRegion(conditions.filter((one) => !restated.includes(one))).map((cause) => ({
+    ...cause,
+    effects: [...cause.effects, ...restated.filter(({ params }) => params.causeKey === cause.key)],
+  }));
+}
+
+function groupedByRegion(conditions: readonly Diagnostic[]): readonly Cause[] {
   const effectsIn = (region: RegionName) => conditions.filter(({ params }) => params.region === region);
   return conditions.flatMap((one): Cause | readonly Cause[] => {
     const { region } = one.params;

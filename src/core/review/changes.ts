@@ -56,13 +56,14 @@ export function watch(
         ];
   for (const condition of conditionsOf(view)) {
     const isTold = before?.open?.some(({ key }) => key === condition.key) === true;
-    const known = before?.standing.get(condition.key) ?? { condition, since: at, isTold };
+    const beganAt = at - (condition.params.lastedMs ?? 0);
+    const known = before?.standing.get(condition.key) ?? { condition, since: beganAt, isTold };
     // A full disk is as urgent as one that is nearly full, but has its own beginning.
     const isFilled =
       condition.params.variant === "disk-full" && known.condition.params.variant !== "disk-full";
     const isRisen = isFilled || compareSeverity(condition.severity, known.condition.severity) < 0;
     // The clock may have been set back.
-    const since = isRisen ? at : Math.min(known.since, at);
+    const since = isRisen ? beganAt : Math.min(known.since, at);
     const isDue = known.isTold
       ? isFilled
       : at - since >= (condition.code === "link" ? linkToldAfterMs : toldAfterMs);

@@ -1,5 +1,5 @@
 /**
- * What is wrong now, as one agent sees it: the list that the console shows, and that messages to people are made of.
+ * The current problems, as one agent sees them. Status, the console and notifications all use this list.
  *
  * CONDITION-1. The same fault has the same key for as long as it lasts, whichever agent sees it.
  */
@@ -13,6 +13,7 @@ import {
   storeConditions,
   walCopyConditions,
 } from "./conditions/data.ts";
+import { outcomeConditions } from "./conditions/outcomes.ts";
 import { controlPlaneConditions, regionConditions } from "./conditions/regions.ts";
 import {
   clientCertificateConditions,
@@ -30,6 +31,7 @@ export function conditionsOf(view: StatusView): readonly Diagnostic[] {
       ...walCopyConditions(store, view),
     ]),
     ...serviceConditions(view),
+    ...outcomeConditions(view),
     ...trafficConditions(view),
     ...syntheticCheckConditions(view),
     ...clientCertificateConditions(view),

@@ -4,6 +4,7 @@ import type { RegionName } from "../model/id.ts";
 import type { Acknowledgement, AlertRecord } from "../model/notification.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import type { RequestRecord } from "../model/record.ts";
+import { errorsIn, type Impact, recentMs, totalIn } from "../model/review/outcomes.ts";
 import {
   type EvidenceRecord,
   missingEvidenceText,
@@ -19,8 +20,9 @@ import { acknowledgementsOf, beginningOf, timesOf } from "./alert.ts";
 import { headlineOf } from "./alert-text.ts";
 import { gatheredChanges } from "./causes.ts";
 import { type IncidentRecord, significantSteps, stepText, titleOf } from "./incident.ts";
+import type { Period } from "./outcomes/ledger.ts";
 import { summaryOf } from "./summary.ts";
-import { budgetUsed, impactMsOf } from "./trends.ts";
+import { budgetUsed, filedImpact, impactMsOf } from "./trends.ts";
 
 /** Clocks of hosts differ a little, and agents look once a second. */
 const sameWithinMs = 5_000;
@@ -41,6 +43,8 @@ export interface ReviewFacts {
   readonly runs?: readonly Run[];
   /** Of all services. */
   readonly availabilities?: readonly number[];
+  /** Reads this agent's own measurements, for an incident whose impact no region has filed. */
+  readonly measure?: (period: Period) => Impact | null;
   readonly record: ReviewRecord | null;
   readonly regions: readonly RegionName[];
   readonly now: WallMs;
@@ -83,17 +87,30 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
       beganAt <= (run.ended?.at ?? now),
   );
   const [acknowledged] = alarm ? acknowledgementsOf(alarm) : [];
+  const impact = filedImpact(evidence) ?? facts.measure?.({ from: beganAt, to: until + recentMs }) ?? null;
+  const responses = counted.length === 0 ? null : counted.reduce(sum);
   const felt = {
     acknowledgedAfterMs: acknowledged ? acknowledged.at - beganAt : null,
     withoutWritesMs: withoutWrites.length === 0 ? null : Math.max(...withoutWrites),
-    requests: counted.length === 0 ? null : counted.reduce(sum),
+    requests: impact
+      ? {
+          answered: totalIn(impact.http),
+          failed: errorsIn(impact.http),
+          held: responses?.held ?? 0,
+          late: impact.http.slow,
+        }
+      : responses,
   };
   return {
     id,
     title: alarm ? headlineOf(alarm) : first ? titleOf(first) : id,
     summary: summaryOf({
       ...felt,
-      ...{ incidents, asked, runs, stops: withoutWrites.length },
+      incidents,
+      asked,
+      runs,
+      impact,
+      stops: withoutWrites.length,
       alarm: alarm ?? null,
       hurtMs,
       budget: budgetUsed(hurtMs, facts.availabilities ?? []),
@@ -299,8 +316,10 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
     ...roles.map(({ role, person }) => [`Role: ${role}`, person]),
     ["Without writes", withoutWritesMs === null ? "never" : `about ${span(withoutWritesMs)} at the longest`],
     [
-      `HTTP responses of edges${isAlarm(review) ? " during the alert" : ""}`,
-      requests ? `${requests.answered}: ${requests.failed} errors, ${requests.held} held` : "not counted",
+      "HTTP requests",
+      requests
+        ? `${requests.answered}: ${requests.failed} failed${requests.held ? `, ${requests.held} held` : ""}`
+        : "not counted",
     ],
   ];
   const section = (name: string, lines: readonly string[], none: string) => [

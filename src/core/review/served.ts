@@ -36,7 +36,7 @@ export function servedText(view: StatusView, isNextTold: boolean): readonly stri
 const forAll = (takeover: string) => takeover.replace(/ \([^()]*every acknowledged write\)/, "");
 
 /** What customers have while nobody accepts writes. `to`: which, if not all. */
-function stillServed({ services, regions, dataStores }: StatusView, to: string): string {
+function stillServed({ services, regions, dataStores, outcomes }: StatusView, to: string): string {
   const answering = services.flatMap(({ isDown, mode, targets, down = [] }) =>
     isDown || mode === "off" ? [] : targets.filter((target) => !down.some(({ region }) => region === target)),
   );
@@ -49,7 +49,10 @@ function stillServed({ services, regions, dataStores }: StatusView, to: string):
       !withoutCopy.includes(region.name) &&
       ["heard", "none"].includes(livenessOf(region)),
   );
-  return alive.length === 0
+  const isFailing = outcomes?.subjects.some(
+    ({ kind, regions }) => kind === "http" && regions.some(({ failing }) => failing?.errors),
+  );
+  return alive.length === 0 || isFailing
     ? `No member accepts writes${to}`
-    : `Writes${to} wait, and fail if the wait is too long. Reads are served by ${describeNames(alive.map(({ name }) => name))}`;
+    : `Writes${to} wait, and fail if the wait is too long. Reads are routed to ${describeNames(alive.map(({ name }) => name))}`;
 }

@@ -31,7 +31,7 @@ import { reachesMajority } from "./conditions/condition.ts";
 import { isWhole } from "./conditions/data.ts";
 import { conditionsOf } from "./conditions.ts";
 import { servedText } from "./served.ts";
-import { affectsCustomers, verdictOf, withSilentPrimary } from "./verdict.ts";
+import { affectsCustomers, castsDoubt, verdictOf, withSilentPrimary } from "./verdict.ts";
 
 export const operatorActionTexts: Readonly<Record<SituationView["you"], string>> = {
   act: "An operator must act now",
@@ -41,6 +41,8 @@ export const operatorActionTexts: Readonly<Record<SituationView["you"], string>>
 
 /** Whether somebody has to act. A region that hears too few others may be the one that is cut off, while all is well elsewhere. */
 export function operatorActionText(view: StatusView, you: SituationView["you"]): string {
+  if (you === "wait" && conditionsOf(view).some(castsDoubt))
+    return "Users may be affected: keep watching, and act if this lasts";
   return you === "act" && !reachesMajority(view)
     ? `${operatorActionTexts.act}, as far as ${view.region} can tell`
     : operatorActionTexts[you];
@@ -69,7 +71,9 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
   const isBlind = view.isStoreLost === true;
   const isLongBlind = isBlind && electionMaxMs < (view.storeSeenMsAgo ?? Number.POSITIVE_INFINITY);
   const unknown = isLongBlind ? unknowable : [...unknowable, "control-store-silent"];
-  const all = causesOf(conditions).filter(({ code }) => !(isBlind && unknown.includes(code)));
+  const all = causesOf(conditions).filter(
+    ({ code, params }) => !params.isPassing && !(isBlind && unknown.includes(code)),
+  );
   const isWorth = ({ key, severity }: Cause) => severity !== "notice" || missed.includes(key);
   const causes = all.filter(isWorth);
   const copies = view.dataStores.flatMap(({ primary, members }) =>

@@ -4,6 +4,7 @@ import type { AlertRecord } from "../model/notification.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
 import type { RequestRecord } from "../model/record.ts";
+import { errorsIn, type Impact, totalIn } from "../model/review/outcomes.ts";
 import type { RequestCounts, ReviewView } from "../model/review/review.ts";
 import type { Run } from "../model/run.ts";
 import type { SpanMs } from "../model/time.ts";
@@ -19,6 +20,8 @@ interface Facts extends Pick<ReviewView, "withoutWritesMs" | "requests" | "ackno
   /** Plans that were carried out meanwhile. */
   readonly runs: readonly Run[];
   readonly alarm: AlertRecord | null;
+  /** Null for incidents from before 0.6.0, and without traffic at an edge. */
+  readonly impact: Impact | null;
   /** How often writes stopped. */
   readonly stops: number;
   /** How long customers were hurt. */
@@ -32,7 +35,7 @@ const feltMs = 100;
 
 /** A sentence each. */
 export function summaryOf(facts: Facts): readonly string[] {
-  const { incidents, asked, runs, alarm, hurtMs, budget, withoutWritesMs, requests } = facts;
+  const { incidents, asked, runs, alarm, hurtMs, budget, withoutWritesMs, requests, impact } = facts;
   const noticedMs = noticedMsOf(alarm ?? undefined, incidents);
   const titles = groupBy(incidents, titleOf);
   // A full disk takes writes for as long as they fit into its files.
@@ -41,8 +44,9 @@ export function summaryOf(facts: Facts): readonly string[] {
     // The last word of a lost primary is all that is known of its end.
     writesText(facts.stops, withoutWritesMs, upTo || "about "),
     ...edgesText(incidents),
-    ...(requests === null || requests.answered === 0 ? [] : [requestsText(requests)]),
-    ...(budget === null || hurtMs === 0
+    ...(impact ? impactText(impact) : []),
+    ...(impact || requests === null || requests.answered === 0 ? [] : [requestsText(requests)]),
+    ...(typeof impact?.budget === "number" || budget === null || hurtMs === 0
       ? []
       : [
           `The outage, ${upTo}${span(hurtMs)}, took ${describeBudget(budget)} of a month's error budget; commits that only waited for a standby are not counted.`,
@@ -96,6 +100,24 @@ function edgesText(incidents: readonly IncidentRecord[]): readonly string[] {
 
 function timesText([title, { length }]: readonly [string, readonly unknown[]]): string {
   return length === 1 ? title : `${title} (${length} times)`;
+}
+
+function impactText({ http, sql, budget }: Impact): readonly string[] {
+  const sentences = Object.entries({ "HTTP requests": http, "SQL connections": sql }).flatMap(
+    ([noun, counts]) => {
+      const abandoned =
+        counts.abandoned === 0 ? "" : `, including ${counts.abandoned} that clients abandoned`;
+      const slow = counts.slow === 0 ? "" : `; ${counts.slow} were slow`;
+      return totalIn(counts) === 0
+        ? []
+        : `${errorsIn(counts)} of ${totalIn(counts)} ${noun} failed${abandoned}${slow}.`;
+    },
+  );
+  return [
+    ...sentences,
+    ...(budget ? [`That used ${describeBudget(budget)} of a month's error budget.`] : []),
+    "Requests that reached no working edge are not counted.",
+  ];
 }
 
 function requestsText({ answered, failed, held, late = 0 }: RequestCounts): string {

@@ -3,14 +3,17 @@
  *
  * An alarm and the changes of primary during it are one incident. A planned change of primary outside of one is none.
  */
+
 import { describeSpan } from "../model/primitives/describe.ts";
 import { percentile } from "../model/primitives/percentile.ts";
 import type { DrillRecord } from "../model/review/drill.ts";
+import { errorsIn, type Impact, recentMs } from "../model/review/outcomes.ts";
 import type { EvidenceRecord } from "../model/review/review.ts";
 import type { DurationStats, TrendMonth, TrendsView } from "../model/review/trends.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { acknowledgementsOf, beginningOf, timesOf } from "./alert.ts";
 import { type IncidentRecord, measured } from "./incident.ts";
+import type { Period } from "./outcomes/ledger.ts";
 import { affectsCustomers } from "./verdict.ts";
 
 /** What came just before the first message belongs to its alarm. */
@@ -25,6 +28,9 @@ export interface TrendFacts {
   readonly drills: readonly DrillRecord[];
   /** Of all services. */
   readonly availabilities: readonly number[];
+  readonly measure?: (period: Period) => Impact | null;
+  /** The share of the error budget that failed requests used. Where none were measured, the duration of outages counts. */
+  readonly measureBudget?: (isSelected: (day: WallMs) => boolean) => number | null;
   readonly now: WallMs;
   /** `2026-12` */
   readonly monthOf: (at: WallMs) => string;
@@ -59,7 +65,8 @@ export function trendsOf(facts: TrendFacts): TrendsView {
           recovered: spreadOf(ours.map(({ recoveredMs }) => recoveredMs)),
           failedRequests: ours.reduce((sum, { failedRequests }) => sum + failedRequests, 0),
           hurtMs,
-          budget: budgetUsed(hurtMs, availabilities),
+          budget:
+            facts.measureBudget?.((day) => monthOf(day) === month) ?? budgetUsed(hurtMs, availabilities),
         },
         drills: {
           count: played.length,
@@ -76,6 +83,12 @@ export function trendsOf(facts: TrendFacts): TrendsView {
 export function budgetUsed(hurtMs: SpanMs, availabilities: readonly number[]): number | null {
   const strictest = Math.max(...availabilities);
   return availabilities.length === 0 || strictest >= 1 ? null : hurtMs / ((1 - strictest) * monthMs);
+}
+
+/** Every agent measures all regions, so their figures are not added. The one with the most errors has missed the fewest. */
+export function filedImpact(evidence: readonly EvidenceRecord[]): Impact | undefined {
+  const errors = ({ http, sql }: Impact) => errorsIn(http) + errorsIn(sql);
+  return evidence.flatMap(({ impact }) => impact ?? []).toSorted((a, b) => errors(b) - errors(a))[0];
 }
 
 /** All times in which customers were hurt, each moment once: one alarm may have several outages. */
@@ -136,7 +149,7 @@ export function noticedMsOf(
   );
 }
 
-function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Incident[] {
+function incidentsOf({ incidents, evidence, measure, now }: TrendFacts): readonly Incident[] {
   const failovers = incidents.filter(({ kind }) => kind === "failover");
   const alarms = new Map(evidence.map(({ alarm }) => [alarm.id, alarm]));
   const during = (alarm: EvidenceRecord["alarm"]) =>
@@ -148,6 +161,7 @@ function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Inciden
     const ends = hurt.flatMap(([, one]) => timesOf(one, now)).map(([from, to]) => to - from);
     const times = changes.map(({ chronicle }) => measured(chronicle));
     const failed = evidence.filter((one) => one.alarm.id === alarm.id);
+    const impact = filedImpact(failed);
     const [acknowledged] = acknowledgementsOf(alarm);
     return {
       at,
@@ -155,7 +169,9 @@ function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Inciden
       acknowledgedMs: acknowledged ? acknowledged.at - at : null,
       recoveredMs: most([...times.map(({ writableMs }) => writableMs), ...ends]),
       hurtMs: impactMsOf(alarm, changes, now),
-      failedRequests: failed.reduce((sum, { requests }) => sum + (requests?.failed ?? 0), 0),
+      failedRequests: impact
+        ? errorsIn(impact.http)
+        : failed.reduce((sum, { requests }) => sum + (requests?.failed ?? 0), 0),
     };
   });
   const known = new Set([...alarms.values()].flatMap((alarm) => during(alarm).map(({ id }) => id)));
@@ -163,8 +179,17 @@ function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Inciden
     .filter(({ id }) => !known.has(id))
     .map(({ impactAt, chronicle }): Incident => {
       const { ttdMs, writableMs } = measured(chronicle);
-      const rest = { acknowledgedMs: null, hurtMs: writableMs ?? 0, failedRequests: 0 };
-      return { at: impactAt, detectedMs: ttdMs, recoveredMs: writableMs, ...rest };
+      const hurtMs = writableMs ?? 0;
+      const impact = measure?.({ from: impactAt, to: impactAt + hurtMs + recentMs });
+      const failedRequests = impact ? errorsIn(impact.http) : 0;
+      return {
+        at: impactAt,
+        detectedMs: ttdMs,
+        recoveredMs: writableMs,
+        acknowledgedMs: null,
+        hurtMs,
+        failedRequests,
+      };
     });
   return [...told, ...untold];
 }

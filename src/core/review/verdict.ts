@@ -10,7 +10,8 @@ import { hostViews } from "../model/status.ts";
 import { reachesMajority } from "./conditions/condition.ts";
 
 /** What customers notice: no writes, a service that answers nobody, a journey that fails. */
-const hurting = /^((writes-stopped|writes-held|commits-blocked|journey|region-worse)\/|service-down\/[^/]+$)/;
+const hurting =
+  /^((writes-stopped|writes-held|commits-blocked|journey|region-worse|service-failing|sql-failing)\/|service-down\/[^/]+$)/;
 
 /** `key`: of a condition. */
 export function affectsCustomers(key: string): boolean {
@@ -22,7 +23,7 @@ export function verdictOf(view: StatusView, conditions: readonly Diagnostic[]): 
   if (verdict.served !== "yes") return verdict;
   return {
     ...verdict,
-    basis: (view.traffic?.succeededMsAgo ?? null) === null ? "health-checks" : "requests",
+    basis: hasServedRequests(view) ? "requests" : "health-checks",
   };
 }
 
@@ -32,7 +33,8 @@ function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   if (hurt.length > 0) {
     const isProbed = ({ key }: Diagnostic) =>
       view.services.some(({ name, isDown }) => isDown && key === `service-down/${name}`);
-    const isUnsure = view.isStoreLost || !reachesMajority(view) || hurt.every(isProbed);
+    const isMeasured = hurt.some(({ code }) => code === "service-failing" || code === "sql-failing");
+    const isUnsure = !isMeasured && (view.isStoreLost || !reachesMajority(view) || hurt.every(isProbed));
     return { tone: "bad", text: headline(hurt), served: isUnsure ? "unknown" : "no" };
   }
   if (storeSeenMsAgo === null)
@@ -40,7 +42,7 @@ function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   const silent = withSilentPrimary(view);
   const slow = dataStores.filter((store) => store.stalled || silent.includes(store));
   if (slow.length > 0) return unsure(`Writes to ${describeNames(slow.map(({ name }) => name))} may wait`);
-  const failing = conditions.find(({ code }) => code === "requests-failing" || code === "requests-differ");
+  const failing = conditions.find(castsDoubt);
   if (failing) return unsure(headline([failing]));
   if (view.unpublished)
     return unsure("Requests may follow outdated routes: the newest routing table is not published");
@@ -51,10 +53,12 @@ function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   }
   if (conditions.some(({ code, severity }) => code === "client-certificate" && severity === "error"))
     return unsure(`Clients of ${region} may get a certificate that has expired`);
+  if (view.outcomes?.unmeasured.some(({ reason }) => reason === "starting"))
+    return unsure(`The agent of ${region} does not know yet whether customers are served`);
   // Without requests only the health checks are known.
   const lead =
-    view.traffic?.succeededMsAgo === null
-      ? `Health checks pass (${region} served no request in the last minute)`
+    view.traffic && !hasServedRequests(view)
+      ? "Health checks pass (no recent requests were measured)"
       : "Customers are served";
   const paused = conditions.flatMap(({ subject, params }) =>
     params.variant === "replay-paused" ? [subject] : [],
@@ -66,6 +70,18 @@ function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   if (worstOf(conditions) === "error")
     return { tone: "warn", text: `${lead}, with less protection than usual`, served: "yes" };
   return { tone: "good", text: lead, served: "yes" };
+}
+
+const doubts = ["service-errors", "sql-errors", "requests-failing", "requests-differ", "outcomes-unknown"];
+
+/** Whether some users' requests fail, or are not measured. */
+export function castsDoubt({ code, severity }: Diagnostic): boolean {
+  return code === "budget-burn" ? severity === "error" : doubts.includes(code) && severity !== "notice";
+}
+
+function hasServedRequests({ outcomes, traffic }: StatusView): boolean {
+  const isServing = outcomes?.subjects.some(({ regions }) => regions.some(({ served }) => 0 < served));
+  return isServing === true || (traffic?.succeededMsAgo ?? null) !== null;
 }
 
 function unsure(text: string): Verdict {
@@ -83,5 +99,6 @@ function headline(hurt: readonly Diagnostic[]): string {
   const [first = "", ...others] = hurt.map(({ text }) => text.split(": ")[0] ?? text);
   const rest =
     others.length > 1 ? `, and ${others.length} more problems` : others.map((text) => `; ${text}`).join("");
-  return first.slice(0, 1).toUpperCase() + first.slice(1) + rest;
+  const startsWithName = first.startsWith(`${hurt[0]?.subject.split("/")[0]} `);
+  return (startsWithName ? first : first.slice(0, 1).toUpperCase() + first.slice(1)) + rest;
 }

@@ -8,6 +8,7 @@ import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import type { ExpectedPrimary } from "../sql/proxy/session-listener.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
+import type { MetricsSnapshot } from "../telemetry/metrics-sum.ts";
 import type { TimedFault } from "../upstreams/service-backend.ts";
 import type { ServingState } from "./serving-state.ts";
 
@@ -44,8 +45,7 @@ export interface Frontend {
   state(): Promise<ServingState> | ServingState;
   /** Each service's traffic statistics for the last few seconds. */
   traffic(): Promise<readonly ServiceTraffic[]> | readonly ServiceTraffic[];
-  /** Returns the metrics in the Prometheus text format. */
-  metrics(): Promise<string> | string;
+  metrics(): Promise<MetricsSnapshot> | MetricsSnapshot;
   reload(): Promise<void>;
   close(): Promise<void>;
 }

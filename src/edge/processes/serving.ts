@@ -34,6 +34,7 @@ import { type SqlAddresses, SqlListeners } from "../sql/proxy/sql-listeners.ts";
 import { tcpSessionsMax } from "../sql/proxy/tcp-proxy.ts";
 import type { LineSink } from "../telemetry/log-sink.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
+import type { MetricsSnapshot } from "../telemetry/metrics-sum.ts";
 import { RequestSpans } from "../telemetry/request-spans.ts";
 import { TrafficCounters } from "../telemetry/traffic-counters.ts";
 import { PrimaryOutages } from "../upstreams/primary-outages.ts";
@@ -259,8 +260,8 @@ export class Serving implements Frontend {
     return "";
   }
 
-  metrics(): string {
-    return this.#metrics.text();
+  metrics(): MetricsSnapshot {
+    return this.#metrics.read();
   }
 
   traffic(): readonly ServiceTraffic[] {

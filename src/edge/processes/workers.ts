@@ -38,8 +38,8 @@ import type { GateConfig } from "../sql/gate/gate-control.ts";
 import type { ExpectedPrimary } from "../sql/proxy/session-listener.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
 import type { LineSink } from "../telemetry/log-sink.ts";
-import { type Metrics, metricsText } from "../telemetry/metrics.ts";
-import { MetricsSum } from "../telemetry/metrics-sum.ts";
+import type { Metrics } from "../telemetry/metrics.ts";
+import { type MetricsSnapshot, MetricsSum } from "../telemetry/metrics-sum.ts";
 import { logError } from "../telemetry/process-log.ts";
 import type { TimedFault } from "../upstreams/service-backend.ts";
 import type { Frontend, ServingAddresses } from "./frontend.ts";
@@ -252,12 +252,12 @@ export class Workers implements Frontend, WorkerOwner {
     );
   }
 
-  async metrics(): Promise<string> {
+  async metrics(): Promise<MetricsSnapshot> {
     await this.#requestAll("get-report", reportTimeoutMs);
     const running = [...this.#running.values()].flatMap(({ lastReport }) =>
       lastReport ? [lastReport.metrics] : [],
     );
-    return metricsText(this.#sum.total(this.#metrics.read(), running));
+    return this.#sum.total(this.#metrics.read(), running);
   }
 
   async reload(): Promise<void> {

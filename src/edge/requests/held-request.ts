@@ -22,7 +22,6 @@ export class HeldRequest {
   readonly #scope: ExchangeScope;
   readonly #accounting: RequestAccounting;
   readonly #onResume: (refusal: Problem | null) => void;
-  #isCounted = false;
   /** The reason of the last pause, and the number of pauses in a row for that reason. */
   #lastReason = "";
   #pausesForReason = 0;
@@ -70,8 +69,8 @@ export class HeldRequest {
       counters.holdRefused();
       return unavailable("HOLDFAST_HOLD_ENDED", `${because}; ${decision.because}`);
     }
-    if (!this.#isCounted) counters.held(because);
-    this.#isCounted = true;
+    if (!this.#accounting.wasHeld) counters.held(because);
+    this.#accounting.wasHeld = true;
     const pauseMs = Math.max(1, Math.min(decision.pauseMs, timeLeftMs(backend, arrivedAt)));
     const resume = () => {
       this.#handle = null;

@@ -1,11 +1,13 @@
 /** The accounting of one exchange: response headers, counters, and the entry in the access log. */
 
 import type { InstantMs } from "../../core/model/time.ts";
+import { requestKindOf } from "../../core/traffic/response-tracker.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import type { PendingRequest, PendingRequests } from "../telemetry/pending-requests.ts";
 import type { Outcome } from "./access-log.ts";
-import { type ExchangeScope, latencyStartAt } from "./exchange-context.ts";
+import { type ExchangeScope, hasStreamedBody, latencyStartAt } from "./exchange-context.ts";
 
-/** Refusals that a mode or a degradation level asks for. They count neither as served nor as failed. */
+/** Refusals that a mode or a degradation level asks for. Traffic failover ignores them. */
 const intendedRefusals: ReadonlySet<string> = new Set([
   "HOLDFAST_READ_ONLY",
   "HOLDFAST_STATIC",
@@ -13,15 +15,33 @@ const intendedRefusals: ReadonlySet<string> = new Set([
   "HOLDFAST_DEGRADED",
 ]);
 
-export class RequestAccounting {
+export class RequestAccounting implements PendingRequest {
   readonly #scope: ExchangeScope;
   readonly arrivedAt = monotonicNow();
   tries = 0;
   heldMs = 0;
+  wasHeld = false;
+  /** Null once the request has a response. */
+  #pending: PendingRequests | null;
 
   constructor(scope: ExchangeScope) {
     this.#scope = scope;
     scope.request.record?.setService(scope.backend.name, scope.backend.table, scope.class);
+    this.#pending = scope.context.counters.pendingOf(scope.backend.name);
+    this.#pending.arrived(this);
+  }
+
+  get isRead(): boolean {
+    return this.#scope.request.safe;
+  }
+
+  get isStreaming(): boolean {
+    return this.#scope.request.call !== null || hasStreamedBody(this.#scope.request);
+  }
+
+  get route(): string {
+    const { method, path } = this.#scope.request.upstream;
+    return requestKindOf(method, path);
   }
 
   /** Adds the edge's diagnostic headers to a response. */
@@ -49,6 +69,8 @@ export class RequestAccounting {
     const tookMs = Math.max(0, (headAt ?? now) - latencyStartAt(request, this.arrivedAt));
     if (!intendedRefusals.has(code)) backend.sampler.responded(500 <= status, tookMs, now);
     if (status < 500) backend.successes++;
+    this.#pending?.responded(this, status < 500, now);
+    this.#pending = null;
     const isLate = latencyTargetMs !== undefined && latencyTargetMs < tookMs;
     const labels = { service, region, class: name, generation: table.generation };
     context.counters.responded(labels, { status, code, seconds: tookMs / 1000, isLate });
@@ -71,6 +93,7 @@ export class RequestAccounting {
 
   finish(): void {
     const { request, backend } = this.#scope;
+    this.#pending?.left(this, monotonicNow());
     request.record?.finish(this.tries, this.heldMs);
     request.span?.finish({
       service: backend.name,

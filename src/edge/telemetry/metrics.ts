@@ -1,13 +1,14 @@
 /** Counters, gauges and histograms of an edge, printed as Prometheus text (exposition format 0.0.4). */
+
 import {
   labelText,
   type MetricLabels,
   metricHead,
   metricLine,
 } from "../../core/model/primitives/metrics-text.ts";
+import { latencyBoundsMs } from "../../core/model/review/outcomes.ts";
 
-/** The histogram buckets in seconds, which range from a response on the same host to the longest hold. */
-const bucketsS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
+const bucketsS = latencyBoundsMs.map((ms) => ms / 1000);
 
 /** A counter to which its owner keeps a reference, so that the hot path looks up no name. */
 export class Counter {
@@ -132,6 +133,11 @@ const helpTexts: Readonly<Record<string, string>> = {
     "Requests answered, by service, region that answered, class, generation of the table and class of status.",
   holdfast_edge_errors_total:
     "Responses with status 500 or higher, by the edge's code or the service's status.",
+  holdfast_edge_abandoned_total: "Requests whose client gave up waiting for a response.",
+  holdfast_edge_overdue: "Requests that have waited unusually long, and have no response yet.",
+  holdfast_edge_sql_logins_total: "SQL connections by outcome: served, failed or abandoned.",
+  holdfast_edge_sql_logins_overdue: "SQL connections that have waited 4 s for their login.",
+  holdfast_edge_sql_login_seconds: "Time from a SQL client's startup packet to its login or refusal.",
   holdfast_edge_late_total: "Responses that exceeded the latency target of their class.",
   holdfast_edge_refused_total: "Requests refused because they were ambiguous or must not be forwarded.",
   holdfast_edge_connections: "Clients' HTTP connections open now.",

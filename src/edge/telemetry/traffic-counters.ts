@@ -7,8 +7,11 @@
  * - COUNTER-2. Input from clients never becomes a label, and the number of series is limited: classes beyond the limit count as
  *   `beyond`.
  */
+
 import type { TryOutcome } from "../../core/traffic/retry.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
 import type { Counter, Histogram, Metrics } from "./metrics.ts";
+import { PendingRequests } from "./pending-requests.ts";
 
 /** Two routing table generations are enough to see the effect of a new table. */
 const generationsKept = 2;
@@ -55,9 +58,19 @@ export class TrafficCounters {
   readonly #groups = new Map<string, SeriesGroup>();
   /** The group that each service used last, which saves building and hashing a key for most requests. */
   readonly #lastGroups = new Map<string, SeriesGroup>();
+  readonly #pending = new Map<string, PendingRequests>();
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
+  }
+
+  pendingOf(service: string): PendingRequests {
+    const found = this.#pending.get(service);
+    if (found) return found;
+    const created = new PendingRequests(this.#metrics.counter("holdfast_edge_abandoned_total", { service }));
+    this.#metrics.gauge("holdfast_edge_overdue", { service }, () => created.overdue(monotonicNow()));
+    this.#pending.set(service, created);
+    return created;
   }
 
   responded(request: RequestLabels, { status, code, seconds, isLate }: ResponseSummary): void {

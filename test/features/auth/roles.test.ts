@@ -61,6 +61,7 @@ const bodies: Readonly<Record<string, Readonly<Partial<Record<Action, object>>>>
   wal: { process: { copy: "orders-db-wal", from: 0, length: 1 } },
   issueCertificate: { process: { uri: "", publicKey: "", proof: "" } },
   hostSecrets: { process: { etcdCertificate: "" } },
+  outcomeReport: { process: { edges: [] } },
   upgradePiece: { process: { member: "pg-west", index: 0 } },
   upgradeMajor: {
     "upgrade-postgres": { id: "one", dataStore: "orders-db", action: "upgrade", by: "x", why: "a test" },

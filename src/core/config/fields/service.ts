@@ -137,6 +137,20 @@ export const serviceKind = object({
   objectives: required(
     object({
       availability: required({ kind: "share", example: "99.99%" }, "Share of requests that succeed."),
+      latency: optional(
+        object({
+          within: required(
+            duration("500ms"),
+            "Time until the response begins, rounded up to 10, 25, 50, 100, 250 or 500 ms, or 1, 2.5, 5, 10 or 30 s.",
+          ),
+          share: byDefault(
+            { kind: "share", example: "99%" },
+            "99%",
+            "Share of responses that are this fast.",
+          ),
+        }),
+        "Latency objective, with its own burn-rate alerts.",
+      ),
       rto: required(duration("15s"), "Recovery time objective."),
       rpo: required(duration("0s", 0), "Recovery point objective; `0s`: nothing acknowledged may be lost."),
     }),

@@ -1,7 +1,9 @@
 /** Post-incident reviews: the evidence from all regions, and the notes and action items that operators add. */
+
 import type { RegionName } from "../id.ts";
 import type { AlertRecord } from "../notification.ts";
 import type { SpanMs, WallMs } from "../time.ts";
+import type { Impact } from "./outcomes.ts";
 import type { RecentView } from "./recent.ts";
 
 /** One region's observations during an alert, written to `evidence/ALARM/REGION` when the alert closes. */
@@ -12,10 +14,12 @@ export interface EvidenceRecord {
   readonly changes: RecentView["changes"];
   /** The requests at the region's edges during this period, or null if they were not counted. */
   readonly requests: RequestCounts | null;
+  /** The outcomes in all regions, as this agent measured them. Absent before 0.6.0, and without traffic. */
+  readonly impact?: Impact;
 }
 
 export interface RequestCounts {
-  /** The number of responses. */
+  /** The number of responses. In a review, this and `failed` include abandoned requests. */
   readonly answered: number;
   readonly failed: number;
   readonly held: number;

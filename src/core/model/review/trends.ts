@@ -17,7 +17,7 @@ export interface TrendMonth {
     readonly failedRequests: number;
     /** The total time for which clients were affected. */
     readonly hurtMs: SpanMs;
-    /** Share of the month's error budget, by time: 1 is all of it. The value is null if there is no service. */
+    /** Share of the month's error budget, by failed requests or else by time: 1 is all of it. The value is null if there is no service. */
     readonly budget: number | null;
   };
   readonly drills: TrendFigures & { readonly missed: number };

@@ -81,6 +81,7 @@ function ofPlanes({ name: region, silentPlanes = [] }: RegionView, view: StatusV
       unlessPlanned(view, region, "warning"),
       `${name} does not answer the agent of ${region}, so clients that connect to it may fail`,
       'restart it; "holdfast traffic routers" says why it is unreachable',
+      { causeKey: `outcomes-unknown/${name}` },
     ),
   );
 }

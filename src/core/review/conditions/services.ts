@@ -3,6 +3,7 @@
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
+import { groupBy } from "../../model/primitives/group-by.ts";
 import { healthProblemOf, type StatusView } from "../../model/status.ts";
 import { isSilent, unlessPlanned } from "./condition.ts";
 
@@ -101,18 +102,49 @@ export function failsEverywhere(count: number): string {
 /** One failure may be a change of primary that is under way. */
 const failuresMin = 2;
 
+/** A check that has failed in every region for this long is an outage. */
+const checkOutageMs = 30_000;
+
 export function syntheticCheckConditions(view: StatusView): readonly Diagnostic[] {
-  const { journeys = [], region } = view;
-  return journeys
-    .filter(({ failed, service }) => failed >= failuresMin && !isPaused(view, service))
-    .map(({ service, name, problem }) =>
+  const { journeys = [], outcomes, region: self } = view;
+  // An agent before 0.6.0 reports only its own checks.
+  const checks =
+    outcomes?.checks ??
+    journeys.map((one) => ({ ...one, region: self, failingMs: Number(failuresMin <= one.failed) }));
+  const active = checks.filter(
+    ({ service, region }) => !isPaused(view, service) && unlessPlanned(view, region, "warning") === "warning",
+  );
+  return [...groupBy(active, ({ service, name }) => `${service}/${name}`)].flatMap(([subject, runs]) => {
+    const failing = [
+      ...new Map(runs.filter(({ failingMs }) => 0 < failingMs).map((one) => [one.region, one])).values(),
+    ];
+    const [first] = failing;
+    if (!first) return [];
+    const check = `the synthetic check ${first.name} of ${first.service}`;
+    const params = { causeKey: `service-failing/${first.service}` };
+    const lastedMs = Math.min(...runs.map(({ failingMs }) => failingMs));
+    if (outcomes && 0 < lastedMs) {
+      const severity = checkOutageMs <= lastedMs ? "error" : "warning";
+      return diagnostic(
+        "journey",
+        subject,
+        severity,
+        `${check} fails in every region: ${first.problem}`,
+        "",
+        { ...params, lastedMs },
+      );
+    }
+    return failing.map(({ region, problem }) =>
       diagnostic(
         "journey",
-        `${service}/${name}/${region}`,
+        `${subject}/${region}`,
         "warning",
-        `the synthetic check ${name} of ${service} fails in ${region}: ${problem}`,
+        `${check} fails in ${region}: ${problem}`,
+        "",
+        params,
       ),
     );
+  });
 }
 
 const dayMs = 86_400_000;

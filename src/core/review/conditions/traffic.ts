@@ -25,7 +25,7 @@ export function describeResults({ responses, failed, meanMs, overMs = totalsOver
   return `${failed} of ${responses} requests failed in the last ${describeSpan(overMs)}, mean ${describeSpan(meanMs)}`;
 }
 
-/** These wake nobody: the other users are served well, or the change of primary has its own alert. */
+/** These do not page: the other users are served well, or the change of primary has its own alert. */
 const quiet: readonly string[] = ["one-client", "one-route", "database", "backlog"];
 
 function ofHeld({ service, region, brake, evidence, because }: BlockedEvacuation): Diagnostic {
@@ -46,7 +46,7 @@ function ofHeld({ service, region, brake, evidence, because }: BlockedEvacuation
   );
 }
 
-/** One client can cause any number of errors, so they page only through the alerts on the objectives. */
+/** One client can cause any number of errors, so they page only through the objectives (`outcomes.ts`). */
 function ofFailing(results: ClientResults): Diagnostic {
   const { service, region } = results;
   return diagnostic(
@@ -55,6 +55,7 @@ function ofFailing(results: ClientResults): Diagnostic {
     "warning",
     `requests for ${service} fail at the edges of ${region}: ${describeResults(results)}. No other region is known to serve them better`,
     "look for a bad release, a shared dependency, or one failing route or client in the access log",
+    { causeKey: `service-failing/${service}` },
   );
 }
 

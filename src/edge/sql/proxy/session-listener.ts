@@ -1,9 +1,11 @@
 /** The interface between a client's session and the listener that accepted it. */
+
 import type { Epoch, RegionName } from "../../../core/model/id.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";
 import type { StoreRoute } from "../../../core/model/routing.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
+import type { SqlLogins } from "../../telemetry/sql-logins.ts";
 import type { CrashEvidence } from "../continuity/crash-evidence.ts";
 import type { RecoveryOutcome } from "../continuity/recovery.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
@@ -48,6 +50,7 @@ export interface SessionListener<Session> {
   readonly hasContinuity: boolean;
   readonly journalBudget: JournalBudget;
   readonly crashes: CrashEvidence;
+  readonly logins: SqlLogins;
   /** Shared by the sessions of a role and database that have logged in. */
   sequenceUseOf(role: string, database: string): SequenceUse;
   /** The promotions after `epoch` up to the route's, in order, or null if not all are known. */

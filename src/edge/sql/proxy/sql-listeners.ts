@@ -149,6 +149,9 @@ export class SqlListeners {
     if (this.#table) listener.follow(this.#table);
     const name = replicas ? "holdfast_edge_tcp_readers" : "holdfast_edge_tcp_sessions";
     this.#metrics.gauge(name, { store }, () => this.#sessionsOf(store, replicas !== undefined));
+    this.#metrics.gauge("holdfast_edge_sql_logins_overdue", { store }, () =>
+      this.#all.reduce((sum, { config, logins }) => sum + (config.store === store ? logins.overdue : 0), 0),
+    );
     return listener;
   }
 

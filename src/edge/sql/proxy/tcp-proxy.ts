@@ -5,6 +5,7 @@
  * - The edge learns of a promotion in its own region before the routing table arrives. Waiting clients may already log in there, because
  *   the gate passes nothing but the login (GATE-5).
  */
+
 import { createServer, type Server, type Socket } from "node:net";
 import type { Epoch, RegionName, StoreName } from "../../../core/model/id.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";
@@ -14,6 +15,7 @@ import type { Address } from "../../../core/model/topology.ts";
 import { reset } from "../../clients/reset.ts";
 import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
+import { SqlLogins } from "../../telemetry/sql-logins.ts";
 import { CrashEvidence } from "../continuity/crash-evidence.ts";
 import type { RecoveryOutcome } from "../continuity/recovery.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
@@ -70,6 +72,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
   readonly #sessions = new Set<TcpSession>();
   readonly #heartbeat: EdgeHeartbeat;
   readonly #metrics: Metrics;
+  readonly logins: SqlLogins;
   readonly #unsubscribe: () => void;
   replicaRouter: ReplicaRouter | null;
   /** Fallback data stores for when this one has no primary, nearest first. */
@@ -94,6 +97,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
     this.config = config;
     this.#onSessionLost = onSessionLost;
     this.#metrics = metrics;
+    this.logins = new SqlLogins(metrics, config.store);
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#admit(client));
     this.#heartbeat = new EdgeHeartbeat(config.hostName ?? config.region, config.gates, () => {
       const primary = this.#route?.writer;
@@ -257,6 +261,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
 
   removeSession(session: TcpSession): void {
     this.#sessions.delete(session);
+    this.logins.finished(session, "abandoned");
   }
 
   close(): Promise<void> {

@@ -127,6 +127,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   // --- Events of the client ---
 
   opened(packet: Buffer, isCancel: boolean): void {
+    if (!isCancel) this.#listener.logins.began(this);
     if (this.#refusal !== null) return this.#closeWith(this.#refusal);
     this.#isCancel = isCancel;
     this.startup = packet;
@@ -277,6 +278,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   /** Call only while the session's state is known: the session is new, or its gate has just reported the state. */
   #startTracking(): void {
+    if (this.#recorder.isLoginComplete) this.#listener.logins.finished(this, "served");
     if (this.continuity !== null || !this.#listener.hasContinuity || !this.#recorder.isIdle) return;
     const { user, database, isReplication } = parseStartup(this.startup);
     if (isReplication) return;
@@ -327,6 +329,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   /** Without an error the connection is reset, which means that the outcome is unknown. */
   #closeWith(error: Buffer | null): void {
+    this.#listener.logins.finished(this, "failed");
     if (error === null) return this.destroy();
     this.#client.write(error);
     this.finish();

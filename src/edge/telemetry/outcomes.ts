@@ -1,0 +1,45 @@
+/** Reduces an edge's metrics to the outcomes of each service and data store, which agents read. */
+import { type EdgeCounters, latencyBoundsMs, noOutcomes } from "../../core/model/review/outcomes.ts";
+import type { FamilySnapshot, HistogramSnapshot } from "./metrics.ts";
+
+type Count = "served" | "failed" | "abandoned" | "slow" | "waiting";
+type Row = Pick<EdgeCounters, "kind" | "name"> & Record<Count | "sumMs", number> & { slowerThan: number[] };
+
+const countOf: Readonly<Record<string, (labels: string) => Count>> = {
+  holdfast_edge_requests_total: (labels) => (labels.includes('status="5xx"') ? "failed" : "served"),
+  holdfast_edge_abandoned_total: () => "abandoned",
+  holdfast_edge_late_total: () => "slow",
+  holdfast_edge_overdue: () => "waiting",
+  holdfast_edge_sql_logins_total: (labels) => /outcome="(\w+)"/.exec(labels)?.[1] as Count,
+  holdfast_edge_sql_logins_overdue: () => "waiting",
+};
+const latencies = ["holdfast_edge_request_seconds", "holdfast_edge_sql_login_seconds"];
+
+export function outcomesIn(families: readonly FamilySnapshot[]): readonly EdgeCounters[] {
+  const rows = new Map<string, Row>();
+  const rowOf = (labels: string): Row => {
+    const [key = "", label, name = ""] = /\b(service|store)="([^"]*)"/.exec(labels) ?? [];
+    const kind = label === "store" ? "sql" : "http";
+    const row = rows.get(key) ?? { kind, name, ...noOutcomes, waiting: 0, slowerThan: [] };
+    rows.set(key, row);
+    return row;
+  };
+  for (const { name, series } of families) {
+    const count = countOf[name];
+    if (!count && !latencies.includes(name)) continue;
+    for (const [labels, value] of series) {
+      if (typeof value !== "number") addLatencies(rowOf(labels), value);
+      else if (count && 0 < value) rowOf(labels)[count(labels)] += value;
+    }
+  }
+  return [...rows.values()];
+}
+
+function addLatencies(row: Row, { counts, sum }: HistogramSnapshot): void {
+  row.sumMs += Math.round(sum * 1000);
+  let slower = counts.reduce((all, count) => all + count, 0);
+  for (const bound of latencyBoundsMs.keys()) {
+    slower -= counts[bound] ?? 0;
+    row.slowerThan[bound] = (row.slowerThan[bound] ?? 0) + slower;
+  }
+}

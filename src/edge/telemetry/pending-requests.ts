@@ -1,0 +1,81 @@
+/**
+ * Counts the requests of one service that get no response: those that are overdue, and those that their client abandons.
+ *
+ * Long polls, uploads and users who navigate away are normal. A wait therefore counts early only if the request is stalled:
+ * the edge has held it, or no request like it (read or write) has succeeded since it arrived.
+ */
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { Counter } from "./metrics.ts";
+
+export interface PendingRequest {
+  readonly arrivedAt: InstantMs;
+  readonly isRead: boolean;
+  readonly wasHeld: boolean;
+  /** Whether the client is still expected to send, as in an upload or a gRPC stream. */
+  readonly isStreaming: boolean;
+  /** The method and the path without its IDs. It is read only for slow requests. */
+  readonly route: string;
+}
+
+interface Limits {
+  readonly stalledMs: SpanMs;
+  readonly otherwiseMs: SpanMs;
+}
+
+/** Just under the common client timeouts of 1 s and 5 s. */
+const abandonedAfter: Limits = { stalledMs: 900, otherwiseMs: 4000 };
+const overdueAfter: Limits = { stalledMs: 4000, otherwiseMs: 15_000 };
+/** A route that was overdue and then succeeded counts as a long poll for this long. */
+const longPollForMs: SpanMs = 600_000;
+const longPollsMax = 1000;
+
+export class PendingRequests {
+  readonly #abandoned: Counter;
+  /** In the order of arrival. */
+  readonly #pending = new Set<PendingRequest>();
+  /** Route -> its last slow success. */
+  readonly #longPolls = new Map<string, InstantMs>();
+  #readSucceededAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #writeSucceededAt: InstantMs = Number.NEGATIVE_INFINITY;
+
+  constructor(abandoned: Counter) {
+    this.#abandoned = abandoned;
+  }
+
+  arrived(request: PendingRequest): void {
+    this.#pending.add(request);
+  }
+
+  responded(request: PendingRequest, isSuccess: boolean, now: InstantMs): void {
+    this.#pending.delete(request);
+    if (!isSuccess) return;
+    if (request.isRead) this.#readSucceededAt = now;
+    else this.#writeSucceededAt = now;
+    if (now - request.arrivedAt < overdueAfter.otherwiseMs || request.wasHeld) return;
+    if (longPollsMax <= this.#longPolls.size) this.#longPolls.clear();
+    this.#longPolls.set(request.route, now);
+  }
+
+  /** The client has left before the response began. */
+  left(request: PendingRequest, now: InstantMs): void {
+    if (this.#pending.delete(request) && this.#exceeds(abandonedAfter, request, now)) this.#abandoned.add();
+  }
+
+  overdue(now: InstantMs): number {
+    let count = 0;
+    for (const request of this.#pending) {
+      if (now - request.arrivedAt < overdueAfter.stalledMs) break;
+      if (this.#exceeds(overdueAfter, request, now)) count++;
+    }
+    return count;
+  }
+
+  #exceeds({ stalledMs, otherwiseMs }: Limits, request: PendingRequest, now: InstantMs): boolean {
+    const { arrivedAt, isRead, wasHeld } = request;
+    const isStalled = wasHeld || (isRead ? this.#readSucceededAt : this.#writeSucceededAt) < arrivedAt;
+    if (now - arrivedAt < (isStalled ? stalledMs : otherwiseMs)) return false;
+    if (request.isStreaming) return false;
+    const polledAt = this.#longPolls.get(request.route) ?? Number.NEGATIVE_INFINITY;
+    return wasHeld || longPollForMs < now - polledAt;
+  }
+}

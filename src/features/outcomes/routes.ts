@@ -1,0 +1,89 @@
+/** The routes and schemas of users' outcomes. */
+import { z } from "zod";
+import { millis, openEnum, readRoute, text, writeRoute } from "../../runtime/routes.ts";
+
+const count = z.number().min(0);
+export const outcomeCounts = z.looseObject({
+  served: count,
+  failed: count,
+  abandoned: count.describe("requests whose client gave up waiting"),
+  slow: count.describe("responses that missed the latency objective"),
+  sumMs: millis.describe("total latency of all responses"),
+});
+export const outcomeBuckets = z.array(outcomeCounts.extend({ at: millis }));
+
+const kind = openEnum("http", "sql").describe("requests for a service, or connections to a data store");
+const checks = z.array(
+  z.looseObject({ service: text, name: text, region: text, failingMs: millis, problem: text }),
+);
+
+export const edgeReading = z.looseObject({
+  edge: text,
+  boot: text,
+  uptimeMs: millis,
+  counters: z.array(outcomeCounts.extend({ kind, name: text, waiting: count, slowerThan: z.array(count) })),
+});
+
+export const outcomeReport = z.looseObject({
+  readings: z.array(edgeReading),
+  unsupported: z.array(text),
+  checks,
+});
+
+const failing = z.looseObject({
+  level: openEnum("brief", "lasting", "outage"),
+  forMs: millis,
+  errors: count,
+  total: count,
+});
+
+export const outcomesResponse = z.looseObject({
+  subjects: z.array(
+    z.looseObject({
+      kind,
+      name: text,
+      regions: z
+        .array(outcomeCounts.extend({ region: text, waiting: count, failing: failing.optional() }))
+        .describe("the last 15 s, by entry region"),
+      budgetLeft: z.number().nullable().describe("share of the 30-day error budget; negative if overspent"),
+      burns: z.array(
+        z.looseObject({
+          objective: openEnum("availability", "latency"),
+          window: text,
+          isUrgent: z.boolean(),
+          rate: z.number(),
+        }),
+      ),
+    }),
+  ),
+  checks: checks.describe("the synthetic checks of all regions"),
+  unmeasured: z
+    .array(
+      z.looseObject({
+        edge: text,
+        region: text,
+        host: text,
+        reason: openEnum("unresponsive", "unreachable", "unsupported", "starting"),
+      }),
+    )
+    .describe("edges and routers whose users' outcomes are unknown"),
+});
+
+export const outcomeRoutes = {
+  outcomeHistory: {
+    ...readRoute,
+    path: "/v1/outcomes/:id",
+    gives: z.looseObject({ bucketMs: millis, regions: z.record(text, outcomeBuckets) }),
+    summary: "Users' outcomes in the last hour by entry region, for http-SERVICE or sql-DATASTORE",
+    answers: { 200: "an OutcomeHistory", 404: "no such service or data store" },
+  },
+  outcomeReport: {
+    ...writeRoute,
+    path: "/v1/peer/outcomes",
+    gives: outcomeReport,
+    summary: "Another agent reads the counters of edges, and the results of synthetic checks",
+    needs: ["process"],
+    takes: z.looseObject({ edges: z.array(text) }),
+    answers: { 200: "an OutcomeReport", 422: "not a valid request" },
+  },
+} as const;

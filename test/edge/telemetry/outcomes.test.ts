@@ -1,0 +1,60 @@
+/** What an edge counts as served, failed, overdue and abandoned. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { latencyBoundsMs } from "../../../src/core/model/review/outcomes.ts";
+import { Counter, Metrics } from "../../../src/edge/telemetry/metrics.ts";
+import { outcomesIn } from "../../../src/edge/telemetry/outcomes.ts";
+import { type PendingRequest, PendingRequests } from "../../../src/edge/telemetry/pending-requests.ts";
+import { SqlLogins } from "../../../src/edge/telemetry/sql-logins.ts";
+import { TrafficCounters } from "../../../src/edge/telemetry/traffic-counters.ts";
+
+const read = { arrivedAt: 0, isRead: true, wasHeld: false, isStreaming: false, route: "GET /" };
+
+test("a wait counts early if the request is stalled, and never for a long poll or an upload", () => {
+  const cases: [string, Partial<PendingRequest>, waitMs: number, overdue: number, abandoned: number][] = [
+    ["a user navigates away", {}, 2000, 0, 0],
+    ["a client times out", {}, 5000, 0, 1],
+    ["one read hangs", {}, 15_000, 1, 1],
+    ["all writes hang", { isRead: false }, 5000, 1, 1],
+    ["the edge holds it", { wasHeld: true }, 1000, 0, 1],
+    ["an upload", { isStreaming: true }, 60_000, 0, 0],
+    ["a long poll", { route: "GET /events" }, 60_000, 0, 0],
+  ];
+  for (const [name, change, waitMs, ...expected] of cases) {
+    const abandoned = new Counter();
+    const pending = new PendingRequests(abandoned);
+    const request = { ...read, ...change };
+    pending.arrived(request);
+    pending.responded({ ...read, route: "GET /events", arrivedAt: -30_000 }, true, 1);
+    const overdue = pending.overdue(waitMs);
+    pending.left(request, waitMs);
+    assert.deepEqual([overdue, abandoned.value], expected, name);
+    assert.equal(pending.overdue(waitMs), 0);
+  }
+});
+
+test("outcomes add up all routing tables of a service, apart from a data store of the same name", () => {
+  const metrics = new Metrics();
+  const counters = new TrafficCounters(metrics);
+  for (const [generation, status] of [200, 404, 503, 200].entries())
+    counters.responded(
+      { service: "shop", region: "west", class: "", generation },
+      { status, code: "", seconds: generation, isLate: false },
+    );
+  const logins = new SqlLogins(metrics, "shop");
+  for (const outcome of ["served", "failed", "abandoned"] as const) {
+    const session = {};
+    logins.began(session);
+    logins.finished(session, outcome);
+    logins.finished(session, "failed");
+  }
+  const rows = outcomesIn(metrics.read());
+  assert.deepEqual(
+    rows.map(({ kind, served, failed }) => [kind, served, failed]),
+    [
+      ["http", 3, 1],
+      ["sql", 1, 1],
+    ],
+  );
+  assert.equal(rows[0]?.slowerThan[latencyBoundsMs.indexOf(1000)], 2);
+});
