@@ -2,77 +2,50 @@
 rule_files: [alerts.yml]
 evaluation_interval: 5s
 tests:
-  # A failover of five seconds wakes nobody; a data store without a primary for longer does.
+  # What several agents page for is one alert, under its own rule if it has one.
   - interval: 5s
     input_series:
-      - series: 'holdfast_has_primary{data_store="orders", instance="a"}'
-        values: "1 0 1 1 1 0 0 0 0 0"
-      - series: 'holdfast_has_primary{data_store="orders", instance="b"}'
-        values: "1 0 1 1 1 0 0 0 0 0"
+      - { series: 'holdfast_alert{code="writes-stopped", subject="orders", urgency="page", instance="a"}', values: "1x4" }
+      - { series: 'holdfast_alert{code="writes-stopped", subject="orders", urgency="page", instance="b"}', values: "1x4" }
+      - { series: 'holdfast_alert{code="service-failing", subject="web", urgency="page", instance="a"}', values: "1x4" }
     alert_rule_test:
-      - { eval_time: 10s, alertname: HoldfastWritesStopped }
-      - eval_time: 40s
+      - eval_time: 10s
         alertname: HoldfastWritesStopped
         exp_alerts:
           - exp_labels: { severity: critical, data_store: orders }
             exp_annotations:
               summary: "orders has no primary: writes wait or fail"
               description: "holdfast status says why no member takes over, and what to do."
-  # The pause of a major upgrade.
-  - interval: 5s
-    input_series:
-      - { series: 'holdfast_has_primary{data_store="orders"}', values: "1 0 0 0 0 0" }
-      - { series: 'holdfast_planned_pause{data_store="orders"}', values: "0 1 1 1 1 1" }
-    alert_rule_test:
-      - { eval_time: 25s, alertname: HoldfastWritesStopped }
-  # Commits that wait for longer than a failover takes.
-  - interval: 5s
-    input_series:
-      - series: 'holdfast_commit_wait_seconds{data_store="orders", instance="a"}'
-        values: "0 5 10 15 20 25"
-    alert_rule_test:
-      - { eval_time: 15s, alertname: HoldfastCommitsBlocked }
-      - eval_time: 25s
-        alertname: HoldfastCommitsBlocked
+      - eval_time: 10s
+        alertname: HoldfastUrgentProblem
         exp_alerts:
-          - exp_labels: { severity: critical, data_store: orders }
+          - exp_labels: { severity: critical, code: service-failing, subject: web }
             exp_annotations:
-              summary: "commits of orders do not complete"
-              description: "holdfast status says what they wait for, and why the primary stays."
-  # An agent that is cut off sees everybody silent; the others know better.
+              summary: "service-failing: web"
+              description: "holdfast status explains the problem, and what to do."
+  # Neither the mode approve nor a region in maintenance pages.
   - interval: 5s
     input_series:
-      - series: 'holdfast_region_agent_alive{region="east", instance="west"}'
-        values: "0x20"
-      - series: 'holdfast_region_agent_alive{region="east", instance="east"}'
-        values: "1x20"
-      - series: 'holdfast_region_agent_alive{region="west", instance="west"}'
-        values: "1x20"
-      - series: 'holdfast_region_agent_alive{region="west", instance="east"}'
-        values: "0x20"
-      - series: 'holdfast_region_agent_alive{region="west", instance="central"}'
-        values: "0x20"
-      - series: 'holdfast_region_agent_alive{region="east", instance="central"}'
-        values: "1x20"
+      - { series: 'holdfast_has_primary{data_store="orders"}', values: "1x30" }
+      - { series: 'holdfast_can_take_over{data_store="orders"}', values: "0x30" }
+      - { series: 'holdfast_region_agent_alive{region="east"}', values: "0x30" }
+      - { series: 'holdfast_alert{code="region-silent", subject="east", urgency="note"}', values: "1x30" }
     alert_rule_test:
-      - eval_time: 1m
-        alertname: HoldfastRegionSilent
-        exp_alerts:
-          - exp_labels: { severity: critical, region: west }
-            exp_annotations:
-              summary: "the agent of west is silent"
-              description: "Customers are served from elsewhere; the next fault may not be survived."
-  - interval: 1m
+      - { eval_time: 2m, alertname: HoldfastNotProtected }
+      - { eval_time: 2m, alertname: HoldfastRegionSilent }
+  # All agents are gone.
+  - interval: 5s
     input_series:
-      - series: 'holdfast_member_disk_free_ratio{member="pg-west"}'
-        values: "0.5 0.09 0.08 0.08 0.08"
+      - { series: 'holdfast_build_info{instance="a"}', values: "1x10 stale" }
     alert_rule_test:
-      - { eval_time: 1m, alertname: HoldfastDiskNearlyFull }
-      - eval_time: 4m
-        alertname: HoldfastDiskNearlyFull
+      - { eval_time: 50s, alertname: HoldfastAbsent }
+      - eval_time: 90s
+        alertname: HoldfastAbsent
         exp_alerts:
-          - exp_labels: { severity: critical, member: pg-west }
-            exp_annotations: { summary: "pg-west has 8% of its disk left" }
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "no Holdfast agent responds to Prometheus"
+              description: "All regions may be down, and no agent can send an alert."
   - interval: 1m
     input_series:
       - series: 'holdfast_member_connections_ratio{member="pg-west"}'

@@ -400,7 +400,13 @@ export function startAgent(options: AgentOptions): Agent {
     demand,
     planning,
     checks: () => [...journeys.history(), ...dependencies.history()],
-    counted: () => ({ ...counted, unsent: notifying.unsent().size, journeys: journeys.view() }),
+    counted: () => ({
+      ...counted,
+      unsent: notifying.unsent().size,
+      journeys: journeys.view(),
+      firing: notifying.firing(),
+      ...outcomes.status(),
+    }),
     answerPeer: (question, timeoutMs) =>
       new Promise((resolve) => {
         lastPeerId++;

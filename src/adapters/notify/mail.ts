@@ -66,14 +66,11 @@ export function openMail(options: MailOptions): Messenger {
           id: notice.id,
           by: new Set(recipients.map(addressIn).filter((one) => !missing.includes(one))),
         };
-        if (missing.length === 0) return { kind: "sent" };
-        const reasons = rejectedErrors.map(({ message }, at) => `${missing[at]}: ${message}`).join("; ");
-        return {
-          kind: "failed",
-          because: `${hostname}: ${reasons}; the other recipients received the mail`,
-          isPartly: true,
-        };
+        return missing.length === 0 ? { kind: "sent" } : partlySent(hostname, rejectedErrors);
       } catch (error) {
+        // A retry goes only to the remaining recipients, so the library would report that all were rejected.
+        const { rejectedErrors } = error as { readonly rejectedErrors?: readonly Rejection[] };
+        if (rejectedErrors && 0 < has.size) return partlySent(hostname, rejectedErrors);
         return {
           kind: "failed",
           because: `${hostname}: ${whyNotReached(error as Error)}`,
@@ -85,6 +82,20 @@ export function openMail(options: MailOptions): Messenger {
       }
     },
   };
+}
+
+interface Rejection {
+  readonly recipient?: string | undefined;
+  readonly message: string;
+}
+
+function partlySent(server: string, rejections: readonly Rejection[]) {
+  const reasons = rejections.map(({ recipient, message }) => `${recipient}: ${message}`).join("; ");
+  return {
+    kind: "failed",
+    because: `${server}: ${reasons}; the other recipients received the mail`,
+    isPartly: true,
+  } as const;
 }
 
 /** For EHLO: a whole name or an address (RFC 5321, 4.1.4). For a short name nodemailer would say 127.0.0.1, which relays refuse. */

@@ -109,6 +109,7 @@ const dataStore = z.looseObject({
     .optional()
     .describe("how long commits have waited, and for what; absent while they complete"),
   isPausePlanned: z.literal(true).optional().describe("a major upgrade holds clients, within its time limit"),
+  isRpoZero: z.literal(true).optional().describe("the topology allows no loss of acknowledged writes"),
   isStrict: z
     .boolean()
     .optional()
@@ -301,6 +302,7 @@ export const statusResponse = z.looseObject({
   storeRefusal: text
     .optional()
     .describe("with `isStoreLost`: why it refuses writes, such as that it is full"),
+  spareStoreMembers: wholeNumber.optional().describe("how many more members the control store may lose"),
   silentStoreMembers: z
     .array(text)
     .optional()
@@ -401,6 +403,10 @@ export const statusResponse = z.looseObject({
           .literal(true)
           .optional()
           .describe("the directory or bucket is the cause of `problem`"),
+        hasGap: z
+          .literal(true)
+          .optional()
+          .describe("WAL is missing, and no base backup has been taken since"),
         keyless: text.optional().describe("which part of the archive no listed key can decrypt, and the fix"),
         note: text.optional().describe("a diagnostic about the archive destination itself"),
         restoreMs: millis.nullable().describe("estimated duration of a full restore"),

@@ -5,6 +5,7 @@ import { hostNamed } from "../../core/model/hosts.ts";
 import type { HostName } from "../../core/model/id.ts";
 import type { TakeoverView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { majorityOf } from "../../core/model/voters.ts";
 
 /** `takeover`, unless the members of the store that answer are too few without those on the hosts `lost`. */
 export function withStoreLeft(
@@ -23,4 +24,9 @@ export function withStoreLeft(
   if (store.endpoints.length < 2 * left || left === answering.length) return takeover;
   const text = `no member can take over: the control store would keep ${left} of its ${store.endpoints.length} members`;
   return { region: null, needs: "repair", text };
+}
+
+/** How many more members the control store may lose, besides the `silent` ones. */
+export function spareMembers({ store }: Pick<Topology, "store">, silent: readonly string[]): number {
+  return store.kind === "etcd" ? store.endpoints.length - silent.length - majorityOf(store.endpoints) : 0;
 }

@@ -35,6 +35,7 @@ import { viewRegion } from "./region-view.ts";
 import { isKnownAlive, lastSeen, servedBy, storeLostFor, wasSeenAlive } from "./served-by.ts";
 import { viewServices } from "./service-view.ts";
 import { storageDiagnostics, storageHolding, waitingCommits } from "./storage-view.ts";
+import { spareMembers } from "./store-majority.ts";
 import { isStreaming, reportOf } from "./streaming.ts";
 import { viewSurvival } from "./survival-view.ts";
 
@@ -73,7 +74,10 @@ export function shownStatus(
   return {
     ...view,
     ...(clientCertificates.length > 0 && { clientCertificates }),
-    ...(silentStoreMembers.length > 0 && { silentStoreMembers }),
+    ...(silentStoreMembers.length > 0 && {
+      silentStoreMembers,
+      spareStoreMembers: spareMembers(state.topology, silentStoreMembers),
+    }),
     ...(seen.length > 0 && { links: seen }),
     ...(inForce && { inForce: inForce() }),
   };
@@ -210,6 +214,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     ...(storeLostFor(state, now) === null && isInPlannedPause(known, now) && { isPausePlanned: true }),
     frozen: tenure !== null && tenure.frozen !== "",
     ...(record && leads !== null && stalledText(state, dataStore, record, reports, now)),
+    ...(dataStore.replication === "synchronous" && dataStore.rpoMs === 0 && { isRpoZero: true }),
     ...(dataStore.strict && { isStrict: true }),
     durable: {
       acknowledgements: record?.durable.acknowledgements ?? 0,
@@ -260,7 +265,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     ...lossesOf(state, dataStore, reports, record),
     ...(dataStore.replication === "synchronous" && asyncCommitsText(leader)),
     ...passwordsText(state, dataStore, reports),
-    ...heldBy(state, known, leads !== null),
+    ...heldBy(state, known, leads !== null, now),
     ...(leads !== null && storageHolding(state, dataStore, leads, reports)),
   };
 }
@@ -346,12 +351,16 @@ function heldBy(
   state: AgentState,
   { dataStore, lease, holding, local, asked, member }: DataStoreState,
   isLed: boolean,
+  now: InstantMs,
 ): Pick<DataStoreView, "holding" | "asks"> {
   const { record } = lease ?? {};
   const claim =
     record?.phase === "claimed" ? `${record.holder} is taking over with epoch ${record.epoch}` : "";
-  // Why this one does not lead is no matter while another one takes over.
-  const own = (record?.holder !== member && claim) || holding || local.problem || claim;
+  // A failed operation is remembered until the next one runs, but a member that recovered without it needs none.
+  const isHealthy = local.sight?.state === "primary" || local.sight?.streaming === true;
+  const problem = isHealthy && local.retryAt + state.timing.retryMaxMs < now ? "" : local.problem;
+  // While another member takes over, it does not matter why this one cannot.
+  const own = (record?.holder !== member && claim) || holding || problem || claim;
   const hasMember = member !== null && member !== dataStore.walCopy?.name;
   const mine = { holding: own, ...(asked && asked.because === own && { asks: asked.ask }) };
   if (isLed || claim !== "" || mine.asks || (hasMember && local.sight?.state === "standby")) return mine;

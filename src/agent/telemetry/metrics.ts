@@ -2,7 +2,10 @@
 
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveView } from "../../core/model/archive.ts";
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
+import { severityNames } from "../../core/model/diagnostic-json.ts";
 import { labelText, metricHead, metricLine } from "../../core/model/primitives/metrics-text.ts";
+import type { OutcomesView } from "../../core/model/review/outcomes.ts";
 import { grades, type ReadinessView } from "../../core/model/review/readiness.ts";
 import { type MemberView, memberAndWalCopyViews, type SyntheticCheckView } from "../../core/model/status.ts";
 import type { InstantMs } from "../../core/model/time.ts";
@@ -16,6 +19,8 @@ export interface AgentCounters {
   /** Notifiers that messages do not reach. */
   readonly unsent?: number;
   readonly journeys?: readonly SyntheticCheckView[];
+  readonly firing?: readonly Diagnostic[];
+  readonly outcomes?: OutcomesView;
   readonly archives?: readonly ArchiveView[];
   /** null: not judged yet. */
   readonly readiness?: ReadinessView | null;
@@ -47,7 +52,33 @@ export function agentMetrics(
         return value === null ? [] : [[{ data_store: store.name, member: member.name }, value] as const];
       }),
     );
+  const subjects = counted.outcomes?.subjects ?? [];
   const families: Family[] = [
+    {
+      name: "holdfast_alert",
+      help: "1 for each problem that this agent would send an alert for.",
+      type: "gauge",
+      rows: (counted.firing ?? []).map(({ code, subject, severity }) => [
+        { code, subject, urgency: severityNames[severity].urgency },
+        1,
+      ]),
+    },
+    {
+      name: "holdfast_error_budget_left_ratio",
+      help: "Share of the service's 30-day error budget that is left; negative if overspent.",
+      type: "gauge",
+      rows: subjects.flatMap(({ name, budgetLeft }) =>
+        budgetLeft === null ? [] : [[{ service: name }, budgetLeft] as const],
+      ),
+    },
+    {
+      name: "holdfast_error_budget_burn_rate",
+      help: "Burn rate in the long window; present only while it calls for an alert.",
+      type: "gauge",
+      rows: subjects.flatMap(({ name, burns }) =>
+        burns.map(({ objective, window, rate }) => [{ service: name, objective, window }, rate] as const),
+      ),
+    },
     {
       name: "holdfast_agent_transitions_total",
       help: "Events processed by the state machine.",

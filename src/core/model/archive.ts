@@ -207,6 +207,8 @@ export interface ArchiveView {
   readonly undone?: FailedArchiveTask;
   /** Describes the part of the archive that no listed key can decrypt, and the fix. Absent if there is no such part. */
   readonly keyless?: string;
+  /** Set while WAL is missing, and no base backup has been taken since. */
+  readonly hasGap?: true;
   /** A note for operators about the destination itself. */
   readonly note?: string;
   /** The estimated duration of a full restore, or null if none is possible yet. */

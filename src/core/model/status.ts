@@ -50,6 +50,8 @@ export interface StatusView {
   readonly storeRefusal?: string;
   /** Control store members that do not respond to this agent. */
   readonly silentStoreMembers?: readonly string[];
+  /** With `silentStoreMembers`: how many more members may fail before the control store loses its majority. */
+  readonly spareStoreMembers?: number;
   /**
    * Who serves, and what would happen now: "customers are served by eu-west; if it fails now, eu-central takes over (2 copies
    * hold every acknowledged write)".
@@ -86,6 +88,8 @@ export interface StatusView {
   readonly unpublished?: string;
   /** Active break-glass access. */
   readonly breakGlass?: readonly BreakGlassAccess[];
+  /** Break-glass access that was closed in the last seconds, so that even the shortest one raises an alert. */
+  readonly closedBreakGlass?: readonly BreakGlassAccess[];
   /** Actions that await a second user's confirmation. */
   readonly proposals?: readonly ProposalView[];
   /** The open alert. */
@@ -210,6 +214,8 @@ export interface DataStoreView {
   readonly commitWait?: CommitWait;
   /** Whether commits block, rather than continue, without enough standbys. */
   readonly isStrict?: boolean;
+  /** Set if the topology allows no loss of acknowledged writes. */
+  readonly isRpoZero?: true;
   readonly frozen: boolean;
   readonly durable: { readonly acknowledgements: number; readonly standbys: readonly MemberName[] };
   /**

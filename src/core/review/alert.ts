@@ -51,12 +51,19 @@ const tellAfterMs: Readonly<Record<string, SpanMs>> = {
   "region-silent": 1_000,
   damaged: 0,
   disk: 0,
+  "emergency-access": 0,
+  // A restarted member is back by then.
+  "store-member-silent": 30_000,
   // A copy that restarts, or follows a new primary, is back by then.
   unprotected: 60_000,
 };
 
+/** After a switchover between two members, the old primary streams again within this time. */
+const commitsAloneMs: SpanMs = 15_000;
+
 export function isLasting({ code, severity, params }: Diagnostic, stoodMs: SpanMs): boolean {
   if (params.isPassing) return false;
+  if (params.variant === "commits-alone") return commitsAloneMs <= stoodMs;
   return stoodMs >= (tellAfterMs[code] ?? (severity === "error" ? 3_000 : 30_000));
 }
 
@@ -306,7 +313,11 @@ function dueTo(
   if (alarm.acknowledged !== null && last.at < alarm.acknowledged.at && last.about !== "acknowledged")
     return next("acknowledged");
   // ALARM-3. Who has acknowledged it hears at once of what that does not cover.
-  const isAtOnce = hasLapsed || last.about === "acknowledged" || newsAt(last) < hurtsSince(alarm);
+  const hasNewAccess = Object.entries(alarm.conditions).some(
+    ([key, { since, joinedAt = since }]) => key.startsWith("emergency-access/") && newsAt(last) < joinedAt,
+  );
+  const isAtOnce =
+    hasLapsed || hasNewAccess || last.about === "acknowledged" || newsAt(last) < hurtsSince(alarm);
   if (isNew && (isAtOnce || now - last.at >= repeatAfterMs)) return next("worse");
   // ALARM-7.
   const isBetter = last.wasUnserved && isServed && worth.some(({ until }) => until === null);

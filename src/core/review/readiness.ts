@@ -11,6 +11,7 @@ import { readinessJson, severityNames } from "../model/diagnostic-json.ts";
 import { sharedDomains } from "../model/failure-domain.ts";
 import { memberDiagnostics, unfencedRolesKey } from "../model/member-diagnostic.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
+import { groupBy } from "../model/primitives/group-by.ts";
 import type { Grade, ReadinessView } from "../model/review/readiness.ts";
 import type { SpanMs } from "../model/time.ts";
 import { version } from "../model/version.ts";
@@ -67,6 +68,8 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
     ),
     ...standbys.flatMap(({ findings }) => findings),
     ...unfencedRoles(facts),
+    ...missingSafeguards(facts),
+    ...spentBudgets(facts),
     ...failing.map(({ what, says, is, advice }) => {
       const text = `${what}: the topology assumes ${says}, but the measurement is ${is}`;
       return diagnostic("assumption", what, "notice", text, advice);
@@ -85,6 +88,49 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
       ...{ peakRps: peakDemand(facts.demand, now), bytes: facts.extents.at(-1)?.bytes ?? 0 },
     },
   };
+}
+
+/** Replication does not undo a mistake, and no failure is repaired unless an operator hears of it. */
+function missingSafeguards({
+  topology: { dataStores, notifiers = [] },
+}: ReadinessFacts): readonly Diagnostic[] {
+  const stores = groupBy(dataStores, ({ name, shared }) => shared?.of ?? name);
+  const found = [...stores]
+    .filter(([, parts]) => !parts.some(({ archive, backups }) => archive || backups))
+    .map(([name]) =>
+      diagnostic(
+        "no-backup",
+        name,
+        "warning",
+        `Holdfast takes no backup of ${name}, so it could not restore deleted or corrupted data`,
+        "add an archive to the DataStore (docs/guide/backups.md)",
+      ),
+    );
+  if (notifiers.length > 0) return found;
+  return [
+    ...found,
+    diagnostic(
+      "no-pager",
+      "",
+      "warning",
+      "the topology has no Notification, so the agents cannot page an operator",
+      "add one for your pager or your Alertmanager (docs/guide/alerting.md)",
+    ),
+  ];
+}
+
+function spentBudgets({ view }: ReadinessFacts): readonly Diagnostic[] {
+  return (view.outcomes?.subjects ?? [])
+    .filter(({ budgetLeft }) => budgetLeft !== null && budgetLeft <= 0)
+    .map(({ name }) =>
+      diagnostic(
+        "budget-spent",
+        name,
+        "warning",
+        `${name} has no error budget left for the next failure`,
+        "holdfast incident review --trends",
+      ),
+    );
 }
 
 /** An asynchronous data store acknowledges every commit before a standby has it. */

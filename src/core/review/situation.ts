@@ -49,7 +49,7 @@ export function operatorActionText(view: StatusView, you: SituationView["you"]):
 }
 
 /** Urgent as news, and no worse in the morning. */
-const canWait = ["region-silent", "unprotected"];
+const canWait = ["region-silent", "unprotected", "emergency-access"];
 /** The same of a copy, without which others go on. */
 const canWaitOfCopy = ["disk", "damaged", "gate"];
 /** What an agent that has lost the control store cannot know. */
@@ -81,12 +81,14 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
   );
   const leaving = handingOver(view);
   const waiting = [...copies, ...leaving.map(({ primary }) => primary?.member)];
+  const mending = view.dataStores.flatMap((store) => mendingKeys(store, view));
   const isNow = ({ key, code, subject, severity, params }: Cause) =>
     affectsCustomers(key) ||
     (severity === "error" &&
       !canWait.includes(code) &&
       !(canWaitOfCopy.includes(code) && waiting.includes(subject))) ||
     (params.hurtsInMs ?? nightMs) < nightMs ||
+    (params.variant === "commits-alone" && !mending.includes(key)) ||
     missed.includes(key) ||
     isLongBlind;
   const now = causes.filter(isNow).flatMap((cause): Todo[] => {
@@ -111,7 +113,6 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
   // In a minute it works again, or calls for a person.
   const retried = (view.archives ?? []).filter(({ problem }) => problem !== "");
   const isOpen = customers.served !== "yes" || retried.length > 0;
-  const mending = view.dataStores.flatMap((store) => mendingKeys(store, view));
   return {
     customers,
     writes: servedText(view, until !== ""),

@@ -1,6 +1,6 @@
 /** The first sentence of the console: whether customers are served, as far as the agent that says so can know. */
 
-import { type Diagnostic, worstOf } from "../model/diagnostic.ts";
+import type { Diagnostic } from "../model/diagnostic.ts";
 import { hostOf } from "../model/hosts.ts";
 import { livenessOf } from "../model/liveness.ts";
 import { describeNames } from "../model/primitives/describe.ts";
@@ -67,7 +67,7 @@ function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
     const text = `${lead}, but reads from ${describeNames(paused)} are increasingly stale`;
     return { tone: "warn", text, served: "yes" };
   }
-  if (worstOf(conditions) === "error")
+  if (conditions.some(({ code, severity }) => severity === "error" && code !== "emergency-access"))
     return { tone: "warn", text: `${lead}, with less protection than usual`, served: "yes" };
   return { tone: "good", text: lead, served: "yes" };
 }

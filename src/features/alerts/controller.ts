@@ -1,4 +1,5 @@
 /** Keeps the record of the open alarm, in memory while the control store is away, and sends what is due if this agent is the sender. */
+import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { NotifierName, RegionName, Revision } from "../../core/model/id.ts";
 import type { AlertRecord } from "../../core/model/notification.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -22,6 +23,8 @@ export interface Alerting {
   alarm(): AlertRecord | null;
   /** Open or over. */
   last(): AlertRecord | null;
+  /** The problems that have lasted long enough for an alert. Empty while this agent may be the one that is cut off. */
+  firing(): readonly Diagnostic[];
   /** Notifiers that cannot be reached -> why. */
   unsent(): ReadonlyMap<string, string>;
   /** Resolves with why not; empty: it is written down, and the notifiers hear of it. */
@@ -64,6 +67,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
   let replaced: AlertRecord | null = null;
   let refusedSince: InstantMs | null = null;
   let contact: Contact = { lostAt: null, settledAt: 0 };
+  let firing: readonly Diagnostic[] = [];
 
   const write = async (record: AlertRecord, within: AbortSignal): Promise<boolean> => {
     const text = JSON.stringify(record);
@@ -135,9 +139,12 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
     contact = nextContact(contact, isAway(now), clock.now());
     const silenceMs = (other: RegionName) => parts.silence?.(other) ?? 0;
     const facts = { ...contact, topology, view: now, alarm: last?.record, now: clock.now(), silenceMs };
-    if (!isSender(region, facts)) return;
+    const isSending = isSender(region, facts);
     const wall = clock.wall();
     const standing = trail.standing().filter(({ condition, since }) => isLasting(condition, wall - since));
+    const isInformed = isSending || (contact.lostAt === null && contact.settledAt <= facts.now);
+    firing = isInformed ? standing.map(({ condition }) => condition) : [];
+    if (!isSending) return;
     // Alertmanager may be in the region that has died, and must not hold up the others.
     void delivery.post(now, standing);
     const step = nextAlertStep(last?.record ?? null, factsOf(now, standing));
@@ -156,6 +163,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
   return {
     alarm: () => (last && last.record.closedAt === null ? last.record : null),
     last: () => last?.record ?? null,
+    firing: () => firing,
     unsent: () => delivery.broken,
     async acknowledge(by, within) {
       for (let tries = 0; tries < 5; tries++) {

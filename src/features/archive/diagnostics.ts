@@ -43,6 +43,7 @@ export function viewArchive(
       record.backups.first.takenAt < keylessUntil(record.keys) && {
         keyless: describeKeyless(record.keys),
       }),
+    ...(record?.gap && record.backups && record.backups.last.takenAt < record.gap.at && { hasGap: true }),
     ...(record?.replaces && { note: replacesNote }),
     restoreMs: restoreMsOf(record ?? null),
     ...(record?.proof && { rates: { copy: record.proof.copyRate, replay: record.proof.replayRate } }),

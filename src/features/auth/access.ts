@@ -122,6 +122,10 @@ export function accessStatusOf({
   clock,
 }: Pick<AccessParts, "people" | "audit" | "clock">): AccessStatus {
   const { proposals } = viewUsers(people.record, clock.wall());
-  const breakGlass = audit.openGlass;
-  return { ...(breakGlass.length > 0 && { breakGlass }), ...(proposals.length > 0 && { proposals }) };
+  const { openGlass: breakGlass, closedGlass: closedBreakGlass } = audit;
+  return {
+    ...(breakGlass.length > 0 && { breakGlass }),
+    ...(closedBreakGlass.length > 0 && { closedBreakGlass }),
+    ...(proposals.length > 0 && { proposals }),
+  };
 }

@@ -68,7 +68,7 @@ export class Audit {
   #checkedUpTo = 0;
   #isDiffering = false;
   readonly #glass = new Map<string, BreakGlassAccess>();
-  readonly #endedGlass = new Set<string>();
+  readonly #endedGlass = new Map<string, number>();
 
   constructor(parts: AuditParts) {
     this.#parts = parts;
@@ -159,6 +159,12 @@ export class Audit {
   get openGlass(): readonly BreakGlassAccess[] {
     const now = this.#parts.clock.wall();
     return [...this.#glass.values()].filter(({ id, until }) => now < until && !this.#endedGlass.has(id));
+  }
+
+  /** Access that was closed in the last 15 s. */
+  get closedGlass(): readonly BreakGlassAccess[] {
+    const since = this.#parts.clock.wall() - 15_000;
+    return [...this.#glass.values()].filter(({ id }) => since < (this.#endedGlass.get(id) ?? since));
   }
 
   isGlassEnded(id: string): boolean {
@@ -326,10 +332,10 @@ export class Audit {
   }
 
   /** Each agent shows emergency accesses in its status and events, and logs them. */
-  #foldGlass({ act, who, why, outcome, evidence }: AuditDraft): void {
+  #foldGlass({ at, act, who, why, outcome, evidence }: AuditDraft): void {
     const { access, until } = evidence;
     if (outcome !== "done" || typeof access !== "string") return;
-    if (act === "close-glass") this.#endedGlass.add(access);
+    if (act === "close-glass") this.#endedGlass.set(access, at);
     if (act !== "break-glass" || typeof until !== "number" || this.#glass.has(access)) return;
     this.#glass.set(access, { id: access, by: who, why, until });
     if (until <= this.#parts.clock.wall()) return;

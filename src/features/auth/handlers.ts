@@ -28,6 +28,7 @@ export interface Access {
 /** What everybody sees of it in the status. */
 export interface AccessStatus {
   readonly breakGlass?: readonly BreakGlassAccess[];
+  readonly closedBreakGlass?: readonly BreakGlassAccess[];
   readonly proposals?: readonly ProposalView[];
 }
 

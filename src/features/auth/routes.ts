@@ -130,11 +130,11 @@ const proposal = z.looseObject({
   until: wall,
 });
 
+const breakGlass = z.array(z.looseObject({ id: text, by: text, why: text, until: wall })).optional();
+
 export const accessResponse = {
-  breakGlass: z
-    .array(z.looseObject({ id: text, by: text, why: text, until: wall }))
-    .optional()
-    .describe("emergency accesses that are open"),
+  breakGlass: breakGlass.describe("emergency accesses that are open"),
+  closedBreakGlass: breakGlass.describe("emergency accesses that were closed in the last 15 s"),
   proposals: z.array(proposal).optional().describe("actions that wait for a second user"),
 };
 

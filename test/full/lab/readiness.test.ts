@@ -53,7 +53,8 @@ test("a drill proves what was only computed, and a region that is missing takes 
   timeout: 200_000,
 }, async () => {
   const first = await readiness();
-  assert.deepEqual([first.code, first.grade], [7, "unproven"]);
+  assert.deepEqual([first.code, first.grade], [7, "weak"]);
+  assert.ok(findingsOf(first).includes("no-pager"));
   assert.match(
     of(first, "region/eu-west").text,
     /^eu-west lost now: writes back after .* by computation \(never measured here\), nothing lost/,

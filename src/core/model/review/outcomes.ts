@@ -133,13 +133,13 @@ export const latencyBoundsMs = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500
 
 /**
  * Paired windows, after the Site Reliability Workbook's chapter "Alerting on SLOs": the long one shows that the errors matter,
- * and the short one that they continue. At a rate of 14.4, one hour uses 2 % of a 30-day budget.
+ * and the short one, a twelfth as long, that they continue. At a rate of 14.4, one hour uses 2 % of a 30-day budget.
  */
 export const burnWindows = [
-  { factor: 14.4, long: "1h", short: "5m", longMinutes: 60, isUrgent: true },
-  { factor: 6, long: "6h", short: "30m", longMinutes: 360, isUrgent: true },
-  { factor: 3, long: "1d", short: "2h", longMinutes: 1440, isUrgent: false },
-  { factor: 1, long: "3d", short: "6h", longMinutes: 4320, isUrgent: false },
+  { factor: 14.4, long: "1h", longMinutes: 60, isUrgent: true },
+  { factor: 6, long: "6h", longMinutes: 360, isUrgent: true },
+  { factor: 3, long: "1d", longMinutes: 1440, isUrgent: false },
+  { factor: 1, long: "3d", longMinutes: 4320, isUrgent: false },
 ] as const;
 
 export const noOutcomes: OutcomeCounts = { served: 0, failed: 0, abandoned: 0, slow: 0, sumMs: 0 };

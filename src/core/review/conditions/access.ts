@@ -9,7 +9,7 @@ import type { SpanMs } from "../../model/time.ts";
 
 /** What one person does, and the others should know. */
 export function operatorConditions(view: StatusView): readonly Diagnostic[] {
-  const { breakGlass = [], proposals = [], runs = [], planTroubles = [] } = view;
+  const { breakGlass = [], closedBreakGlass = [], proposals = [], runs = [], planTroubles = [] } = view;
   return [
     ...planTroubles.map(({ plan, step, because }) =>
       diagnostic(
@@ -44,7 +44,10 @@ export function operatorConditions(view: StatusView): readonly Diagnostic[] {
       ),
     ),
     ...breakGlass.map(({ id, by, why }) =>
-      diagnostic("emergency-access", id, "warning", `${by} has emergency admin access: ${why}`),
+      diagnostic("emergency-access", id, "error", `${by} has emergency admin access: ${why}`),
+    ),
+    ...closedBreakGlass.map(({ id, by, why }) =>
+      diagnostic("emergency-access", id, "error", `${by} had emergency admin access until just now: ${why}`),
     ),
     ...proposals.map(({ id, act, by, why }) =>
       diagnostic(

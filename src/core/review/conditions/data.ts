@@ -116,17 +116,19 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
   const isRegional = store.members.every((member) => member.region === primary?.region);
   const worst = (isRegional && store.survival?.[1]) || takeover;
   if (worst?.needs === "repair" && !isStuck && !isStoreLost) {
-    const region = missingWith(store, view);
+    const isAlone = commitsAlone(store, view);
+    // A broken objective is not listed as a mere effect of a lost region, which can wait until morning.
+    const region = isAlone ? undefined : missingWith(store, view);
     found.push(
       diagnostic(
         "unprotected",
         name,
         isPlannedAlone(store, view) || isPlannedLack(store, view) ? "notice" : "error",
-        `${name} is not protected: ${worst.text}`,
+        `${name} is not protected: ${isAlone ? "its RPO is zero, but commits wait for no standby; " : ""}${worst.text}`,
         view.regions.some((one) => !["heard", "none"].includes(livenessOf(one)))
           ? "bring back the agents and standbys that are missing, unless they are already starting"
           : "after a start or a change of primary, wait until the standbys stream again; else bring them back",
-        region === undefined ? {} : { region },
+        { ...(region !== undefined && { region }), ...(isAlone && { variant: "commits-alone" }) },
       ),
     );
   }
@@ -135,6 +137,15 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
   if (early) found.push(diagnostic("early-commits", name, "warning", `${name}: ${early}`));
   if (passwords) found.push(diagnostic("passwords", name, "warning", passwords));
   return found;
+}
+
+/** Whether acknowledged writes exist only on the primary, against the objective. Hosts that have yet to join are not missed. */
+function commitsAlone({ isRpoZero, durable, members, primary }: DataStoreView, view: StatusView): boolean {
+  const joined = hostViews(view).flatMap((host) => (livenessOf(host) === "new" ? [] : host.name));
+  const hasStandby = members.some(
+    (member) => member.name !== primary?.member && joined.includes(hostOf(member)),
+  );
+  return isRpoZero === true && durable.acknowledgements === 0 && hasStandby;
 }
 
 /** A silent region that brings back all that the data store lacks. */
@@ -278,6 +289,20 @@ export function archiveConditions(view: StatusView): readonly Diagnostic[] {
           { hurtsInMs: archivePageMs },
         ),
       );
+    if (archive.hasGap) {
+      const hasOther = view.archives?.some(
+        (one) => one.dataStore === dataStore && one.from !== null && one.problem === "",
+      );
+      found.push(
+        diagnostic(
+          "archive",
+          `${subject}/gap`,
+          hasOther ? "warning" : "error",
+          `${where} has a gap: later writes cannot be restored from it until a new base backup is complete`,
+          "the agents take that backup automatically; check that it succeeds, and see their logs for why the WAL is missing",
+        ),
+      );
+    }
     if (undone?.isPersistent && problem === "")
       found.push(diagnostic("archive", `${subject}/trial`, "warning", undone.text));
     if (undone?.kind === "back-up" && problem === "")

@@ -154,21 +154,7 @@ export function controlPlaneConditions(view: StatusView): readonly Diagnostic[] 
         `ask the agent of another region whether it is cut off too; if all are, start the members of the store${hosts}`,
       ),
     );
-  // A member that is silent with its region, or whose host has not joined yet, is no trouble of its own.
-  const lostHosts = hostViews(view)
-    .filter((one) => ["silent", "new"].includes(livenessOf(one)))
-    .map(({ agent }) => hostIn(agent));
-  for (const url of isStoreLost ? [] : (view.silentStoreMembers ?? []))
-    if (!lostHosts.includes(hostIn(url)))
-      found.push(
-        diagnostic(
-          "store-member-silent",
-          hostIn(url),
-          "warning",
-          `the member of the control store at ${url} does not answer`,
-          'start it; if it was created by "holdfast init" or "join" and has lost its data, stop the agent of its host, and run "holdfast invite REGION" on another host',
-        ),
-      );
+  if (!isStoreLost) found.push(...(view.silentStoreMembers ?? []).flatMap((url) => ofStoreMember(url, view)));
   if (unpublished)
     found.push(
       diagnostic(
@@ -181,4 +167,20 @@ export function controlPlaneConditions(view: StatusView): readonly Diagnostic[] 
       ),
     );
   return found;
+}
+
+/** A member whose whole host is lost, or has not joined yet, needs no diagnostic of its own. */
+function ofStoreMember(url: string, view: StatusView): readonly Diagnostic[] {
+  const hosts = hostViews(view).filter(({ agent }) => hostIn(agent) === hostIn(url));
+  if (hosts.some((host) => ["silent", "new"].includes(livenessOf(host)))) return [];
+  const isLastSpare = (view.spareStoreMembers ?? 1) < 1;
+  return [
+    diagnostic(
+      "store-member-silent",
+      hostIn(url),
+      unlessPlanned(view, hosts[0]?.name ?? "", isLastSpare ? "error" : "warning"),
+      `the member of the control store at ${url} does not answer${isLastSpare ? ", and the loss of one more would prevent any failover" : ""}`,
+      'start it; if it was created by "holdfast init" or "join" and has lost its data, stop the agent of its host, and run "holdfast invite REGION" on another host',
+    ),
+  ];
 }
