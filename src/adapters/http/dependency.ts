@@ -1,50 +1,59 @@
-/** Looks at an address of others: any answer below 500 shows that it lives, also one that wants a login. */
+/** Checks an external dependency by HTTP, TCP, TLS or DNS, depending on the scheme of its URL. */
+import { lookup } from "node:dns";
+import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { get as getByTls } from "node:https";
-import { connect } from "node:net";
-import type { TLSSocket } from "node:tls";
+import { connect, isIP, type Socket } from "node:net";
+import { connect as connectByTls, type TLSSocket } from "node:tls";
 import type { SpanMs } from "../../core/model/time.ts";
 import { describeServiceError, trustFor } from "../../host/network/certificate-authorities.ts";
 import { get as getPlain } from "../../host/network/http.ts";
 import type { DependencySample } from "../../ports/prober.ts";
 
-/** Never rejects. Follows no redirect, and reads nothing of the answer but its head. A `tcp:` URL only has to accept a connection. */
-export function probeDependency(url: string, timeoutMs: SpanMs): Promise<DependencySample> {
+/** Never rejects. Any HTTP status below 500 passes, including a redirect or a demand to log in. */
+export async function probeDependency(url: string, timeoutMs: SpanMs): Promise<DependencySample> {
   const began = performance.now();
-  return new Promise((resolve) => {
-    let certificateEndsAt: number | null = null;
-    const end = (problem: string) =>
-      resolve({ ok: problem === "", tookMs: performance.now() - began, problem, certificateEndsAt });
-    const options = { agent: false, signal: AbortSignal.timeout(timeoutMs), ...trustFor(url) };
-    const answered = (answer: IncomingMessage) => {
-      const { statusCode = 0 } = answer;
-      answer.destroy();
-      end(statusCode < 500 ? "" : `GET ${url}: status ${statusCode}`);
-    };
-    try {
-      if (url.startsWith("tcp:")) {
-        const { hostname, port } = new URL(url);
-        const socket = connect({
-          host: hostname.replace(/^\[|\]$/g, ""),
-          port: Number(port),
-          signal: options.signal,
-        });
-        socket.on("error", (error) => end(describeServiceError(error, timeoutMs)));
-        socket.on("connect", () => socket.destroy()).on("close", () => end(""));
-        return;
-      }
-      const asked = url.startsWith("https:")
-        ? getByTls(url, options, answered)
-        : getPlain(url, options, answered);
-      asked.on("error", (error) => end(`GET ${url}: ${describeServiceError(error, timeoutMs)}`));
-      asked.on("socket", (socket) =>
-        socket.once("secureConnect", () => {
-          const ends = Date.parse((socket as TLSSocket).getPeerCertificate().valid_to);
-          certificateEndsAt = Number.isNaN(ends) ? null : ends;
-        }),
-      );
-    } catch (error) {
-      end(`GET ${url}: ${describeServiceError(error, timeoutMs)}`);
-    }
+  let certificateEndsAt: number | null = null;
+  const watch = (socket: Socket) =>
+    socket.once("secureConnect", () => {
+      certificateEndsAt = Date.parse((socket as TLSSocket).getPeerCertificate().valid_to) || null;
+    });
+  const failure = await probe(url, AbortSignal.timeout(timeoutMs), watch).catch((error: unknown) =>
+    describeServiceError(error, timeoutMs),
+  );
+  const problem = failure === null ? "" : `${url.startsWith("http") ? `GET ${url}: ` : ""}${failure}`;
+  return { ok: failure === null, tookMs: performance.now() - began, problem, certificateEndsAt };
+}
+
+/** Resolves with null if the dependency is up. */
+async function probe(
+  url: string,
+  signal: AbortSignal,
+  watch: (socket: Socket) => void,
+): Promise<string | null> {
+  const { protocol, hostname, port } = new URL(url);
+  const host = hostname.replace(/^\[|\]$/g, "");
+  if (protocol === "dns:")
+    return new Promise((resolve, reject) => {
+      signal.addEventListener("abort", () => reject(signal.reason));
+      lookup(host, (error) => (error ? reject(error) : resolve(null)));
+    });
+  if (protocol === "tcp:" || protocol === "tls:") {
+    const address = { host, port: Number(port) };
+    const isTls = protocol === "tls:";
+    const socket = isTls
+      ? connectByTls({ ...address, ...(!isIP(host) && { servername: host }), ...trustFor("https:") })
+      : connect(address);
+    watch(socket.on("error", () => undefined));
+    await once(socket, isTls ? "secureConnect" : "connect", { signal }).finally(() => socket.destroy());
+    return null;
+  }
+  const get = protocol === "https:" ? getByTls : getPlain;
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    get(url, { agent: false, signal, ...trustFor(url) }, resolve)
+      .on("error", reject)
+      .on("socket", watch);
   });
+  response.destroy();
+  return (response.statusCode ?? 0) < 500 ? null : `status ${response.statusCode}`;
 }

@@ -3,6 +3,7 @@
  *
  * Health checks of services are frequent, so they use Node's own client: 0.18 ms of CPU time each, instead of 0.34 with undici.
  */
+
 import type { ClientRequest } from "node:http";
 import { get as getByTls } from "node:https";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -14,17 +15,18 @@ import { describeServiceError, trustFor } from "../../host/network/certificate-a
 import { get as getPlain } from "../../host/network/http.ts";
 import { Agent, buildConnector } from "../../host/network/undici.ts";
 import type { DependencySample, Prober, Sample } from "../../ports/prober.ts";
+import { CheckSession } from "./check-session.ts";
 import { probeDependency } from "./dependency.ts";
 import { InstanceProber, type Vantage } from "./instance-prober.ts";
 import { connectWithinMs, request } from "./request.ts";
 
 type Dispatcher = InstanceType<typeof Agent>;
 
-/** The most that is read of an answer. */
+/** The most that is read of a response. */
 const bodyBytesMax = 1024 * 1024;
 
-/** What frameworks answer although the service is well. */
-function likelyMend(status: number, url: string): string {
+/** Advice for statuses that frameworks return although the service is healthy. */
+function likelyFix(status: number, url: string): string {
   if (status === 404) return " (name the service's health path in healthPath of its endpoints)";
   if (status === 401) return " (health checks do not log in: exempt this path)";
   if (status === 400 || status === 403 || status === 421)
@@ -84,7 +86,7 @@ export class HttpProber implements Prober {
         looking = get(url, { agent: false, ...trustFor(url) }, (answer) => {
           const { statusCode = 0 } = answer;
           if (!isHealthyStatus(statusCode))
-            return end(`status ${statusCode}, expected 200 to 399${likelyMend(statusCode, url)}`);
+            return end(`status ${statusCode}, expected 200 to 399${likelyFix(statusCode, url)}`);
           let left = bodyBytesMax;
           answer.on("data", (part: Buffer) => {
             left -= part.length;
@@ -128,13 +130,14 @@ export class HttpProber implements Prober {
   ): Promise<Sample> {
     const signal = AbortSignal.timeout(timeoutMs);
     const began = performance.now();
-    for (const [index, { method, path, headers, body, expectStatus }] of steps.entries()) {
-      const call = { method, url: `${base}${path}`, headers, body, agent };
-      const problem = await this.#step(call, signal, timeoutMs, expectStatus);
-      if (problem !== "") {
-        const where = `step ${index + 1} of ${steps.length}: `;
-        return { ok: false, tookMs: performance.now() - began, problem: `${where}${problem}` };
-      }
+    const session = new CheckSession();
+    for (const [index, step] of steps.entries()) {
+      const problem = await runStep(step, { base, session, agent, signal }).catch((error: unknown) =>
+        describeServiceError(error, timeoutMs),
+      );
+      if (problem === null) continue;
+      const where = `step ${index + 1} of ${steps.length}: ${step.method} ${base}${step.path}`;
+      return { ok: false, tookMs: performance.now() - began, problem: `${where}: ${problem}` };
     }
     return { ok: true, tookMs: performance.now() - began, problem: "" };
   }
@@ -147,31 +150,30 @@ export class HttpProber implements Prober {
     for (const looking of this.#looking) looking.destroy(new Error("the prober is closed"));
     await Promise.all([this.#agent.destroy(), this.#instances.close()]);
   }
+}
 
-  /** `expectStatus` null: 200 to 299. Empty: the step succeeded. Never rejects. */
-  async #step(
-    call: {
-      readonly method: string;
-      readonly url: string;
-      readonly headers: Readonly<Record<string, string>>;
-      readonly body: string | null;
-      readonly agent: Dispatcher;
-    },
-    signal: AbortSignal,
-    timeoutMs: SpanMs,
-    expectStatus: number | null,
-  ): Promise<string> {
-    const { method, url, headers, body } = call;
-    try {
-      const answer = await request(url, { method, headers, body, signal, dispatcher: call.agent });
-      await answer.body.dump({ limit: bodyBytesMax, signal });
-      const { statusCode } = answer;
-      const fits =
-        expectStatus === null ? 200 <= statusCode && statusCode < 300 : statusCode === expectStatus;
-      if (fits) return "";
-      return `${method} ${url}: status ${statusCode}, expected ${expectStatus ?? "200 to 299"}`;
-    } catch (error) {
-      return `${method} ${url}: ${describeServiceError(error, timeoutMs)}`;
-    }
+interface Run {
+  readonly base: string;
+  readonly session: CheckSession;
+  readonly agent: Dispatcher;
+  readonly signal: AbortSignal;
+}
+
+/** Returns why the step failed, or null if it passed. */
+async function runStep(
+  step: SyntheticCheckStep,
+  { base, session, agent, signal }: Run,
+): Promise<string | null> {
+  const { method, expectStatus } = step;
+  const { path, headers, body } = await session.requestOf(step, signal);
+  const response = await request(`${base}${path}`, { method, headers, body, signal, dispatcher: agent });
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of response.body as AsyncIterable<Buffer>) {
+    if (step.expectBody) chunks.push(chunk);
+    bytes += chunk.length;
+    if (bodyBytesMax <= bytes) break;
   }
+  if (response.statusCode !== expectStatus) return `status ${response.statusCode}, expected ${expectStatus}`;
+  return session.receive(step, response.headers, Buffer.concat(chunks).toString());
 }

@@ -2,10 +2,10 @@
 
 import type { Command, MemberOp } from "../../core/machine/command.ts";
 import type { AgentEventBody, MemberOutcome } from "../../core/machine/event.ts";
-import type { MemberName, StoreName } from "../../core/model/id.ts";
-import { nearestHttpEndpoint } from "../../core/model/synthetic-check.ts";
+import type { MemberName } from "../../core/model/id.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { Supervisor } from "../../features/singletons/supervisor.ts";
+import { recoveryProblems } from "../checks/recovery.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
 import type { Readers } from "../readers.ts";
 import { runOp, withDeadline } from "./member-op.ts";
@@ -178,21 +178,8 @@ export function createPerformer(options: PerformerOptions): Performer {
     if (firedEpoch >= epoch) tell({ kind: "fencer-fired", member: name, epoch: firedEpoch });
   };
 
-  const validate = async (id: number, dataStore: StoreName, timeoutMs: number) => {
-    const problems: string[] = [];
-    const entrance = nearestHttpEndpoint(topology, self);
-    for (const service of topology.services) {
-      if (!service.dataStores.includes(dataStore) || entrance === null) continue;
-      for (const journey of service.journeys) {
-        const sample = await parts.prober.journey(
-          entrance.url,
-          journey.steps,
-          Math.min(timeoutMs, journey.timeoutMs),
-        );
-        if (!sample.ok)
-          problems.push(`synthetic check ${journey.name} through ${entrance.edge.name}: ${sample.problem}`);
-      }
-    }
+  const validate = async ({ id, ...command }: Extract<Command, { kind: "validate" }>) => {
+    const problems = await recoveryProblems(topology, self, parts, command);
     tell({ kind: "validated", id, ok: problems.length === 0, because: problems.join("; ") });
   };
 
@@ -291,7 +278,7 @@ export function createPerformer(options: PerformerOptions): Performer {
         answers.delete(command.id);
         return;
       case "validate":
-        return go(validate(command.id, command.dataStore, command.timeoutMs));
+        return go(validate(command));
       case "note":
         return parts.log(command.level, command.text, { subject: command.subject });
       default:

@@ -52,7 +52,7 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     regions: drafts.Region.map(region),
     dataStores,
     // Writes to data that every region writes may go to any.
-    services: drafts.Service.map((draft) => service(draft, drafts.Region, edges, isLed)),
+    services: drafts.Service.map((draft) => service(draft, drafts.Region, edges, isLed, baseDir)),
     edges,
     routers: drafts.Router.map((draft) => router(draft, baseDir)),
     ...(tracing && { tracing }),
@@ -187,6 +187,7 @@ function service(
   regions: readonly Draft<"Region">[],
   edges: readonly Edge[],
   isLed: (store: string) => boolean,
+  baseDir: string,
 ): Service {
   const spec = whole(draft);
   const { availability, latency, rto, rpo } = spec.objectives;
@@ -216,12 +217,21 @@ function service(
       name,
       everyMs: every,
       timeoutMs: timerSpan(timeout),
-      steps: steps.map((step) => withRoutedHost(step, routes)),
+      steps: steps.map(({ expectBody, expectHeaders, secretFiles, ...step }) => ({
+        ...withRoutedHost(step, routes),
+        ...(expectBody && { expectBody }),
+        ...(expectHeaders && { expectHeaders }),
+        ...(secretFiles && {
+          secretFiles: Object.fromEntries(
+            Object.entries(secretFiles).map(([name, file]) => [name, absolutePath(baseDir, file)]),
+          ),
+        }),
+      })),
     })),
     ...(spec.dependsOn && {
       dependencies: spec.dependsOn.map(({ name, url, path, every, timeout }) => ({
         name,
-        url: `${url}${path}`,
+        url: url.startsWith("http") ? `${url}${path}` : url,
         everyMs: every,
         timeoutMs: timerSpan(timeout),
       })),

@@ -2,7 +2,13 @@
 
 import { namePattern } from "./decoding/scalar.ts";
 import { type Field, needsNothing, type Shape } from "./decoding/shape.ts";
-import { addressPattern, durationPattern, originPattern, sharePattern } from "./decoding/units.ts";
+import {
+  addressPattern,
+  durationPattern,
+  originPattern,
+  probePattern,
+  sharePattern,
+} from "./decoding/units.ts";
 import { apiVersion, documentShape, kindNames } from "./language.ts";
 
 export type JsonSchema = { readonly [key: string]: unknown };
@@ -64,7 +70,10 @@ function schemaOf(shape: Shape): JsonSchema {
     case "address":
       return { type: "string", pattern: addressPattern };
     case "origin":
-      return { type: "string", pattern: originPattern.replace(/\$$/, "/?$") };
+      return {
+        type: "string",
+        pattern: originPattern.replace(/\$$/, "/?$") + (shape.isProbe ? `|${probePattern}` : ""),
+      };
     case "path":
       return { type: "string", minLength: 1 };
     case "list":

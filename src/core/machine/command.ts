@@ -104,6 +104,8 @@ export type Command =
   | {
       readonly kind: "validate";
       readonly id: number;
+      /** Whether the data store's `checks` run too. A new data store has no tables to check yet. */
+      readonly checksData?: true;
       readonly dataStore: StoreName;
       readonly timeoutMs: SpanMs;
     }

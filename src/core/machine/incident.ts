@@ -15,6 +15,10 @@ import { isAppliedByAll } from "./routing.ts";
 import type { LeaseWrite, OpenIncident, PlannedChange } from "./state.ts";
 import { completeRequest } from "./switchover.ts";
 
+/** Applications have reconnected by then, so a check that still fails needs an operator. */
+const validationMs: SpanMs = 20_000;
+const revalidateMaxMs: SpanMs = 60_000;
+
 export function openIncident(
   context: TransitionContext,
   draft: DataStoreDraft,
@@ -177,7 +181,8 @@ export function advanceIncident(context: TransitionContext, draft: DataStoreDraf
     if (lease && lease.record.epoch > incident.record.epoch) draft.incident = null;
     return;
   }
-  if (incident.record.status !== "running") return void (incident.dirty && write(context, draft));
+  if (incident.dirty) return write(context, draft);
+  if (incident.record.status !== "running") return;
   const { chronicle: timeline } = incident.record;
   const writable = isWritable(draft);
   if (timeline.t5Writable === null && writable) {
@@ -201,7 +206,14 @@ export function advanceIncident(context: TransitionContext, draft: DataStoreDraf
     const id = nextId(context);
     const timeoutMs = Math.max(1000, context.state.topology.profile.leaseMs);
     patch(draft, { validating: id, validateAt: context.at + timeoutMs / 2 });
-    context.commands.push({ kind: "validate", id, dataStore: draft.dataStore.name, timeoutMs });
+    const checksData = draft.dataStore.checks !== undefined && incident.record.kind !== "bootstrap";
+    context.commands.push({
+      kind: "validate",
+      id,
+      dataStore: draft.dataStore.name,
+      timeoutMs,
+      ...(checksData && { checksData }),
+    });
     return;
   }
   declareMitigated(context, draft);
@@ -216,11 +228,40 @@ export function handleValidation(
   const incident = draft.incident;
   if (!incident) return;
   patch(draft, { validating: null });
-  if (ok) mark(context, draft, { t7Validated: context.at - incident.startedAt }, "validate");
-  else {
+  const elapsedMs = context.at - incident.startedAt;
+  if (ok) return mark(context, draft, { t7Validated: elapsedMs }, "validate");
+  const { t5Writable, t6Routed } = incident.record.chronicle;
+  const failingMs = elapsedMs - Math.max(t5Writable ?? 0, t6Routed ?? 0);
+  if (failingMs < validationMs) {
     markStep(context, draft, "validate", "failed", because);
-    scheduleWakeUp(draft, incident.validateAt);
+    return scheduleWakeUp(draft, incident.validateAt);
   }
+  const validateAt = context.at + Math.min(revalidateMaxMs, failingMs / 4);
+  patch(draft, { validateAt });
+  scheduleWakeUp(draft, validateAt);
+  if (wasOverdue(incident.record)) return;
+  // The incident is stored, and stays open. Its request finishes, so that an operator can move the primary again.
+  const { record } = incident;
+  const step = { at: elapsedMs, name: overdueStep, outcome: "failed", because } as const;
+  patch(draft, { record: { ...record, steps: [...record.steps, step] }, dirty: true });
+  note(
+    context,
+    "warning",
+    record.dataStore,
+    `${record.to} is primary, but the recovery is not validated: ${because}`,
+  );
+  finishRequest(context, draft, incident);
+  patch(draft, { request: "" });
+}
+
+const overdueStep = "recovery checks";
+const wasOverdue = ({ steps }: IncidentRecord) => steps.some(({ name }) => name === overdueStep);
+
+function finishRequest(context: TransitionContext, draft: DataStoreDraft, incident: OpenIncident): void {
+  const request = context.state.requests[incident.request];
+  const { to: holder, epoch, because } = incident.record;
+  if (request)
+    completeRequest(context, draft, request.record, request.revision, { holder, epoch, because }, true);
 }
 
 export function handleIncidentOutcome(
@@ -234,8 +275,11 @@ export function handleIncidentOutcome(
     pending: null,
     ...(outcome.kind === "succeeded"
       ? { revision: outcome.revision }
-      : { dirty: incident.revision === 0 && outcome.kind === "unknown" }),
+      : { dirty: outcome.kind === "unknown" }),
   });
+  // An earlier write of the unvalidated incident succeeded without a response, and must be replaced.
+  if (outcome.kind === "conflict" && outcome.revision !== undefined && wasOverdue(incident.record))
+    patch(draft, { revision: outcome.revision, dirty: true });
   if (outcome.kind !== "succeeded") scheduleWakeUp(draft, context.at + context.state.timing.retryMs);
 }
 
@@ -251,10 +295,7 @@ function declareMitigated(context: TransitionContext, draft: DataStoreDraft): vo
     record.dataStore,
     `${record.kind === "failover" && record.from === record.to ? "restart" : record.kind} declared: ${record.to} is primary in epoch ${record.epoch}, writable after ${Math.round(record.chronicle.t5Writable ?? 0)} ms, validated after ${Math.round(record.chronicle.t7Validated ?? 0)} ms`,
   );
-  const request = context.state.requests[incident.request];
-  const { to: holder, epoch, because } = record;
-  if (request)
-    completeRequest(context, draft, request.record, request.revision, { holder, epoch, because }, true);
+  finishRequest(context, draft, incident);
   write(context, draft);
 }
 

@@ -39,6 +39,7 @@ export const formats = {
   "member-targets": "0.5.0",
   "promotion-wal": "0.5.0",
   routes: "0.5.0",
+  "service-checks": "0.6.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */

@@ -29,3 +29,15 @@ export function nearestHttpEndpoint(topology: Topology, host: HostName): HttpEnd
 export function isReadOnlyCheck({ steps }: SyntheticCheck): boolean {
   return steps.every(({ method }) => ["GET", "HEAD", "OPTIONS"].includes(method.toUpperCase()));
 }
+
+/** Whether the topology needs the format `service-checks`. */
+export function hasServiceChecks({ services }: Pick<Topology, "services">): boolean {
+  return services.some(
+    ({ objectives, journeys, dependencies = [] }) =>
+      objectives.latency ||
+      dependencies.some(({ url }) => !url.startsWith("http")) ||
+      journeys.some(({ steps }) =>
+        steps.some((step) => step.expectBody || step.expectHeaders || step.secretFiles),
+      ),
+  );
+}

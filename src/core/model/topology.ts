@@ -396,7 +396,7 @@ export interface SyntheticCheck {
 /** An external dependency of a service, such as a payment provider. Every region checks it. */
 export interface Dependency {
   readonly name: string;
-  /** Includes the path. */
+  /** An HTTP or HTTPS URL with its path, or `tcp://host:port`, `tls://host:port` or `dns://name`. */
   readonly url: string;
   readonly everyMs: SpanMs;
   readonly timeoutMs: SpanMs;
@@ -408,6 +408,11 @@ export interface SyntheticCheckStep {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | null;
   readonly expectStatus: number;
+  /** Texts that the response must contain. A `{{name}}` in them captures a value for later steps. */
+  readonly expectBody?: readonly string[];
+  readonly expectHeaders?: Readonly<Record<string, string>>;
+  /** The name of a value -> the file on each agent's host that contains it. */
+  readonly secretFiles?: Readonly<Record<string, string>>;
 }
 
 export interface Edge extends EdgeServerSettings, HostLocation {

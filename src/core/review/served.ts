@@ -54,5 +54,5 @@ function stillServed({ services, regions, dataStores, outcomes }: StatusView, to
   );
   return alive.length === 0 || isFailing
     ? `No member accepts writes${to}`
-    : `Writes${to} wait, and fail if the wait is too long. Reads are routed to ${describeNames(alive.map(({ name }) => name))}`;
+    : `Writes${to} wait, and fail if the wait is too long. Reads are served by ${describeNames(alive.map(({ name }) => name))}`;
 }

@@ -7,6 +7,7 @@ import { hostsOf, listsHosts } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { RolloutRecord, TopologyBody } from "../../core/model/rollout.ts";
 import type { Problem } from "../../core/model/status.ts";
+import { hasServiceChecks } from "../../core/model/synthetic-check.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { hasRoutes } from "../../core/model/traffic/routes.ts";
 import { votersOf } from "../../core/model/voters.ts";
@@ -76,6 +77,10 @@ export function beginRollout(
   if (isTooNew(hasRoutes, "routes"))
     return conflict(
       'routes need version 0.5.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
+  if (isTooNew(hasServiceChecks, "service-checks"))
+    return conflict(
+      'a latency objective, expectBody, expectHeaders, secretFiles and dependencies other than HTTP need version 0.6.0 of every agent: "holdfast status" shows which to upgrade',
     );
   const loser = serviceLosingRequests(topology.services, next.services);
   if (loser !== null)

@@ -280,7 +280,7 @@ test("a lost region with forty services is one line", () => {
       standing: conditions.map((condition) => ({ condition, since: 1 })),
     }).due[0]?.notice.lines.slice(2);
   assert.deepEqual(linesFor([silent, ...down]), [
-    "east is lost: its agent is silent: look (40 more problems result from it from it)",
+    "east is lost: its agent is silent: look (40 more problems result from it)",
   ]);
   assert.deepEqual(linesFor(down), [
     "40 problems in east, although its agent is alive: s0 is down in east, and 39 more",

@@ -60,8 +60,8 @@ test("an emergency access is told, and whoever must decide on lost data is woken
       .map(alertJson)
       .map(({ key, urgency }) => [key, urgency]),
     [
+      ["emergency-access/g1", "page"],
       ["second-person/3f9a1c", "page"],
-      ["emergency-access/g1", "look"],
       ["second-person/3f9a1d", "look"],
     ],
   );

@@ -15,7 +15,13 @@ import { shapeWith } from "../../../src/sim/host-plans.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 
-const topology = topologyOf(plainShape);
+const bare = topologyOf(plainShape);
+const backups = { region: "east", folder: "/backups", maxAgeMs: 1, testMaxAgeMs: 1 };
+const topology: typeof bare = {
+  ...bare,
+  dataStores: bare.dataStores.map((one) => ({ ...one, backups })),
+  notifiers: [{ name: "pager", urgency: "page", to: { kind: "webhook", url: "https://pager.example" } }],
+};
 const { leaseMs } = topology.profile;
 const dayMs = 86_400_000;
 const now = 1_800_000_000_000;
@@ -467,4 +473,13 @@ test("roles whose cancelled commits are not fenced make a synchronous data store
   const { grade, keys, findings } = readiness({ view: { ...view, dataStores: [{ ...store, members }] } });
   assert.deepEqual([grade, keys], ["weak", [`unfenced-roles/${storeName}`]]);
   assert.match(findings[0]?.text ?? "", /batch/);
+});
+
+test("a missing backup, a missing pager and a spent error budget each lower the grade", () => {
+  const subjects = [{ kind: "http", name: "web", regions: [], budgetLeft: -0.1, burns: [] }] as const;
+  const { grade, keys } = readiness({
+    topology: bare,
+    view: { ...view, outcomes: { subjects, checks: [], unmeasured: [] } },
+  });
+  assert.deepEqual([grade, ...keys], ["weak", `no-backup/${storeName}`, "no-pager", "budget-spent/web"]);
 });

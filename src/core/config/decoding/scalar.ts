@@ -1,9 +1,10 @@
 /** Decodes a single word by its shape, or reports what was found and what would be valid. */
+
 import { formatDuration } from "../../model/primitives/describe.ts";
 import type { Referable, ScalarShape, Shape } from "./shape.ts";
 import { nearest } from "./similar-word.ts";
 import { candidatesFor } from "./suggestions.ts";
-import { parseAddress, parseDuration, parseOrigin, parseShare } from "./units.ts";
+import { parseAddress, parseDuration, parseOrigin, parseShare, probePattern } from "./units.ts";
 
 /** Names that references may use. A kind is absent if some of its names are unreadable; then no reference to it is reported as unknown. */
 export type Names = Readonly<Partial<Record<Referable, readonly string[]>>>;
@@ -119,6 +120,10 @@ function read(shape: ScalarShape, value: unknown, source: string, names: Names):
     case "address":
       return outcome(parseAddress(value));
     case "origin": {
+      if (shape.isProbe && /^(tcp|tls|dns):/.test(value)) {
+        const isValid = new RegExp(probePattern).test(value) && parseOrigin(`http${value.slice(3)}`) !== null;
+        return outcome(isValid ? value : null, "write tcp://HOST:PORT, tls://HOST:PORT or dns://NAME");
+      }
       // Browsers add a slash at the end.
       if (/[^/]\/$/.test(value) && parseOrigin(value.slice(0, -1)))
         return read(shape, value.slice(0, -1), source, names);

@@ -29,8 +29,8 @@ export type Shape =
   /** Compiled to a number from 0 to 1. */
   | { readonly kind: "share"; readonly example: string }
   | { readonly kind: "address"; readonly example: string }
-  /** `http://host:port`, no path. */
-  | { readonly kind: "origin"; readonly example: string }
+  /** `http://host:port`, no path. `isProbe` also allows the schemes of `probePattern`. */
+  | { readonly kind: "origin"; readonly example: string; readonly isProbe?: true }
   /** A path on a disk, relative to the file. */
   | { readonly kind: "path"; readonly example: string }
   | { readonly kind: "list"; readonly of: Shape; readonly min: number }

@@ -42,6 +42,7 @@ export function parseShare(text: string): number | null {
 const hostPattern = "(?:[A-Za-z0-9_](?:[A-Za-z0-9_.-]{0,251}[A-Za-z0-9_])?|\\[[0-9A-Fa-f:.]{2,45}\\])";
 export const addressPattern = `^${hostPattern}:[0-9]{1,5}$`;
 export const originPattern = `^https?://${hostPattern}(?::[0-9]{1,5})?$`;
+export const probePattern = `^(?:(?:tcp|tls)://${hostPattern}:[0-9]{1,5}|dns://${hostPattern})$`;
 
 /** `10.0.0.1:5432`, `db.example:5432`, `[::1]:5432`. The brackets are notation: the host is kept without them. */
 export function parseAddress(text: string): Address | null {

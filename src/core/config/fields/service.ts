@@ -9,7 +9,6 @@ const region = { kind: "reference", to: "Region" } as const;
 const dataStore = { kind: "reference", to: "DataStore" } as const;
 const jurisdiction = { kind: "reference", to: "Jurisdiction" } as const;
 const flag = { kind: "boolean" } as const;
-const origin = (example: string) => ({ kind: "origin", example }) as const;
 const integer = (min: number, max: number, example: number) =>
   ({ kind: "integer", min, max, example }) as const;
 const amount = (max: number, example: number) => ({ kind: "number", min: 0, max, example }) as const;
@@ -51,6 +50,7 @@ const mediaType = {
   example: "application/json",
 } as const;
 const body = { kind: "text", fits: "text", example: "{}" } as const;
+const expectedText = { kind: "text", fits: "text", example: "Welcome" } as const;
 
 const trafficClass = object({
   name: required(name, "Unique within the service. `other` is reserved for requests that match no class."),
@@ -208,10 +208,22 @@ export const serviceKind = object({
               headers: byDefault(map(headerName, headerValue), "{}", "Headers to send."),
               body: optional(body, "Body to send; absent: none."),
               expectStatus: byDefault(integer(100, 599, 200), "200", "Only this status passes."),
+              expectBody: optional(
+                list(expectedText, 1),
+                "Texts that the body must contain. `{{name}}` in a text captures a value for the path, headers and body of later steps.",
+              ),
+              expectHeaders: optional(
+                map(headerName, expectedText),
+                "Text that each of these headers must contain; it can capture values too.",
+              ),
+              secretFiles: optional(
+                map(name, { kind: "path", example: "secrets/check-password" }),
+                "Values for `{{name}}`, such as a password, read from files on the agents' hosts.",
+              ),
             }),
             1,
           ),
-          "Requests in order. All must pass.",
+          "Requests in order, which share cookies. All must pass.",
         ),
       }),
     ),
@@ -222,8 +234,11 @@ export const serviceKind = object({
     list(
       object({
         name: required(name, "Unique within the service."),
-        url: required(origin("https://api.payments.example"), "Scheme, host and port, without a path."),
-        path: byDefault(httpPath, "/", "Path and query. Any status below 500 shows that it is up."),
+        url: required(
+          { kind: "origin", example: "https://api.payments.example", isProbe: true },
+          "Scheme, host and port, without a path. Besides HTTP: `tcp://host:port` connects, `tls://host:port` also checks the certificate, and `dns://name` only resolves.",
+        ),
+        path: byDefault(httpPath, "/", "Path and query, for HTTP. Any status below 500 shows that it is up."),
         every: byDefault(duration("60s", 1000), "60s", "How often each region checks the dependency."),
         timeout: byDefault(duration("5s"), "5s", "Time limit for the response."),
       }),

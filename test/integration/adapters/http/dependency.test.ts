@@ -34,9 +34,12 @@ test("any status below 500 is a sign of life, and silence has a reason", async (
     (await probeDependency(`http://127.0.0.1:${port}/silent`, 50)).problem,
     /no answer within 50 ms/,
   );
+  const isUp = async (url: string) => (await probeDependency(url, 5000)).ok;
+  assert.deepEqual([await isUp(`tcp://127.0.0.1:${port}`), await isUp("dns://localhost")], [true, true]);
   server.closeAllConnections();
   await new Promise((closed) => server.close(closed));
   assert.match((await look("/204")).problem, /no process listens there/);
+  assert.equal(await isUp(`tcp://127.0.0.1:${port}`), false);
 });
 
 test("the end of a certificate is known, and one that nobody vouches for is a fault", async (t) => {
@@ -47,6 +50,8 @@ test("the end of a certificate is known, and one that nobody vouches for is a fa
   const port = await portOf(server);
   t.after(() => server.close());
   const look = () => probeDependency(`https://localhost:${port}/`, 2000);
+  const handshake = () => probeDependency(`tls://localhost:${port}`, 5000);
+  assert.equal((await handshake()).ok, false);
   const prober = new HttpProber();
   t.after(() => prober.close());
   const step = { method: "GET", path: "/", headers: {}, body: null, expectStatus: 200 } as const;
@@ -65,6 +70,7 @@ test("the end of a certificate is known, and one that nobody vouches for is a fa
   assert.deepEqual(await problems(), ["", "", ""]);
   const { ok, problem, certificateEndsAt } = await look();
   assert.equal(ok, true, problem);
+  assert.equal((await handshake()).certificateEndsAt, certificateEndsAt);
   // It is made for one day.
   const leftMs = (certificateEndsAt ?? 0) - Date.now();
   assert.ok(80_000_000 < leftMs && leftMs <= 86_400_000, String(leftMs));
