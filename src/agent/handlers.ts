@@ -161,6 +161,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
       const requests = Object.values(agent.state().requests).map(({ record }) => record);
       return agent.reviews.review(id, await incidents(), requests, runs());
     },
+    actions: () => agent.reviews.actions(),
     changeReview: (id, { by, ...body }, signal) => agent.reviews.change(id, body, by, signal),
     checks: () => ({ checks: agent.checks() }),
     lostVersions: async () => (await Promise.all(kept().map((each) => each.list()))).flat(),

@@ -1,4 +1,5 @@
 /** Changes of primary and orders of people: the list, and one of them with its evidence. */
+
 import type { VNode } from "preact";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
 import type { ReviewView } from "../core/model/review/review.ts";
@@ -9,6 +10,7 @@ import { type IncidentRecord, type IncidentTimeline, statusText, titleOf } from 
 import { Ago, Card, Command, StatusIcon, timeOf } from "./components.ts";
 import { Losses } from "./data.ts";
 import { html } from "./html.ts";
+import { OpenActions } from "./open-actions.ts";
 import { Review } from "./review.ts";
 import { Run } from "./runs.ts";
 import { Trends } from "./trends.ts";
@@ -25,7 +27,7 @@ export function Incidents({ view, focus }: { readonly view: StatusView; readonly
   // A failover is over long before its loss is settled.
   const losses = view.dataStores.flatMap((store) => store.losses ?? []);
   return html`${losses.length > 0 && html`<${Card} title="Not settled"><${Losses} losses=${losses} /><//>`}
-    ${focus === "" ? html`<${List} /><${Trends} />` : html`<${Incident} id=${focus} />`}`;
+    ${focus === "" ? html`<${OpenActions} /><${List} /><${Trends} />` : html`<${Incident} id=${focus} />`}`;
 }
 
 function isOpen(status: string): boolean {

@@ -19,6 +19,7 @@ import { type Feed, isLate } from "./feed.ts";
 import { html } from "./html.ts";
 import { LastHour, tones } from "./last-hour.ts";
 import { RegionMap } from "./map.ts";
+import { Outcomes } from "./outcomes.ts";
 import { Regions } from "./regions.ts";
 
 export function Now({ feed, view }: { readonly feed: Feed; readonly view: StatusView }): VNode {
@@ -27,6 +28,7 @@ export function Now({ feed, view }: { readonly feed: Feed; readonly view: Status
   return html`<${Verdict} feed=${feed} view=${view} account=${account} />
     <${Decisions} view=${view} account=${account} />
     <${Alarm} view=${view} isFirst=${storesWithoutPrimary(view).length === 0} />
+    <${Outcomes} view=${view} recent=${feed.recent} />
     <${Conditions} view=${view} account=${account} recent=${feed.recent} />
     <${Card} title="Regions">
       <${RegionMap} view=${view} />

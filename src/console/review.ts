@@ -1,8 +1,14 @@
 /** The review of an incident: what all regions saw, and what people add. */
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
-import { missingEvidenceText, type ReviewBody, type ReviewView } from "../core/model/review/review.ts";
+import {
+  completionText,
+  missingEvidenceText,
+  type ReviewBody,
+  type ReviewView,
+} from "../core/model/review/review.ts";
 import { reviewMarkdown, unacknowledgedText } from "../core/review/review.ts";
 import { nameKey } from "./action-dialog.ts";
 import { send } from "./api-client.ts";
@@ -37,8 +43,8 @@ function Figures({ review }: { readonly review: ReviewView }): VNode {
       ${summary.length > 0 && html`<p>${summary.join(" ")}</p>`}
       <dl class="figures">
         <div><dt>Longest time without writes</dt><dd>${span(withoutWritesMs, "none")}</dd></div>
-        <div><dt>Errors among HTTP responses, after the alert opened</dt><dd>${requests ? `${requests.failed} of ${requests.answered}` : "not counted"}</dd></div>
-        <div><dt>HTTP requests held, after the alert opened</dt><dd>${requests ? requests.held : "not counted"}</dd></div>
+        <div><dt>HTTP requests that failed</dt><dd>${requests ? `${requests.failed} of ${requests.answered}` : "not counted"}</dd></div>
+        <div><dt>HTTP requests held, after the alert opened</dt><dd>${requests?.held || "none counted"}</dd></div>
         <div><dt>Acknowledged</dt><dd>${review.acknowledgedBy ? `after ${span(review.acknowledgedAfterMs, "")}, by ${review.acknowledgedBy}` : unacknowledgedText(review)}</dd></div>
       </dl>`;
 }
@@ -102,11 +108,11 @@ function Notes({ review: { id, notes, actions } }: { readonly review: ReviewView
         due,
         done,
       }) => html`<li key=${number}><${StatusIcon} tone=${done ? "good" : "warn"} title=${done ? "done" : "open"} />
-        <span>${text} <span class="quiet">${owner}${due && `, until ${due}`}</span>${done && html`<br /><span class="quiet">${done.by}: ${done.how}</span>`}</span>
+        <span>${text} <span class="quiet">${owner}${due && `, until ${due}`}</span>${done && html`<br /><span class="quiet">${done.by}: ${completionText(done)}</span>`}</span>
         ${
           !done &&
           html`<form class="tools age" onSubmit=${submit((given) => ({ add: "done", number, how: textOf(given, "how") }))}>
-          <input name="how" required aria-label=${`Evidence that action ${number} is done`} placeholder="shown by which drill?" /><button>Done</button></form>`
+          <input name="how" required aria-label=${`Evidence that action ${number} is done`} placeholder="a drill, such as region-kill" /><button>Done</button></form>`
         }</li>`,
     )}</ul>
     <form class="tools" onSubmit=${submit((given) => ({ add: "action", text: textOf(given, "text"), owner: textOf(given, "owner"), due: textOf(given, "due") }))}>

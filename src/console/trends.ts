@@ -16,7 +16,7 @@ export function Trends(): VNode | null {
       <thead><tr><th>Month</th><th>Incidents</th><th>Detected</th><th>Acknowledged</th><th>Recovered</th><th>Budget used</th><th>Drills</th></tr></thead>
       <tbody>${months.map((month) => html`<${Month} key=${month.month} month=${month} />`)}</tbody>
     </table>
-    <p class="quiet">Times are medians, with the worst value where there are more than two.${objective && ` The error budget is the downtime allowed at ${objective}, the strictest objective.`}</p>
+    <p class="quiet">Times are medians, with the worst value where there are more than two.${objective && ` The budget is that of the service that used the most; the strictest objective is ${objective}.`}</p>
     <${Command} line="holdfast incident review --trends" />
   <//>`;
 }
@@ -29,7 +29,7 @@ function Month({ month: { month, incidents, drills } }: { readonly month: TrendM
     ${cell("detected", describeSpread(incidents.detected))}
     ${cell("acknowledged", describeSpread(incidents.acknowledged))}
     ${cell("recovered", describeSpread(incidents.recovered))}
-    ${cell("budget used", incidents.count === 0 ? "" : describeBudget(incidents.budget))}
+    ${cell("budget used", describeBudget(incidents.budget))}
     ${cell("drills", `${drills.count}${missed}`)}
   </tr>`;
 }

@@ -14,8 +14,8 @@ test("a data check that returns another value, or cannot run, prevents the valid
     dataStores: plain.dataStores.map((store) => ({ ...store, checks })),
   };
   const command = { dataStore: plain.dataStores[0]?.name ?? "", checksData: true } as const;
-  const count = async (answer: () => Promise<string>) => {
-    const parts = { members: new Map([["pg-west", { database: { answer } }]]) } as unknown as AgentParts;
+  const count = async (queryScalar: () => Promise<string>) => {
+    const parts = { members: new Map([["pg-west", { database: { queryScalar } }]]) } as unknown as AgentParts;
     return (await recoveryProblems(topology, "west", parts, command)).length;
   };
   assert.equal(await count(async () => "0"), 0);

@@ -16,7 +16,7 @@ import type { RequestRecord } from "../../core/model/record.ts";
 import type { DrillBody, DrillRecord } from "../../core/model/review/drill.ts";
 import type { FaultBody, FaultOrder } from "../../core/model/review/fault.ts";
 import type { ReadinessView } from "../../core/model/review/readiness.ts";
-import type { ReviewBody, ReviewView } from "../../core/model/review/review.ts";
+import type { OpenAction, ReviewBody, ReviewView } from "../../core/model/review/review.ts";
 import type { TrendsView } from "../../core/model/review/trends.ts";
 import type { TopologyBody, TopologyView } from "../../core/model/rollout.ts";
 import type { RunBody, RunResponseBody, RunView } from "../../core/model/run.ts";
@@ -185,6 +185,8 @@ export class AgentClient {
   /** Sent twice, it is refused the second time. */
   readonly answerRun = (id: string, body: RunResponseBody) =>
     this.#call<RunView>("POST", `/v1/runs/${encodeURIComponent(id)}`, body);
+
+  readonly actions = () => this.#call<readonly OpenAction[]>("GET", "/v1/actions");
 
   readonly trends = () => this.#call<TrendsView>("GET", "/v1/trends");
 

@@ -134,6 +134,7 @@ export function createApi(options: ApiOptions): Api {
     found(c, "service or data store", handlers.outcomeHistory(c.req.param("id") ?? "")),
   );
   serve("outcomeReport", (c, { body }) => c.json(handlers.outcomeReport(body.edges)));
+  serve("actions", async (c) => c.json(await handlers.actions()));
   serve("outlook", (c) => c.json(handlers.outlook()));
   serve("checks", (c) => c.json(handlers.checks()));
   serve("routers", async (c) => c.json(await handlers.routers()));

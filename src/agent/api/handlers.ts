@@ -8,7 +8,7 @@ import type { DrillBody, DrillRecord } from "../../core/model/review/drill.ts";
 import type { FaultBody, FaultOrder } from "../../core/model/review/fault.ts";
 import type { ReadinessView } from "../../core/model/review/readiness.ts";
 import type { OutlookView, RecentView } from "../../core/model/review/recent.ts";
-import type { ReviewBody, ReviewView } from "../../core/model/review/review.ts";
+import type { OpenAction, ReviewBody, ReviewView } from "../../core/model/review/review.ts";
 import type { TrendsView } from "../../core/model/review/trends.ts";
 import type { RunView } from "../../core/model/run.ts";
 import type { SecretsBody, SecretsView } from "../../core/model/secrets.ts";
@@ -81,6 +81,7 @@ export interface ApiHandlers {
   majorUpgrades: MajorUpgrades["all"];
   upgradeMajor: MajorUpgrades["submit"];
   upgradePiece(member: string, index: number): Promise<Buffer | null>;
+  actions(): Promise<readonly OpenAction[]>;
   trends(): Promise<TrendsView>;
   readiness(): Promise<ReadinessView>;
   plans(): PlansView;

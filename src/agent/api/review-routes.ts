@@ -224,6 +224,13 @@ export const reviewRoutes = {
     summary: "An alert or a change of primary with the evidence of all regions, notes and actions",
     answers: { 200: "a ReviewView", 404: "no incident has this id" },
   },
+  actions: {
+    ...readRoute,
+    path: "/v1/actions",
+    gives: z.array(reviewRecord.shape.actions.element.extend({ incident: text, isOverdue: z.boolean() })),
+    summary: "The open actions of all reviews, by due date",
+    answers: { 200: "an array of OpenActions" },
+  },
   changeReview: {
     ...writeRoute,
     path: "/v1/reviews/:id",

@@ -20,7 +20,7 @@ export async function recoveryProblems(
   const [member] = store?.members.flatMap(({ name }) => members.get(name) ?? []) ?? [];
   for (const [name, check] of Object.entries((checksData && store?.checks) || {})) {
     try {
-      const value = await member?.database.answer(check, queryTimeoutMs);
+      const value = await member?.database.queryScalar(check, queryTimeoutMs);
       if (value !== check.expect)
         problems.push(`data check ${name} returns ${value?.slice(0, 100) || "nothing"}, not ${check.expect}`);
     } catch (error) {

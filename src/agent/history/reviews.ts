@@ -6,6 +6,7 @@ import type { AlertRecord } from "../../core/model/notification.ts";
 import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
 import type {
   EvidenceRecord,
+  OpenAction,
   RequestCounts,
   ReviewBody,
   ReviewRecord,
@@ -14,11 +15,13 @@ import type {
 import type { Run } from "../../core/model/run.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
+import { openActionsOf } from "../../core/review/actions.ts";
 import { beginningOf } from "../../core/review/alert.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
 import { countsOf, difference } from "../../core/review/request-counts.ts";
 import { changedReview, reviewOf } from "../../core/review/review.ts";
 import { changesDuring } from "../../core/review/trends.ts";
+import { createDrillRecords } from "../../features/drills/record.ts";
 import type { Outcomes } from "../../features/outcomes/controller.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { StoredRecord } from "../../ports/store.ts";
@@ -39,6 +42,8 @@ export interface Reviews {
     requests: readonly RequestRecord[],
     runs?: readonly Run[],
   ): Promise<ReviewView | null>;
+  /** The open actions of all reviews. */
+  actions(): Promise<readonly OpenAction[]>;
   /** Resolves with why not; empty: it is written down. */
   change(id: string, body: ReviewBody, by: string, signal: AbortSignal): Promise<string>;
   /** Writes down what this region saw of an alarm once that is over. */
@@ -80,7 +85,9 @@ export const reviewRecord = z.looseObject({
       due: z.string(),
       by: z.string(),
       at: millis,
-      done: z.looseObject({ at: millis, by: z.string(), how: z.string() }).nullable(),
+      done: z
+        .looseObject({ at: millis, by: z.string(), how: z.string(), verifiedBy: z.string().optional() })
+        .nullable(),
     }),
   ),
   roles: z
@@ -165,12 +172,27 @@ export function createReviews({ topology, region, parts, trail, measure, alarm }
         now: clock.wall(),
       });
     },
+    async actions() {
+      const prefix = recordKeys.review("");
+      const { records } = await store.list(prefix, clock.timeout(storeTimeoutMs));
+      const reviews = records.map(
+        ({ key, value }) =>
+          [key.slice(prefix.length), readAs<ReviewRecord>(reviewRecord, value) ?? { actions: [] }] as const,
+      );
+      return openActionsOf(
+        new Map<string, Pick<ReviewRecord, "actions">>(reviews),
+        new Date(clock.wall()).toISOString().slice(0, 10),
+      );
+    },
     async change(id, body, by, signal) {
+      const drills = body.add === "done" ? await createDrillRecords(parts).all() : [];
       const change = (found: StoredRecord | null) => {
         const known = readAs<ReviewRecord>(reviewRecord, found?.value ?? "");
         if (found && known === null)
           return "the review's notes cannot be read, and were not changed: a newer version may have written them";
-        return changedReview(known, body, by, clock.wall()) ?? "there is no open action with this number";
+        return (
+          changedReview(known, body, by, clock.wall(), drills) ?? "there is no open action with this number"
+        );
       };
       return failureOf(await updateRecord(parts, recordKeys.review(id), change, signal));
     },

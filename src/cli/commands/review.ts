@@ -20,18 +20,22 @@ interface Options extends ConnectOptions {
   readonly person?: string;
   readonly html?: string;
   readonly trends?: boolean;
+  readonly openActions?: boolean;
 }
 
 export function register(program: Command): void {
   agentCommand(program, "review")
     .description("print the review of an incident as Markdown, or add to it")
-    .argument("[id]", 'id from "holdfast incident list"; not needed with --trends')
+    .argument("[id]", 'id from "holdfast incident list"; not needed with --trends or --open-actions')
     .option("--note <text>", "add a note")
     .option("--action <text>", "add a follow-up action that would have shortened or prevented the incident")
     .option("--owner <name>", "with --action: its owner; default: you")
     .option("--due <date>", "with --action: its due date, such as 2027-01-31")
     .option("--done <n>", "mark action n as done")
-    .option("--how <text>", "with --done: evidence that the action is done, such as a drill")
+    .option(
+      "--how <text>",
+      "with --done: evidence that the action is done; to verify it, name a later drill that met its objectives, such as region-kill",
+    )
     .option(
       "--role <name>",
       "take a role, such as lead, communication or scribe; 50 characters at most. A role has one holder: the user who got it last",
@@ -42,12 +46,26 @@ export function register(program: Command): void {
       "--trends",
       "print incidents and drills of each month instead: how many, how long until they were detected, acknowledged and recovered, and the share of the error budget",
     )
-    .option("--json", "print the review, or the trends, as JSON")
+    .option("--open-actions", "list the open and overdue actions of all incidents instead")
+    .option("--json", "print the review, the trends or the actions as JSON")
     .action(run);
 }
 
 async function run(id: string | undefined, options: Options): Promise<void> {
-  if (options.trends) return await printTrends(id, options);
+  const { trends, openActions } = options;
+  if (trends || openActions) {
+    if (
+      id !== undefined ||
+      options.html !== undefined ||
+      changeOf(options) !== null ||
+      (trends && openActions)
+    )
+      return reportError(
+        `${trends ? "--trends" : "--open-actions"} covers all incidents: use it alone, or with --json`,
+        exit.usage,
+      );
+    return await (trends ? printTrends(options) : printActions(options));
+  }
   if (id === undefined)
     return reportError('name an incident from "holdfast incident list", or use --trends', exit.usage);
   const change = changeOf(options);
@@ -75,20 +93,21 @@ export async function printReview(connection: Connection, id: string, isJson: bo
   process.stdout.write(`${isJson ? JSON.stringify(review, null, 2) : reviewMarkdown(review, iso)}\n`);
 }
 
-async function printTrends(id: string | undefined, options: Options): Promise<void> {
-  const others = [
-    options.note,
-    options.action,
-    options.done,
-    options.owner,
-    options.due,
-    options.how,
-    options.role,
-    options.person,
-    options.html,
-  ];
-  if (id !== undefined || others.some((one) => one !== undefined))
-    return reportError("--trends covers all incidents: use it alone, or with --json", exit.usage);
+async function printActions(options: Options): Promise<void> {
+  const actions = await connect(options).ask((client) => client.actions());
+  if (options.json) return void process.stdout.write(`${JSON.stringify(actions, null, 2)}\n`);
+  if (actions.length === 0) return void process.stdout.write("no review has an open action\n");
+  const rows = actions.map(({ incident, number, due, isOverdue, owner, text }) => [
+    incident,
+    String(number),
+    isOverdue ? `${due} (overdue)` : due || "-",
+    owner,
+    text.replace(/\s+/g, " "),
+  ]);
+  process.stdout.write(columns([["INCIDENT", "NUMBER", "DUE", "OWNER", "ACTION"], ...rows]));
+}
+
+async function printTrends(options: Options): Promise<void> {
   const connection = connect(options);
   const trends = await connection.ask((client) => client.trends());
   if (options.json) return void process.stdout.write(`${JSON.stringify(trends, null, 2)}\n`);

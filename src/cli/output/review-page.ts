@@ -1,6 +1,7 @@
 /** A review as one HTML page without scripts or external requests, in the style of the drill report. */
+
 import { describeSpan } from "../../core/model/primitives/describe.ts";
-import { missingEvidenceText, type ReviewView } from "../../core/model/review/review.ts";
+import { completionText, missingEvidenceText, type ReviewView } from "../../core/model/review/review.ts";
 import { unacknowledgedText } from "../../core/review/review.ts";
 import { html, Markup } from "../../host/html.ts";
 import { style } from "../../host/page-style.ts";
@@ -44,7 +45,7 @@ ${
   actions.length === 0
     ? html`<p class="small">None yet.</p>`
     : html`<table><thead><tr><th>Action</th><th>Owner</th><th>Until</th><th>Done</th></tr></thead><tbody>
-${actions.map(({ text, owner, due, done }) => html`<tr><td>${text}</td><td>${owner}</td><td>${due}</td><td>${done ? `${iso(done.at)}: ${done.how}` : "open"}</td></tr>`)}
+${actions.map(({ text, owner, due, done }) => html`<tr><td>${text}</td><td>${owner}</td><td>${due}</td><td>${done ? `${iso(done.at)}: ${completionText(done)}` : "open"}</td></tr>`)}
 </tbody></table>`
 }
 </main></body></html>

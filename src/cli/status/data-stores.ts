@@ -11,6 +11,7 @@ import { hostViews } from "../../core/model/status.ts";
 import { survivalText } from "../../core/model/survival.ts";
 import { columns } from "../output/columns.ts";
 import type { Paint } from "../output/paint.ts";
+import { isStated } from "./stated.ts";
 
 interface MemberRow {
   readonly mark: string;
@@ -43,12 +44,12 @@ function memberRow(
   store: string,
   member: MemberView,
   isHeard: boolean,
-  { isStoreLost }: StatusView,
+  view: StatusView,
   paint: Paint,
 ): MemberRow {
   const { name, region, role, state, epoch, streaming, sealed, lagBytes } = member;
   // A standby that is cut off notices it late, and without the control store its primary cannot report it.
-  const stream = isStoreLost || !isHeard ? "unconfirmed" : "streaming";
+  const stream = view.isStoreLost || !isHeard ? "unconfirmed" : "streaming";
   const replication = role === "primary" ? "-" : streaming ? stream : sealed ? "sealed" : "not streaming";
   const lag = role === "standby" && lagBytes !== null ? tellBytes(lagBytes) : "-";
   const behind = Object.entries(member.shared?.behindMs ?? {}).map(
@@ -69,9 +70,14 @@ function memberRow(
     notes: [
       ...replayLag(member),
       ...(behind.length > 0 ? [`has the writes of ${behind.join(", ")}`] : []),
-      ...memberDiagnostics(member).map(({ severity, text, params }) =>
-        params.variant === "healthy" ? text : paint(severity === "error" ? "red" : "yellow", text),
-      ),
+      ...memberDiagnostics(member)
+        .filter(
+          ({ code, text }) =>
+            !isStated(view, { key: `${code}/${name}` }) || !isStated(view, text.split("; ")[0] ?? text),
+        )
+        .map(({ severity, text, params }) =>
+          params.variant === "healthy" ? text : paint(severity === "error" ? "red" : "yellow", text),
+        ),
     ],
   };
 }
@@ -118,16 +124,20 @@ export function dataStoreLines(view: StatusView, paint: Paint): readonly string[
       ...(store.survival ?? []).map((one) =>
         one.needs === "repair" ? paint("red", survivalText(one)) : survivalText(one),
       ),
-      ...losses.map((loss) => `${paint("red", loss.text)}; ${lostWritesAdvice(loss)}`),
-      ...(early ? [paint("red", early)] : []),
-      ...(passwords ? [paint("yellow", passwords)] : []),
+      ...losses
+        .filter(({ text }) => !isStated(view, text))
+        .map((loss) => `${paint("red", loss.text)}; ${lostWritesAdvice(loss)}`),
+      ...(early && !isStated(view, early) ? [paint("red", early)] : []),
+      ...(passwords && !isStated(view, passwords) ? [paint("yellow", passwords)] : []),
       ...archives.flatMap((archive) => [
         describeArchive(archive, Date.now(), (at) => new Date(at).toISOString())
           .map(({ text, isBad }) => (isBad ? paint("red", text) : text))
           .join("; "),
         ...(archive.note ? [`  ${paint("yellow", archive.note)}`] : []),
       ]),
-      ...(holding ? [`${paint("yellow", "holding:")} ${holding}`] : []),
+      ...(holding && !isStated(view, holding) && !view.servedBy.includes(holding)
+        ? [`${paint("yellow", "holding:")} ${holding}`]
+        : []),
     ];
     return [
       `  ${name}  epoch ${epoch}, ${phase}, ${tellLease(store)}; ${tellDurable(store)}`,

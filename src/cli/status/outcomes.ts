@@ -1,6 +1,11 @@
 /** What users get, in `holdfast status`: each service and data store by entry region. */
 import type { StatusView } from "../../core/model/status.ts";
-import { describeBudgetLeft, describeRegions, worstFirst } from "../../core/review/outcomes/text.ts";
+import {
+  describeBudgetLeft,
+  describeRegions,
+  describeSubject,
+  worstFirst,
+} from "../../core/review/outcomes/text.ts";
 
 const subjectsMax = 10;
 
@@ -12,10 +17,10 @@ export function outcomeLines({ outcomes }: StatusView): readonly string[] {
   const lines = worstFirst(used)
     .slice(0, subjectsMax)
     .flatMap((subject) => {
-      const { kind, name, budgetLeft } = subject;
+      const { budgetLeft } = subject;
       const regions = describeRegions(subject, outcomes);
       return [
-        `  ${kind === "sql" ? "SQL connections to" : "requests for"} ${name}${budgetLeft === null ? "" : ` (${describeBudgetLeft(budgetLeft)})`}`,
+        `  ${describeSubject(subject)}${budgetLeft === null ? "" : ` (${describeBudgetLeft(budgetLeft)})`}`,
         ...(regions.length === 0 ? ["none"] : regions).map((line) => `    ${line}`),
       ];
     });

@@ -12,6 +12,7 @@ import { lateMs } from "../../host/trust/credentials.ts";
 import { describeDrain } from "../drains.ts";
 import type { Paint } from "../output/paint.ts";
 import { firstOf, rowLines } from "../output/rows.ts";
+import { isStated } from "./stated.ts";
 
 export function regionLines(view: StatusView, paint: Paint): readonly string[] {
   const zones = view.regions.flatMap(({ hosts = [] }) => hosts.map(({ zone }) => `zone ${zone}`));
@@ -33,13 +34,18 @@ export function regionLines(view: StatusView, paint: Paint): readonly string[] {
       drains.map((drain) => `${name}: ${describeDrain(drain)}`),
     ),
     ...hostViews(view)
-      .filter((region) => livenessOf(region) === "silent" && !isInMaintenance(region))
+      .filter(
+        (region) =>
+          livenessOf(region) === "silent" &&
+          !isInMaintenance(region) &&
+          !isStated(view, adviceOnSilent(region.agent)),
+      )
       .map(({ name, agent }) => `${name}: ${adviceOnSilent(agent)}`),
     ...hostViews(view).flatMap(({ name, awaits = {} }) =>
       Object.entries(awaits).map(([process, fields]) => describePendingRestart(name, process, fields)),
     ),
     ...(view.links ?? [])
-      .filter(({ isBad }) => isBad)
+      .filter(({ isBad, from, to }) => isBad && !isStated(view, { key: `link/${from}/${to}` }))
       .map(
         ({ from, to, lostPercent }) =>
           `the link from ${from} to ${to} loses ${lostPercent} % of packets; both regions are up`,
@@ -52,18 +58,19 @@ export function regionLines(view: StatusView, paint: Paint): readonly string[] {
   ];
 }
 
-function certificateLines({ certificates = [], revocationLists = [] }: StatusView, paint: Paint): string[] {
+function certificateLines(view: StatusView, paint: Paint): string[] {
+  const { certificates = [], revocationLists = [] } = view;
   const lines: string[] = [];
   for (const { process, endsAt } of certificates) {
     const leftMs = endsAt - Date.now();
     const text = `the certificate of ${process} ${leftMs < 0 ? "has expired" : `expires in ${describeSpan(leftMs)}`}`;
-    if (leftMs < lateMs)
+    if (leftMs < lateMs && !isStated(view, text))
       lines.push(
         `  ${paint(leftMs < 0 ? "red" : "yellow", text)}; the process is running: see "holdfast security tls"`,
       );
   }
   for (const { authority, region, lateMs: leftMs } of revocationLists)
-    if (leftMs !== undefined)
+    if (leftMs !== undefined && !isStated(view, describeRevocationList(authority, leftMs, region)))
       lines.push(
         `  ${paint(leftMs <= 0 ? "red" : "yellow", describeRevocationList(authority, leftMs, region))}; ${revocationListAdvice}`,
       );

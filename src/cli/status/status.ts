@@ -3,7 +3,9 @@
 import { withAdvice } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { recentMs } from "../../core/model/review/outcomes.ts";
+import type { Todo } from "../../core/model/situation.ts";
 import type { StatusView } from "../../core/model/status.ts";
+import { causesOf } from "../../core/review/causes.ts";
 import { conditionsOf } from "../../core/review/conditions.ts";
 import { operatorActionText } from "../../core/review/situation.ts";
 import { verdictOf } from "../../core/review/verdict.ts";
@@ -13,6 +15,7 @@ import { dataStoreLines, memberTable } from "./data-stores.ts";
 import { outcomeLines } from "./outcomes.ts";
 import { regionLines } from "./regions.ts";
 import { serviceLines } from "./services.ts";
+import { isStated } from "./stated.ts";
 
 export function statusText(view: StatusView, paint: Paint): string {
   const titled = (title: string, lines: readonly string[]) =>
@@ -20,8 +23,8 @@ export function statusText(view: StatusView, paint: Paint): string {
   return [
     [verdictLine(view, paint)],
     memberTable(view, paint),
-    [view.servedBy, ...accessLines(view, paint)].filter((line) => line !== ""),
-    actionLines(view, paint),
+    [view.servedBy].filter((line) => line !== ""),
+    [...actionLines(view, paint), ...accessLines(view, paint)],
     titled(`Users, by entry region (last ${describeSpan(recentMs)})`, outcomeLines(view)),
     titled("Data stores", dataStoreLines(view, paint)),
     titled("Regions", regionLines(view, paint)),
@@ -45,7 +48,7 @@ function verdictLine(view: StatusView, paint: Paint): string {
   const conditions = conditionsOf(view);
   // Older agents send no account.
   const { tone, text, served } = view.account?.customers ?? verdictOf(view, conditions);
-  const problems = conditions.filter(({ severity }) => severity !== "notice").length;
+  const problems = causesOf(conditions).filter(({ severity }) => severity !== "notice").length;
   const hasProblem = tone !== "good" || problems > 0;
   const isUnknown = view.storeSeenMsAgo === null || (view.isStoreLost && tone === "bad" && served !== "no");
   const level = isUnknown ? "UNKNOWN" : tone === "bad" ? "CRITICAL" : hasProblem ? "WARNING" : "OK";
@@ -63,11 +66,18 @@ function actionLines(view: StatusView, paint: Paint): readonly string[] {
   if (now.length + byItself.length + byMorning.length === 0) return [];
   return [
     paint(you === "act" ? "red" : "yellow", operatorActionText(view, you)),
-    ...labelled("do now", now.map(withAdvice)),
+    ...labelled("do now", linesOf(now)),
     ...labelled("automatic", byItself),
-    ...labelled("by morning", byMorning.map(withAdvice)),
+    ...labelled("by morning", linesOf(byMorning)),
     ...labelled("risk", until ? [until] : []),
   ];
+}
+
+/** `accessLines` states the omitted ones, with their deadlines. */
+function linesOf(tasks: readonly Todo[]): readonly string[] {
+  return tasks
+    .filter(({ key }) => !/^(emergency-access|second-person|plan-asks)\//.test(key))
+    .map(withAdvice);
 }
 
 function labelled(label: string, lines: readonly string[]): readonly string[] {
@@ -75,7 +85,10 @@ function labelled(label: string, lines: readonly string[]): readonly string[] {
 }
 
 /** What other operators are doing: plan runs, break-glass access, and actions that wait for approval. */
-function accessLines({ breakGlass = [], proposals = [], runs = [] }: StatusView, paint: Paint): string[] {
+function accessLines(
+  { breakGlass = [], closedBreakGlass = [], proposals = [], runs = [] }: StatusView,
+  paint: Paint,
+): string[] {
   const time = (at: number) => new Date(at).toISOString();
   return [
     ...runs.map(({ id, plan, by, asks: [first] }) =>
@@ -87,6 +100,7 @@ function accessLines({ breakGlass = [], proposals = [], runs = [] }: StatusView,
       ({ by, why, until }) =>
         `${paint("red", `${by} has emergency admin access until ${time(until)}:`)} ${why}`,
     ),
+    ...closedBreakGlass.map(({ by, why }) => `${by} had emergency admin access until just now: ${why}`),
     ...proposals.map(
       ({ id, act, on, by, why, until }) =>
         `${paint("yellow", "waits for a second user:")} ${act}${on.dataStore ? ` of ${on.dataStore}` : ""}, requested by ${by}${why && `: ${why}`}; "holdfast auth confirm ${id}" until ${time(until)}`,
@@ -104,7 +118,7 @@ function controlLines(view: StatusView, paint: Paint): readonly string[] {
     ...labelled("failover", [`mode ${view.mode}, lease ${view.profile}${tellFitted(view)}`]),
     ...labelled("routing table", [
       routing ? `generation ${routing.generation} (${routing.because})` : "none yet",
-      ...(unpublished
+      ...(unpublished && !isStated(view, unpublished)
         ? [`${paint("red", "the newest routing table is not published:")} ${unpublished}`]
         : []),
     ]),

@@ -6,6 +6,7 @@ import { describeSpan } from "../model/primitives/describe.ts";
 import type { RequestRecord } from "../model/record.ts";
 import { errorsIn, type Impact, recentMs, totalIn } from "../model/review/outcomes.ts";
 import {
+  completionText,
   type EvidenceRecord,
   missingEvidenceText,
   type RequestCounts,
@@ -16,6 +17,7 @@ import {
 } from "../model/review/review.ts";
 import type { Run } from "../model/run.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
+import { type DrillResult, verifyingDrill } from "./actions.ts";
 import { acknowledgementsOf, beginningOf, timesOf } from "./alert.ts";
 import { headlineOf } from "./alert-text.ts";
 import { gatheredChanges } from "./causes.ts";
@@ -265,6 +267,7 @@ export function changedReview(
   body: ReviewBody,
   by: string,
   at: WallMs,
+  drills: readonly DrillResult[] = [],
 ): ReviewRecord | null {
   const record = before ?? { schema: 1, notes: [], actions: [] };
   switch (body.add) {
@@ -279,7 +282,8 @@ export function changedReview(
     case "done": {
       const open = record.actions.find(({ number, done }) => number === body.number && done === null);
       if (!open) return null;
-      const done = { at, by, how: body.how };
+      const verifiedBy = verifyingDrill(open, body.how, drills);
+      const done = { at, by, how: body.how, ...(verifiedBy !== undefined && { verifiedBy }) };
       return {
         ...record,
         actions: record.actions.map((action) => (action === open ? { ...action, done } : action)),
@@ -355,7 +359,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
       "Actions",
       actions.map(({ text, owner, due, done }) => {
         const what = `- [${done ? "x" : " "}] ${escaped(text)} (${escaped(owner)}${due && `, until ${escaped(due)}`})`;
-        return done ? `${what}: ${escaped(done.how)}` : what;
+        return done ? `${what}: ${escaped(completionText(done))}` : what;
       }),
       "None yet. What would have shortened or prevented this incident?",
     ),

@@ -65,6 +65,7 @@ export function fakeHandlers(more: Partial<ApiHandlers> = {}): FakeHandlers {
     checks: () => ({ checks: [] }),
     sessions: async () => [],
     review: async () => null,
+    actions: async () => [],
     changeReview: async () => "",
     settle: async () => "",
     lostVersions: async () => [],

@@ -54,7 +54,22 @@ export interface ReviewAction {
   readonly by: string;
   readonly at: WallMs;
   /** How the action was completed, such as the drill that verifies it. The value is null if the action is still open. */
-  readonly done: { readonly at: WallMs; readonly by: string; readonly how: string } | null;
+  readonly done: {
+    readonly at: WallMs;
+    readonly by: string;
+    readonly how: string;
+    /** The drill that `how` names, if it ran after the action was added and met its objectives. */
+    readonly verifiedBy?: string;
+  } | null;
+}
+
+export interface OpenAction extends ReviewAction {
+  readonly incident: string;
+  readonly isOverdue: boolean;
+}
+
+export function completionText({ how, verifiedBy }: NonNullable<ReviewAction["done"]>): string {
+  return `${how} (${verifiedBy === undefined ? "not verified by a drill" : "verified"})`;
 }
 
 /** One change of a review. */

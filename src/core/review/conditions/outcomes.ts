@@ -1,9 +1,11 @@
 /** Diagnostics from what users get: failing requests and SQL connections, burn rates, and edges without measurements. */
+
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { livenessOf } from "../../model/liveness.ts";
 import { describeNames, describeSpan } from "../../model/primitives/describe.ts";
 import type { Burn, SubjectOutcomes, UnmeasuredEdge } from "../../model/review/outcomes.ts";
 import { hostViews, type StatusView } from "../../model/status.ts";
+import { describeSubject } from "../outcomes/text.ts";
 import { unlessPlanned } from "./condition.ts";
 
 export function outcomeConditions(view: StatusView): readonly Diagnostic[] {
@@ -18,25 +20,24 @@ export function outcomeConditions(view: StatusView): readonly Diagnostic[] {
 const wording = {
   http: {
     prefix: "service",
-    noun: "requests for",
     advice:
       "check for a bad release, a failing dependency or a blocked link; the edges' access logs show the failing routes",
   },
   sql: {
     prefix: "sql",
-    noun: "SQL connections to",
     advice:
       "check that the edges of these regions reach the primary's gate, and are below their connection limit",
   },
 } as const;
 
 /** Returns one diagnostic for all regions: `service-errors` or `sql-errors` at first, then `service-failing` or `sql-failing`. */
-function ofFailures({ kind, name, regions }: SubjectOutcomes): readonly Diagnostic[] {
+function ofFailures(subject: SubjectOutcomes): readonly Diagnostic[] {
+  const { kind, name, regions } = subject;
   const all = regions.flatMap(({ region, waiting, failing }) =>
     failing ? { region, waiting, ...failing } : [],
   );
   if (all.length === 0) return [];
-  const { prefix, noun, advice } = wording[kind];
+  const { prefix, advice } = wording[kind];
   const sum = (count: "errors" | "total" | "waiting") => all.reduce((total, one) => total + one[count], 0);
   const hasErrors = 0 < sum("errors");
   const figures = [
@@ -45,12 +46,12 @@ function ofFailures({ kind, name, regions }: SubjectOutcomes): readonly Diagnost
   ].join(", ");
   const where = describeNames(all.map(({ region }) => region));
   if (all.every(({ level }) => level === "brief")) {
-    const text = `${noun} ${name} ${hasErrors ? "have just failed" : "are waiting"} in ${where}: ${figures}`;
+    const text = `${describeSubject(subject)} ${hasErrors ? "have just failed" : "are waiting"} in ${where}: ${figures}`;
     return [diagnostic(`${prefix}-errors`, name, "warning", text, "", { isPassing: true })];
   }
   const lastedMs = Math.max(...all.map(({ forMs }) => forMs));
   const severity = all.some(({ level }) => level === "outage") ? "error" : "warning";
-  const text = `${noun} ${name} ${hasErrors ? "are failing" : "get no response"} in ${where}: ${figures} after ${describeSpan(lastedMs)}`;
+  const text = `${describeSubject(subject)} ${hasErrors ? "are failing" : "get no response"} in ${where}: ${figures} after ${describeSpan(lastedMs)}`;
   return [diagnostic(`${prefix}-failing`, name, severity, text, advice, { lastedMs })];
 }
 

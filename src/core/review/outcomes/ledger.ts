@@ -74,15 +74,9 @@ export function advance(
   const elapsedMs = position.uptimeMs - before.uptimeMs;
   if (elapsedMs <= 0) return noOutcomes;
   ledger.positions[edge.name] = position;
-  const growth = (count: keyof OutcomeCounts) => Math.max(0, position.counts[count] - before.counts[count]);
-  const counts = {
-    served: growth("served"),
-    failed: growth("failed"),
-    abandoned: growth("abandoned"),
-    // The counter jumps when the latency objective changes.
-    slow: Math.min(growth("slow"), growth("served") + growth("failed")),
-    sumMs: growth("sumMs"),
-  };
+  const growth = countsBy((count) => Math.max(0, position.counts[count] - before.counts[count]));
+  // The counter of slow responses jumps when the latency objective changes.
+  const counts = { ...growth, slow: Math.min(growth.slow, growth.served + growth.failed) };
   if (recentMs < elapsedMs) {
     // The errors of a gap most likely belong to the fault that began it. Spread over the gap, they would look like a lasting burn.
     if (known) record(ledger, now - elapsedMs, counts);
@@ -92,13 +86,33 @@ export function advance(
   // Empty buckets tell "no requests" from "not measured".
   if (ledger.since !== null) {
     const buckets = ledger.regions[edge.region] ?? [];
-    addTo(buckets, regionBucketMs, now, counts);
+    // A reading that spans two buckets is divided, or a steady request rate would look jagged.
+    const share = Math.min(1, (now % regionBucketMs) / elapsedMs);
+    const late = countsBy((count) => Math.round(counts[count] * share));
+    if (share < 1)
+      addTo(
+        buckets,
+        regionBucketMs,
+        now - regionBucketMs,
+        countsBy((count) => counts[count] - late[count]),
+      );
+    addTo(buckets, regionBucketMs, now, late);
     ledger.regions[edge.region] = buckets;
   }
   return counts;
 }
 
-export function record(ledger: Ledger, at: WallMs, counts: OutcomeCounts): void {
+function countsBy(of: (count: keyof OutcomeCounts) => number): OutcomeCounts {
+  return {
+    served: of("served"),
+    failed: of("failed"),
+    abandoned: of("abandoned"),
+    slow: of("slow"),
+    sumMs: of("sumMs"),
+  };
+}
+
+function record(ledger: Ledger, at: WallMs, counts: OutcomeCounts): void {
   if (totalIn(counts) === 0) return;
   ledger.since ??= at;
   addTo(ledger.minutes, minuteMs, at, counts);

@@ -17,11 +17,15 @@ export function describeRegions(
 }
 
 /** `196 served, 4 failed, mean 12 ms` */
-function describeOutcomes(outcomes: RegionOutcomes): string {
+export function describeOutcomes(outcomes: RegionOutcomes): string {
   const { served, failed, sumMs } = outcomes;
   const others = (["slow", "failed", "abandoned", "waiting"] as const).filter((count) => 0 < outcomes[count]);
   const mean = served + failed === 0 ? [] : [`mean ${describeSpan(sumMs / (served + failed))}`];
   return [`${served} served`, ...others.map((count) => `${outcomes[count]} ${count}`), ...mean].join(", ");
+}
+
+export function describeSubject({ kind, name }: SubjectOutcomes): string {
+  return `${kind === "sql" ? "SQL connections to" : "requests for"} ${name}`;
 }
 
 /** Rounds down, so that any error shows. */
