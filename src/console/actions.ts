@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import type { ProposalView } from "../core/model/access/users.ts";
+import { forcedFailoverCommand } from "../core/model/pending-decision.ts";
 import { lostBySwitchover } from "../core/model/planned-change.ts";
 import { describeNames } from "../core/model/primitives/describe.ts";
 import type { RequestRecord } from "../core/model/record.ts";
@@ -70,7 +71,8 @@ export function dataLoss(store: DataStoreView, price: string): Action {
       <p>Do this only if you cannot wait for the members that hold them. If one comes back later, its rows are set aside for you.</p>`,
     verb: "Promote, and accept the loss",
     typed: name,
-    ...requested(store, "allow-data-loss", `holdfast failover ${name} --allow-data-loss`),
+    ...requested(store, "allow-data-loss", "holdfast failover"),
+    command: (why) => forcedFailoverCommand(name, store.epoch, quoted(why)),
   };
 }
 

@@ -14,8 +14,7 @@ const files = (pattern: string) => globSync(pattern, { cwd: root }).sort();
 const program = new Command("holdfast");
 await registerIn(program);
 
-/** Subcommands and options in a command line that the CLI does not have. */
-function unknownWords(line: string): string[] {
+function parse(line: string) {
   const [own = ""] = line.replace(/"[^"]*"|'[^']*'/g, "TEXT").split(/ (?:--|#|\||>|<|&&|\|\|)(?: |$)|[;)]/);
   const words = withoutNoun(own.split(/ +/).slice(1));
   const child = (parent: Command, word = "") =>
@@ -23,6 +22,37 @@ function unknownWords(line: string): string[] {
   const path = [program];
   for (let next = child(program, words[0]); next; next = child(next, words[path.length - 1])) path.push(next);
   const command = path.at(-1) ?? program;
+  return { words, path, command };
+}
+
+/** The required options that a line lacks. A line that only names a command needs none. */
+function missingWords(line: string): string[] {
+  const { words, path, command } = parse(line);
+  if (words.length < path.length || words.includes("--help")) return [];
+  return command.options
+    .filter(
+      ({ mandatory, defaultValue, long = "" }) =>
+        mandatory && defaultValue === undefined && !words.includes(long),
+    )
+    .map(({ long }) => `no ${long}`);
+}
+
+/** The commands in the string literals of a source file, with `VALUE` for each interpolation. */
+function suggestedLines(source: string): string[] {
+  const withValues = (text: string) =>
+    text.replace(/\$\{[^{}]*\}/g, (part) => (part.includes("holdfast ") ? part : "VALUE"));
+  const code = withValues(withValues(source.replace(/^\s*(\/\/|\/?\*).*$/gm, "")));
+  return [...code.matchAll(/(?<=["'`(]|: |run |sudo | {2})holdfast [a-z][^"'`\n\\,;:)$]*/g)]
+    .map(([line]) => line.trim().replace(/\.$/, ""))
+    .filter((line) => !internalPrefixes.test(line));
+}
+
+/** Texts that are signed, or mark a SQL notice. They are not messages. */
+const internalPrefixes = /^holdfast (sequence %|(session|users|topology) VALUE)/;
+
+/** Subcommands and options in a command line that the CLI does not have. */
+function unknownWords(line: string): string[] {
+  const { words, path, command } = parse(line);
   const argument = words[path.length - 1] ?? "";
   const takesArguments = path.length > 1 && command.registeredArguments.length > 0;
   // Without a subcommand, a group runs its default one.
@@ -53,6 +83,23 @@ test("every command and option that the manual shows exists", () => {
     shown.flatMap(({ file, line }) => unknownWords(line).map((word) => `${file}: ${word} in "${line}"`)),
     [],
   );
+});
+
+test("every command that a message suggests exists, and has its required options", () => {
+  const suggested = files("src/**/*.ts").flatMap((file) =>
+    suggestedLines(read(file)).map((line) => ({ file, line })),
+  );
+  assert.ok(300 < suggested.length);
+  assert.deepEqual(
+    suggested.flatMap(({ file, line }) =>
+      [...unknownWords(line), ...missingWords(line)].map((word) => `${file}: ${word} in "${line}"`),
+    ),
+    [],
+  );
+  assert.deepEqual(missingWords("holdfast failover orders --allow-data-loss"), [
+    "no --if-epoch",
+    "no --reason",
+  ]);
 });
 
 test("the manual spells each command as --help does", () => {

@@ -14,7 +14,6 @@ export function register(program: Command): void {
       'current epoch in "holdfast status"; the request is refused if the epoch has changed',
       parseEpoch,
     )
-    // `status` prints this command without them.
     .showHelpAfterError('(it needs --if-epoch with the epoch that "holdfast status" shows, and --reason)')
     .addOption(
       reasonOption('reason, shown by "holdfast incident review" of the incident').makeOptionMandatory(),

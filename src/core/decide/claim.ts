@@ -20,6 +20,7 @@
 import { hostOfMember } from "../model/hosts.ts";
 import type { Epoch, HostName, MemberName, Revision } from "../model/id.ts";
 import type { PendingDecision } from "../model/pending-decision.ts";
+import { forcedFailoverCommand } from "../model/pending-decision.ts";
 import { describeSize } from "../model/primitives/describe.ts";
 import { compareCandidates, hasLargeReplayBacklog, hostRank, type RankingFacts } from "../model/promotion.ts";
 import { diskEpochOf, isSealedAt, type MemberReport } from "../model/record.ts";
@@ -140,7 +141,7 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
 
   if (outdatedReason && !forced)
     return awaitOperator(
-      `the control store is outdated: ${outdatedReason}; restore a newer snapshot of the store, or accept the loss of writes: holdfast failover ${dataStore.name} --allow-data-loss`,
+      `the control store is outdated: ${outdatedReason}; restore a newer snapshot of the store, or accept the loss of writes: ${forcedFailoverCommand(dataStore.name, lease.epoch)}`,
       { kind: "loss", awaits: [] },
     );
 
@@ -289,7 +290,7 @@ function adviceWithoutProof(
   trusted: readonly SealedMember[],
 ): { readonly text: string; readonly suggestsDataLoss: boolean } {
   const { lease, dataStore, reports } = facts;
-  const command = `to accept the loss of writes, run: holdfast failover ${dataStore.name} --allow-data-loss`;
+  const command = `to accept the loss of writes, run: ${forcedFailoverCommand(dataStore.name, lease.epoch)}`;
   const published = [...lease.durable.standbys, ...(lease.primary ? [lease.primary] : [])];
   const awaited = published.flatMap(({ member, incarnation }) => {
     const report = reports.get(member);
@@ -369,7 +370,7 @@ function whyDamaged(facts: ClaimFacts, name: MemberName): string {
     !reports.get(member)?.damaged && canBePromoted(facts, member);
   const hasIntact = trustedMembers(lease, facts.sealRevision, reports).some(isIntact);
   if (facts.approval?.allowDataLoss === true && !hasIntact) return "";
-  return `the data of ${name} is damaged, so an undamaged member must take over; if there is none, accept the loss of writes: holdfast failover ${facts.dataStore.name} --allow-data-loss`;
+  return `the data of ${name} is damaged, so an undamaged member must take over; if there is none, accept the loss of writes: ${forcedFailoverCommand(facts.dataStore.name, lease.epoch)}`;
 }
 
 /**

@@ -7,3 +7,8 @@ export interface PendingDecision {
   /** Regions whose return would allow a failover without loss. */
   readonly awaits: readonly RegionName[];
 }
+
+/** The command that accepts the loss of writes. `withoutCommand` removes it from a message. */
+export function forcedFailoverCommand(dataStore: string, epoch: number, reason = "TEXT"): string {
+  return `holdfast failover ${dataStore} --if-epoch ${epoch} --reason ${reason} --allow-data-loss`;
+}

@@ -12,6 +12,7 @@ import { hostOf } from "../model/hosts.ts";
 import type { Epoch, RegionName } from "../model/id.ts";
 import { livenessOf, liveRegions, reportingRegions } from "../model/liveness.ts";
 import { hasError, unresponsiveGateText } from "../model/member-diagnostic.ts";
+import { forcedFailoverCommand } from "../model/pending-decision.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import type { OutlookView, RegionOutlook } from "../model/review/recent.ts";
 import type { SituationView, Todo } from "../model/situation.ts";
@@ -184,14 +185,14 @@ function todoOf({ effects, ...cause }: Cause): Todo {
 }
 
 function decision(
-  { name }: DataStoreView,
+  { name, epoch }: DataStoreView,
   { kind, awaits }: NonNullable<DataStoreView["asks"]>,
   view: StatusView,
 ): Todo {
   const about = { key: stopped + name, urgency: "page" } as const;
   if (kind === "approval")
     return { ...about, text: `writes to ${name} wait for your approval`, advice: `holdfast approve ${name}` };
-  const order = `holdfast failover ${name} --allow-data-loss`;
+  const order = forcedFailoverCommand(name, epoch);
   return awaits.length === 0
     ? { ...about, text: `writes to ${name} resume only if you accept that some are lost`, advice: order }
     : {

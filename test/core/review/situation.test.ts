@@ -76,7 +76,7 @@ test("what only a person can decide is the first thing to do, with the way that 
     "writes to orders wait for your approval: holdfast approve orders",
   ]);
   assert.deepEqual(withAsk({ kind: "loss", awaits: ["west"] }), [
-    "writes to orders wait for west, which may have the latest commits: bring back its host, and nothing is lost; if that is impossible: holdfast failover orders --allow-data-loss",
+    "writes to orders wait for west, which may have the latest commits: bring back its host, and nothing is lost; if that is impossible: holdfast failover orders --if-epoch 3 --reason TEXT --allow-data-loss",
     "the agent of west is silent: check that its host, west.example, runs and reaches the other regions; on that host, run: systemctl status holdfast-agent",
   ]);
 });

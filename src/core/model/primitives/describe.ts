@@ -47,7 +47,7 @@ export function describeSize(bytes: number): string {
 /** Removes the trailing command from a message, for resolved problems and for pages that offer a button instead. */
 export function withoutCommand(text: string): string {
   return text.replace(
-    /[:;] (?:(?:if that is impossible, )?to accept the loss of writes, )?(?:run: )?holdfast [a-z]+ [\w.-]+(?: --allow-data-loss)?$/,
+    /[:;] (?:(?:if that is impossible, )?to accept the loss of writes, )?(?:run: )?holdfast [a-z]+ [\w.-]+(?: --if-epoch \d+ --reason TEXT)?(?: --allow-data-loss)?$/,
     "",
   );
 }
