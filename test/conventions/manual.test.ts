@@ -43,7 +43,7 @@ function suggestedLines(source: string): string[] {
     text.replace(/\$\{[^{}]*\}/g, (part) => (part.includes("holdfast ") ? part : "VALUE"));
   const code = withValues(withValues(source.replace(/^\s*(\/\/|\/?\*).*$/gm, "")));
   return [...code.matchAll(/(?<=["'`(]|: |run |sudo | {2})holdfast [a-z][^"'`\n\\,;:)$]*/g)]
-    .map(([line]) => line.trim().replace(/\.$/, ""))
+    .map(([line]) => line.trim().replace(/\.$|(?<=[a-z])VALUE/g, ""))
     .filter((line) => !internalPrefixes.test(line));
 }
 
