@@ -5,7 +5,6 @@ import { z } from "zod";
 import { errorsIn, sumOutcomes } from "../../core/model/review/outcomes.ts";
 import type { RecentView } from "../../core/model/review/recent.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import type { Ledger } from "../../core/review/outcomes/ledger.ts";
 import { outcomeBuckets, outcomeCounts } from "../../features/outcomes/routes.ts";
 import { replaceFileAsync } from "../../host/files/atomic-file.ts";
 import { readAs } from "../../host/files/read-as.ts";
@@ -54,7 +53,7 @@ export function openStoredHistory(stateDir: string) {
   };
 
   return {
-    ledger: (id: string) => read<Ledger>(id, ledgerFile),
+    ledger: (id: string) => read<z.output<typeof ledgerFile>>(id, ledgerFile),
     recent: () => read<RecentView>("recent", reviewRoutes.recent.gives),
     async save({ outcomes, trail }: Pick<Agent, "outcomes" | "trail">, which: "due" | "all"): Promise<void> {
       if (which === "all") saved.clear();
