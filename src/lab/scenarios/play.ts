@@ -10,6 +10,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { leaseOf, regionsByMember, runDrill } from "../drill.ts";
 import { checkHistory, type HistoryVerdict } from "../history/history.ts";
 import { type RunningWorkload, startWorkload } from "../history/workload-process.ts";
+import { dataStoreName } from "../layout.ts";
 import { type Load, startLoad } from "../load/load.ts";
 import type { LoadHistory } from "../load/record.ts";
 import type { StoredOrders } from "../oracle/evidence.ts";
@@ -23,6 +24,8 @@ import { MachineWatch } from "./machine-watch.ts";
 import { recoveredCommitsIn } from "./recovered-commits.ts";
 import { clientsDirectory } from "./save-logs.ts";
 import type { Scenario, ScenarioFault } from "./scenario.ts";
+import { withStatusChecks } from "./status-verdict.ts";
+import { watchStatus } from "./status-watch.ts";
 import { judge, type Verdict } from "./verdict.ts";
 
 export interface PlayOptions {
@@ -80,6 +83,7 @@ export async function play(options: PlayOptions): Promise<Verdict> {
 
   await placeEtcdLeader(options, parts);
   await using machine = await MachineWatch.start(world.layout.root);
+  await using status = watchStatus(lab);
   const clients = startClients(options);
   const workload = scenario.topology.replication === "synchronous" ? startHistory(options) : null;
   try {
@@ -107,13 +111,18 @@ export async function play(options: PlayOptions): Promise<Verdict> {
       },
     });
     const [{ faults, healedAt, loadAverage, said }, { stalls, written }] = [injected, finished];
+    const groups = histories.map((history, at) => ({ inside: clients[at]?.inside ?? null, history }));
+    const changes = Array.from(
+      { length: epoch.after - epoch.before },
+      (_, index) => `${dataStoreName}-${epoch.before + index + 1}`,
+    );
     const stored = await readOrders(world.databaseUrl(primary.ports.gate, primary.host));
     options.onOrders?.(histories, stored);
     const faultAt = Math.min(...faults.map(({ at }) => at));
-    const verdict = judge({
+    const judged = judge({
       scenario: options.isRandom ? withHostStartTime(scenario, healedAt - faultAt) : scenario,
       ...{ faultAt, healedAt, epoch, loadAverage, stalls },
-      groups: histories.map((history, at) => ({ inside: clients[at]?.inside ?? null, history })),
+      groups,
       stored,
       recoveredCommits: world.layout.regions.flatMap(({ name }) =>
         recoveredCommitsIn(readFileSync(world.one(name, "edge").spec.logFile, "utf8"), name),
@@ -125,6 +134,7 @@ export async function play(options: PlayOptions): Promise<Verdict> {
       asked: faults.flatMap(({ asked }) => asked ?? []),
       history: written ? withProblems(checkHistory(written.history), written.problems) : null,
     });
+    const verdict = withStatusChecks(judged, await status.evidence(groups, changes));
     if (!options.isRandom) return verdict;
     const struck = faults.flatMap(({ host }) => host ?? []);
     const requests = histories[0]?.requests ?? [];
