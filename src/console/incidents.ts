@@ -1,4 +1,4 @@
-/** Changes of primary and orders of people: the list, and one of them with its evidence. */
+/** The list of incidents and operators' orders, and the details of one. */
 
 import type { VNode } from "preact";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
@@ -53,7 +53,7 @@ function List(): VNode {
   <//>`;
 }
 
-/** An alarm has a review only; a change of primary has both; an order has no review. */
+/** An alert has a review only; a change of primary has both; an order has no review. */
 function Incident({ id }: { readonly id: string }): VNode {
   const { answer, problem } = useQuery<IncidentRecord | Degradation | RunView>(
     `/v1/incidents/${encodeURIComponent(id)}`,

@@ -23,7 +23,7 @@ import { Outcomes } from "./outcomes.ts";
 import { Regions } from "./regions.ts";
 
 export function Now({ feed, view }: { readonly feed: Feed; readonly view: StatusView }): VNode {
-  // The page is of its agent's version, which always says it.
+  // The page has its agent's version, which always sends the summary.
   const account = view.account as SituationView;
   return html`<${Verdict} feed=${feed} view=${view} account=${account} />
     <${Decisions} view=${view} account=${account} />
@@ -43,7 +43,7 @@ function Verdict(props: {
   readonly account: SituationView;
 }): VNode {
   const { feed, view, account } = props;
-  // It may grow old without a word of the agent.
+  // The status can become stale without a message from the agent.
   useSeconds();
   const isOld = isLate(feed);
   const { customers, you, now, byMorning, writes = [] } = account;
@@ -60,10 +60,10 @@ function Verdict(props: {
   </section>`;
 }
 
-/** `isFirst`: nothing is more urgent than to say who takes care. */
+/** `isFirst` highlights the acknowledgement, because no decision is more urgent. */
 function Alarm(props: { readonly view: StatusView; readonly isFirst: boolean }): VNode | null {
   const { alarm, isStoreLost } = props.view;
-  // What is back joins the alarm only when it has lasted.
+  // A recurring condition joins the alert only once it has lasted.
   const isCalm = !isStoreLost && worstOf(conditionsOf(props.view)) !== "error";
   if (!alarm || (alarm.isPast && !isCalm)) return null;
   const { id, acknowledgedBy, openedAt, since = openedAt, text = "opened", isPast = false } = alarm;
@@ -125,7 +125,7 @@ function One(props: {
   const [told, line] = advice.split(
     isLoss ? / holdfast (?:incident )?settle .*/ : /(?<= run:) (?=.* -c '.*'$)/,
   );
-  // What is told of a region may have no beginning of its own.
+  // A region's summary may have no start of its own.
   const at = began.get(key) ?? Math.min(...effects.flatMap((effect) => began.get(effect.key) ?? []));
   return html`<li><${StatusIcon} tone=${tones[urgency]} title=${urgency} />
     <div class="cause">${key.startsWith("unprotected/") ? text.split(": ")[0] : text}${loss ? html`<${Rows} view=${view} loss=${loss} />` : told && html`<br /><span class="quiet">${told}</span>`}${line && html`<${Command} line=${line} />`}<${Effects} effects=${effects} />
@@ -133,7 +133,7 @@ function One(props: {
     ${Number.isFinite(at) && html`<span class="quiet age"><${Ago} at=${at} /></span>`}</li>`;
 }
 
-/** From the rows that were set aside to the day on which nobody needs them any more. */
+/** The steps that recover the rows that were set aside. */
 function Rows({ view, loss }: { readonly view: StatusView; readonly loss: LossView }): VNode {
   const { rows = [], region } = loss;
   const host = hostIn(view.regions.find(({ name }) => name === region)?.agent);
@@ -147,7 +147,7 @@ function Rows({ view, loss }: { readonly view: StatusView; readonly loss: LossVi
 
 const namedMax = 6;
 
-/** What a region takes with it: names, and each with its own words for those who want them. */
+/** The effects of a problem: their subjects, and on request their texts. */
 function Effects({ effects }: { readonly effects: NonNullable<Todo["effects"]> }): VNode | null {
   // A lost region may have hundreds: they are drawn for those who look.
   const [isOpen, setOpen] = useState(false);

@@ -1,4 +1,4 @@
-/** The review of an incident: what all regions saw, and what people add. */
+/** The review of an incident: the evidence of all regions, and operators' additions. */
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
@@ -16,7 +16,7 @@ import { Card, Command, StatusIcon, timeOf } from "./components.ts";
 import { html } from "./html.ts";
 import { useMe } from "./login.ts";
 
-/** `isBrief`: its figures stand above it. */
+/** `isBrief` omits the figures, which the page already shows. */
 export function Review(props: { readonly review: ReviewView; readonly isBrief: boolean }): VNode {
   const { review, isBrief } = props;
   const { id, timeline, silent } = review;
@@ -49,7 +49,7 @@ function Figures({ review }: { readonly review: ReviewView }): VNode {
       </dl>`;
 }
 
-/** Forms that add to a review, and what the agent said against the last one. */
+/** Submits the forms that add to a review, and shows the agent's last error. */
 function useForms(id: string) {
   const [problem, setProblem] = useState("");
   const by = localStorage.getItem(nameKey) || "console";

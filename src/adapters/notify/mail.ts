@@ -1,6 +1,6 @@
 /**
- * Notices by mail. All messages of one alarm are one thread, and a repetition has the same Message-ID. A server accepts or refuses each
- * recipient by itself, often for some minutes only (greylisting): who has a notice does not get it again.
+ * Sends notifications by mail. Those of one alert form a thread, and a retry has the same Message-ID. A server may reject
+ * single recipients, often temporarily (greylisting), so a retry goes only to those.
  */
 import { networkInterfaces, hostname as ownName } from "node:os";
 import type { NotificationMessage } from "../../core/model/notification.ts";
@@ -21,9 +21,9 @@ export interface MailOptions {
 
 export function openMail(options: MailOptions): Messenger {
   const { server, from, recipients, user, passwordFile } = options;
-  /** Who has the notice that was sent last. */
+  /** The recipients that have received the latest notification. */
   let taken: { readonly id: string; readonly by: ReadonlySet<string> } = { id: "", by: new Set() };
-  // An optional package: only who sends mail needs it. Loaded before there is an alarm, which may be that the disk hangs.
+  // The package is optional. It is loaded in advance, because the alert may be that the disk hangs.
   const load = () => import("nodemailer").catch(() => null);
   void load();
   return {
@@ -58,7 +58,9 @@ export function openMail(options: MailOptions): Messenger {
       try {
         const envelope = { from, to };
         const { rejectedErrors = [] } = await transport.sendMail({
-          ...{ from, to: [...recipients], envelope },
+          from,
+          to: [...recipients],
+          envelope,
           ...mailOf(notice),
         });
         const missing = rejectedErrors.map((error) => (error as { readonly recipient?: string }).recipient);
@@ -124,7 +126,7 @@ function mailOf(notice: NotificationMessage) {
     messageId: `<${id}.${topology}@holdfast.invalid>`,
     inReplyTo: thread,
     references: [thread],
-    // No answers of people who are away.
+    // Suppresses out-of-office replies.
     headers: { "auto-submitted": "auto-generated" },
   };
 }
@@ -140,7 +142,7 @@ function textOf({ lines, link, acknowledge = [] }: NotificationMessage): string 
   ].join("\n");
 }
 
-/** The same with links that a thumb can hit. */
+/** The same text, with clickable links. */
 function htmlOf({ lines, link, acknowledge = [] }: NotificationMessage): string {
   const linkTo = (url: string, text: string) =>
     `<a href="${escapeMarkup(url).replaceAll('"', "%22")}">${escapeMarkup(text)}</a>`;

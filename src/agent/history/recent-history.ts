@@ -1,4 +1,4 @@
-/** What this agent has seen in the last hour, in memory: what began and ended, who led, and how far copies were behind. */
+/** This agent's history of the last hour: conditions that began or were resolved, the primaries, and the lag of standbys. */
 
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { RecentView } from "../../core/model/review/recent.ts";
@@ -8,7 +8,7 @@ import { type Watched, watch } from "../../core/review/changes.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
 const keepMs = 3_600_000;
-/** A part of the time until somebody is paged. */
+/** This interval adds to the delay of a page. */
 const lookEveryMs = 500;
 const sampleEveryMs = 10_000;
 /** A flapping network must not fill the memory. */
@@ -47,7 +47,7 @@ export function startRecentHistory(
   const startedAt = clock.now();
 
   const round = () => {
-    // What stood before would seem to end, and to begin once more.
+    // Otherwise the active conditions would seem to be resolved, and to begin again.
     if (former !== null && clock.now() - startedAt < settledAfterMs) return;
     const view = look();
     const at = clock.wall();
@@ -57,7 +57,7 @@ export function startRecentHistory(
     watched = next;
     if (found.length > 0) changes = kept([...changes, ...found], at).slice(-changesMax);
     const last = samples.at(-1);
-    if (Math.abs(at - (last?.at ?? 0)) >= sampleEveryMs || (last && hasOtherLeader(last, view)))
+    if (Math.abs(at - (last?.at ?? 0)) >= sampleEveryMs || (last && hasOtherPrimary(last, view)))
       samples = kept([...samples, sampleOf(view, at)], at);
   };
   every("the history of the status", lookEveryMs, round);
@@ -68,8 +68,8 @@ export function startRecentHistory(
   };
 }
 
-/** A term, and the time without anybody, may be shorter than the time between two samples. */
-function hasOtherLeader({ stores }: Sample, { dataStores }: StatusView): boolean {
+/** An epoch, or the time without a primary, may be shorter than the interval between samples. */
+function hasOtherPrimary({ stores }: Sample, { dataStores }: StatusView): boolean {
   return dataStores.some(
     ({ name, primary, epoch }) =>
       stores[name]?.primary !== (primary?.member ?? null) || stores[name]?.epoch !== epoch,

@@ -1,4 +1,4 @@
-/** Keeps what regions and people know of past troubles in the control store. */
+/** Stores the evidence of past incidents, and operators' additions, in the control store. */
 
 import { z } from "zod";
 import type { RegionName } from "../../core/model/id.ts";
@@ -31,11 +31,11 @@ import type { AgentParts } from "../parts.ts";
 import type { RecentHistory } from "./recent-history.ts";
 
 export interface Reviews {
-  /** All that were reviewed or alarmed about, the newest first. */
+  /** All known alerts, the newest first. */
   alarms(): Promise<readonly AlertRecord[]>;
-  /** What regions saw of alarms that are over, and of the open one what this one sees. */
+  /** All regions' evidence of closed alerts, and this agent's evidence of the open one. */
   evidence(): Promise<readonly EvidenceRecord[]>;
-  /** null: nothing is known under this id. */
+  /** Resolves with null if no incident has this ID. */
   review(
     id: string,
     incidents: readonly IncidentRecord[],
@@ -44,9 +44,9 @@ export interface Reviews {
   ): Promise<ReviewView | null>;
   /** The open actions of all reviews. */
   actions(): Promise<readonly OpenAction[]>;
-  /** Resolves with why not; empty: it is written down. */
+  /** Resolves with an error message, or with an empty string once the change is stored. */
   change(id: string, body: ReviewBody, by: string, signal: AbortSignal): Promise<string>;
-  /** Writes down what this region saw of an alarm once that is over. */
+  /** Collects this region's evidence of the current alert, and files it when the alert closes. */
   look(): Promise<void>;
 }
 
@@ -56,18 +56,18 @@ interface Options {
   readonly parts: Pick<AgentParts, "store" | "clock" | "planes" | "log">;
   readonly trail: RecentHistory;
   readonly measure: Outcomes["impact"];
-  /** The last alarm, open or over. */
+  /** The latest alert, open or closed. */
   readonly alarm: () => AlertRecord | null;
 }
 
 /** Requests fail for up to this long before an agent diagnoses the fault. */
 const detectionMs = 20_000;
 const changesMax = 100;
-/** Alarms whose evidence is kept. */
+/** Alerts whose evidence is kept. */
 const alarmsMax = 50;
-/** What came before the first message belongs to the story. */
+/** Events this shortly before an alert belong to its evidence. */
 const beforeMs = 60_000;
-/** Requests of an alarm that was over long ago were not counted here. */
+/** Requests of an alert that was over long ago were not counted here. */
 const freshMs = 600_000;
 
 const evidenceRecord = z.looseObject({
@@ -121,7 +121,7 @@ export function createReviews({ topology, region, parts, trail, measure, alarm }
     return records.flatMap(({ value }) => readAs<EvidenceRecord>(evidenceRecord, value) ?? []);
   };
 
-  /** What people have added to stays. */
+  /** Keeps the evidence of alerts that have a review. */
   const forgetOldest = async () => {
     const signal = clock.timeout(storeTimeoutMs);
     const { records } = await store.list("evidence/", signal);
@@ -150,7 +150,7 @@ export function createReviews({ topology, region, parts, trail, measure, alarm }
     async review(id, incidents, requests, runs = []) {
       const filed = await evidence(`${recordKeys.evidence(id, "")}`);
       const last = alarm();
-      // Each region writes down what it saw some seconds after the alarm is over.
+      // Each region files its evidence some seconds after the alert closes.
       const seen: readonly EvidenceRecord[] =
         last?.id === id && !filed.some((one) => one.region === region)
           ? [...filed, ownEvidence(last)]
@@ -204,11 +204,11 @@ export function createReviews({ topology, region, parts, trail, measure, alarm }
         const counts = isFresh ? countsOf(await planes.view(clock.timeout(storeTimeoutMs))) : null;
         counting = { alarm: now.id, counts, changes: new Set() };
       }
-      // An alarm may last longer than the trail remembers.
+      // An alert may last longer than the recent history.
       for (const change of changesOf(trail, now))
         if (counting.changes.size < changesMax) counting.changes.add(change);
       if (now.closedAt === null) return;
-      // It was down all the time: nothing is known from here.
+      // This agent was down throughout the alert, and has no evidence.
       if (trail.recent().since > now.closedAt) {
         written = now.id;
         return;

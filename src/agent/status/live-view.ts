@@ -1,4 +1,4 @@
-/** The status as it changes: one look for all who watch it, at once after a change and once a second otherwise. */
+/** Streams the status to all listeners: at once after a change, and otherwise once a second. */
 import type { StatusView } from "../../core/model/status.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { sleep } from "../../runtime/waiting.ts";
@@ -7,7 +7,7 @@ import { sleep } from "../../runtime/waiting.ts";
 const lookEveryMs = 100;
 const tellEveryMs = 1000;
 
-/** They change always; what counts beside them is in other fields. */
+/** These fields change constantly, so they do not count as a change. */
 const ages = new Set([
   "storeSeenMsAgo",
   "leaseLeftMs",
@@ -23,7 +23,7 @@ const ages = new Set([
   "outcomes",
 ]);
 
-/** `complete`: adds what follows from the rest, and is asked only when somebody is told. */
+/** `complete` adds the derived fields, and is called only for a status that is sent. */
 export function createLiveView(
   clock: Clock,
   look: () => StatusView,

@@ -1,4 +1,4 @@
-/** `holdfast review`: the story of an incident from the evidence of all regions, with notes, actions and roles. */
+/** `holdfast incident review`: an incident's review from the evidence of all regions, with notes, actions and roles. */
 import { writeFileSync } from "node:fs";
 import type { Command } from "commander";
 import type { ReviewBody } from "../../core/model/review/review.ts";
@@ -136,7 +136,7 @@ async function printTrends(options: Options): Promise<void> {
   process.stdout.write(columns([head, ...rows]));
 }
 
-/** null: nothing is to be changed; a text: what is wrong with the options. */
+/** Returns the requested change, null if there is none, or an error message. */
 function changeOf(options: Options): ReviewBody | string | null {
   const { note, action, owner, due, done, how, role, person } = options;
   if ([note, action, done, role].filter((one) => one !== undefined).length > 1)

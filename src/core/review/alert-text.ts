@@ -1,4 +1,4 @@
-/** What a message of an alarm says: a title for the phone, and the lines below it. */
+/** The text of a notification: a title that fits a phone, and the lines below it. */
 
 import { type Diagnostic, withAdvice } from "../model/diagnostic.ts";
 import type { RegionName } from "../model/id.ts";
@@ -24,19 +24,19 @@ export const ranks: Readonly<Record<Urgency, number>> = { page: 2, look: 1, note
 export interface AlertFacts {
   readonly now: WallMs;
   readonly self: RegionName;
-  /** Those that have stood long enough (`isLasting`) to be told of, with their beginning. */
+  /** The conditions that have lasted long enough for an alert (`isLasting`), each with its start. */
   readonly standing: readonly { readonly condition: Diagnostic; readonly since: WallMs }[];
   readonly view: StatusView;
   readonly notifiers: readonly Notifier[];
   readonly link: string;
-  /** Where a receiver acknowledges an alarm. Absent: only in the console. */
+  /** Returns the links that acknowledge an alert. Without it, operators use the console. */
   readonly acknowledgeAt?: (linked: {
     readonly alarm: string;
     readonly notifier: string;
   }) => readonly AlertLink[];
 }
 
-/** `isAgain`: it says what people were told already (ALARM-6). */
+/** `isAgain` marks a reminder (ALARM-6). */
 export type DueNotification = {
   readonly about: NotificationMessage["about"];
   readonly number: number;
@@ -76,7 +76,7 @@ export function notificationOf(
     const found = standing.find(({ condition }) => condition.key === key);
     return until === null && found ? [found.condition] : [];
   });
-  // Nobody should learn only in the morning what a failover has cost.
+  // Lost writes are included at any urgency, so that the operator learns at once what a failover has cost.
   const lost = conditionsOf(view).filter(
     ({ code, key }) => code === "writes-lost" && !stands.some((one) => one.key === key),
   );
@@ -118,7 +118,7 @@ export function notificationOf(
   };
 }
 
-/** A lost region brings dozens of things with it, which nobody reads on a phone. */
+/** A lost region has dozens of effects, which are only counted. */
 function lineOf({ effects: [first, ...others], ...cause }: Cause): string {
   const line = withAdvice(cause);
   if (first === undefined) return line;
@@ -137,13 +137,13 @@ function shortList(lines: readonly string[]): readonly string[] {
   return [...lines.slice(0, linesMax - 1), `${lines.length - linesMax + 1} more: see the console`];
 }
 
-/** The most urgent of what stands; once the alarm is over, of all that it was about. */
+/** Returns the most urgent active condition, or the most urgent of all once they are resolved. */
 export function headOf({ conditions }: Pick<AlertRecord, "conditions">): AlertCondition | undefined {
   const all = Object.values(conditions).toSorted((a, b) => ranks[b.urgency] - ranks[a.urgency]);
   return all.find(({ until }) => until === null) ?? all[0];
 }
 
-/** For the status. When all is past, it is what ended last: the calm is counted from then. */
+/** Summarizes the alert for the status. If all conditions are resolved, it names the last, which starts the quiet period. */
 export function headView(alarm: AlertRecord): Pick<AlertView, "text" | "since" | "isPast" | "lapsedBy"> {
   const head = headOf(alarm);
   const [last] = Object.values(alarm.conditions).toSorted((a, b) => (b.until ?? 0) - (a.until ?? 0));
@@ -162,10 +162,10 @@ export function headView(alarm: AlertRecord): Pick<AlertView, "text" | "since" |
   };
 }
 
-/** What one fault brings with it has begun by then. */
+/** All effects of one fault have begun within this time. */
 const togetherMs = 30_000;
 
-/** It stands beside the time at which the alarm began. Of several silent regions none is the whole story. */
+/** The title of an incident. If several regions were silent, it names them all. */
 export function headlineOf(alarm: Pick<AlertRecord, "conditions" | "openedAt">): string {
   const head = headOf(alarm);
   const silences = Object.entries(alarm.conditions)
@@ -185,7 +185,7 @@ export function resolvedIn(view: StatusView): (key: string) => boolean {
   return (key) => !view.isStoreLost && !back.has(key) && !isUnmeasured(view, key);
 }
 
-/** One line, of which a phone shows the beginning. `worth`: what the receiver wants to hear of. */
+/** Returns one line, of which a phone shows the start. `worth` has the conditions that are urgent enough for the receiver. */
 function titleOf(
   alarm: AlertRecord,
   about: NotificationMessage["about"] | "again",
@@ -205,10 +205,10 @@ function titleOf(
     case "worse": {
       const [newest] = standing.toSorted((a, b) => joined(b) - joined(a));
       const was = newest ? shortened(newest.text) : first;
-      // PagerDuty knows an alarm by the first text of a condition.
+      // PagerDuty knows an alert by the first text of a condition.
       const worst = newest?.latest === undefined ? was : `${shortened(newest.latest)} (before: ${was})`;
       const { served, text } = verdictOf(view, conditionsOf(view));
-      // What customers have got better meanwhile.
+      // Service has been restored meanwhile.
       if (served === "yes") return `${view.topology}: ${lowered(text)}: ${worst}${more}`;
       return `${view.topology} is worse: ${worst}${more}${forCustomers(view, worst)}`;
     }
@@ -223,7 +223,7 @@ function titleOf(
   }
 }
 
-/** Whether to run or to walk: what customers notice now, unless `told` says it. */
+/** Describes the current impact on users, unless `told` already does. */
 function forCustomers(view: StatusView, told: string): string {
   const lower = lowered(verdictOf(view, conditionsOf(view)).text);
   return told.startsWith(lower) ? "" : `; ${lower}`;
@@ -235,7 +235,7 @@ function lowered(text: string): string {
 
 const textMax = 160;
 
-/** Accepting a loss is offered only after the way that loses nothing, for which a title has no room. */
+/** Removes the command that accepts a loss, because a title is too short for the safe alternative. */
 function withoutLoss(text: string): string {
   return text.endsWith("--allow-data-loss") ? withoutCommand(text) : text;
 }

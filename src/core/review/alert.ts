@@ -1,20 +1,23 @@
 /**
- * Decides when people get a message. Conditions in, the next alarm record and the messages that are due out.
+ * Decides when receivers are notified. It takes the current conditions, and returns the next alert record and the due
+ * notifications.
  *
- * ALARM-1. One trouble is one alarm: whatever goes wrong until all has been calm for `quietPeriodMs` joins it. So a flapping region is one
- *     message, and one more when it is over.
- * ALARM-2. A message is written into the record before it is sent, and marked afterwards. Its id stays the same when another agent
- *     sends it again, so that a receiver can drop the repetition.
- * ALARM-3. An open alarm sends `worse` only for a condition that it has not had in the last `quietPeriodMs`, as urgent as the notifier asks for,
- *     and at most once in `repeatAfterMs`, unless it ends an acknowledgement, or is the first that hurts customers.
- * ALARM-4. Less urgent conditions may stand for weeks. So a notifier hears that it is over once all that it wants to hear of has been
- *     calm for `quietPeriodMs`, and what comes later opens the alarm again for it.
- * ALARM-5. An acknowledgement covers what had begun by then, and what follows within `repeatAfterMs`, is no more urgent and hurts no customers.
- *     Anything else that is as urgent ends it, and is an alert of its own for a pager, which wakes nobody for an acknowledged one.
- * ALARM-6. What is urgent, stands and has been acknowledged by nobody is told again, sooner if it hurts customers: who was asleep, or
- *     without a network, has missed the message.
- * ALARM-7. Who heard last that customers are not served, or may not be, hears after `repeatAfterMs` that they are, and what is left. It goes
- *     as `worse`, the one form that all receivers know for an open alarm, and is no new alert.
+ * ALARM-1. One incident is one alert: every condition joins it until there has been none for `quietPeriodMs`. A flapping
+ *     region therefore causes one notification, and one more when it is resolved.
+ * ALARM-2. A notification is recorded before it is sent, and marked afterwards. Its ID stays the same when another agent
+ *     resends it, so that a receiver can deduplicate it.
+ * ALARM-3. An open alert sends `worse` only for a condition that it has not had in the last `quietPeriodMs`, and that is
+ *     urgent enough for the receiver. It does so at most once in `repeatAfterMs`, unless the condition cancels an
+ *     acknowledgement, is the first that affects users, or is a break-glass access.
+ * ALARM-4. Less urgent conditions may last for weeks. An alert therefore resolves for a receiver once the conditions of its
+ *     urgency have been gone for `quietPeriodMs`, and a later one reopens it for that receiver.
+ * ALARM-5. An acknowledgement covers the conditions that had begun by then, and those that follow within `repeatAfterMs`, are
+ *     no more urgent and affect no users. Any other equally urgent condition cancels it, and is a new alert for a pager,
+ *     because pagers stay silent for an acknowledged one.
+ * ALARM-6. An urgent alert that is not acknowledged is repeated, and sooner if it affects users: the operator may have missed
+ *     it.
+ * ALARM-7. A receiver that last heard that users may not be served is notified after `repeatAfterMs` that they are, and of the
+ *     remaining conditions. That is sent as `worse`, the only update that all receivers support, and is no new alert.
  */
 import type { Diagnostic } from "../model/diagnostic.ts";
 import { alertJson } from "../model/diagnostic-json.ts";
@@ -36,17 +39,17 @@ import { affectsCustomers, verdictOf } from "./verdict.ts";
 
 export const quietPeriodMs: SpanMs = 120_000;
 export const repeatAfterMs: SpanMs = 60_000;
-const remindHurtAfterMs: SpanMs = 3_600_000;
+const remindOutageAfterMs: SpanMs = 3_600_000;
 /** As often as Alertmanager repeats a notification. */
 const remindAfterMs: SpanMs = 4 * 3_600_000;
-/** A message that is not marked as sent after this time is sent by the agent that speaks then. */
+/** The current sender resends a notification that is not marked as sent after this time. */
 export const sendWithinMs: SpanMs = 20_000;
 
-/** Of one condition: a record is written whole. */
+/** The number of past periods kept for one condition. It bounds the record, which is always written whole. */
 const timesMax = 100;
 
-/** How long a condition stands before it is worth a message. Others pass by themselves, as in every change of primary. */
-const tellAfterMs: Readonly<Record<string, SpanMs>> = {
+/** How long a condition must last before it raises an alert. Shorter ones occur in every change of primary. */
+const alertAfterMs: Readonly<Record<string, SpanMs>> = {
   // An agent counts as silent only after a while. One that was restarted is back a moment later.
   "region-silent": 1_000,
   damaged: 0,
@@ -54,7 +57,7 @@ const tellAfterMs: Readonly<Record<string, SpanMs>> = {
   "emergency-access": 0,
   // A restarted member is back by then.
   "store-member-silent": 30_000,
-  // A copy that restarts, or follows a new primary, is back by then.
+  // A standby that restarts, or follows a new primary, is back by then.
   unprotected: 60_000,
 };
 
@@ -64,11 +67,11 @@ const commitsAloneMs: SpanMs = 15_000;
 export function isLasting({ code, severity, params }: Diagnostic, stoodMs: SpanMs): boolean {
   if (params.isPassing) return false;
   if (params.variant === "commits-alone") return commitsAloneMs <= stoodMs;
-  return stoodMs >= (tellAfterMs[code] ?? (severity === "error" ? 3_000 : 30_000));
+  return stoodMs >= (alertAfterMs[code] ?? (severity === "error" ? 3_000 : 30_000));
 }
 
 export interface AlertStep {
-  /** null: nothing is to be written. */
+  /** Null if the record is unchanged. */
   readonly record: AlertRecord | null;
   /** To send once the record is written. */
   readonly due: readonly { readonly notifier: Notifier; readonly notice: NotificationMessage }[];
@@ -100,7 +103,11 @@ export function nextAlertStep(last: AlertRecord | null, facts: AlertFacts): Aler
       const known = alarm.told[name];
       const failedBy = known?.number === number ? known.failedBy : undefined;
       const told = {
-        ...{ number, about, by: facts.self, at: facts.now, isDone: false },
+        number,
+        about,
+        by: facts.self,
+        at: facts.now,
+        isDone: false,
         ...(about === "acknowledged" && { newsAt: newsAt(known) }),
         ...(alert > 1 && { alert }),
         ...(!isServed && { wasUnserved: true }),
@@ -119,14 +126,14 @@ export function nextAlertStep(last: AlertRecord | null, facts: AlertFacts): Aler
   };
 }
 
-/** Marks a message as sent. null: it is another one by now. */
+/** Marks a notification as sent. Returns null if a later one has replaced it. */
 export function markedSent(alarm: AlertRecord, notifier: string, number: number): AlertRecord | null {
   const told = alarm.told[notifier];
   if (told?.number !== number || told.isDone) return null;
   return { ...alarm, told: { ...alarm.told, [notifier]: { ...told, isDone: true } } };
 }
 
-/** Notes that a region could not deliver a message. null: it is another one by now. */
+/** Records that a region could not deliver a notification. Returns null if a later one has replaced it. */
 export function markedFailed(
   alarm: AlertRecord,
   notifier: string,
@@ -140,7 +147,7 @@ export function markedFailed(
   return { ...alarm, told: { ...alarm.told, [notifier]: { ...told, at: 0, failedBy } } };
 }
 
-/** What hurts customers is an alarm without any notifier too: people see it in the console, and review it. */
+/** A page opens an alert even without receivers, for the console and for the review. */
 function isWorth(urgency: Urgency, notifiers: readonly Notifier[]): boolean {
   if (urgency === "page") return true;
   return notifiers.some((notifier) => ranks[notifier.urgency] <= ranks[urgency]);
@@ -168,16 +175,16 @@ function follow(
     const isRisen = known !== undefined && ranks[known.urgency] < ranks[urgency];
     // The text of a condition may change while it stands, such as how much of a link is lost.
     if (known?.until === null && !isRisen) {
-      // The record is not written for that, but for a disk, of which the last percents decide what to do.
+      // Only a disk's new text is worth a write, because its last percents decide what to do.
       if (condition.code === "disk" && condition.text !== (known.latest ?? known.text))
         conditions[condition.key] = { ...known, latest: condition.text };
       continue;
     }
-    // ALARM-5: customers were served in between, and the person who acknowledged it may be asleep.
+    // ALARM-5: users were served in between, and the operator who acknowledged the alert may be asleep.
     const isRelapse = known !== undefined && alarm.acknowledged !== null && affectsCustomers(condition.key);
-    // It flaps: the same trouble still.
+    // A flapping condition counts as the same one.
     const same = known && !isRisen && !isRelapse && now - (known.until ?? now) < quietPeriodMs ? known : null;
-    // Whoever heard of a lost region knows what that brings with it.
+    // An operator who was notified of a lost region expects its effects.
     const cause = conditions[`region-silent/${condition.params.region ?? ""}`];
     const knownAt = cause?.until === null && !isRelapse ? cause.joinedAt : undefined;
     // Its beginning is that of the first text.
@@ -198,7 +205,7 @@ function follow(
   return { ...alarm, conditions };
 }
 
-/** The first sign of its trouble: it opens only when that has lasted. */
+/** When the alert's first condition began. The alert itself opens later. */
 export function beginningOf({ openedAt, conditions }: Pick<AlertRecord, "openedAt" | "conditions">): WallMs {
   return Math.min(
     openedAt,
@@ -206,7 +213,7 @@ export function beginningOf({ openedAt, conditions }: Pick<AlertRecord, "openedA
   );
 }
 
-/** From when until when a condition has stood, the oldest first. */
+/** The periods in which a condition was active, the oldest first. */
 export function timesOf(
   { since, until, returned }: AlertCondition,
   now: WallMs,
@@ -218,7 +225,7 @@ export function timesOf(
 function stillAcknowledged(alarm: AlertRecord): AlertRecord {
   const { acknowledged, lapsed = acknowledged } = alarm;
   if (!acknowledged || !lapsed) return alarm;
-  // Who approves a failover has seen that writes have stopped, some seconds before that joins the alarm.
+  // An operator who approves a failover knows that writes have stopped, seconds before that joins the alert.
   const unseen = Object.entries(alarm.conditions).filter(
     ([key, { since, joinedAt = since }]) =>
       !(affectsCustomers(key) && since <= acknowledged.at && acknowledged.at < joinedAt),
@@ -227,7 +234,7 @@ function stillAcknowledged(alarm: AlertRecord): AlertRecord {
   return { ...alarm, acknowledged: null, lapsed };
 }
 
-/** Whether people who knew of all that stood at that time have to hear of it again (ALARM-5). */
+/** Whether operators who knew all conditions at that time need another notification (ALARM-5). */
 function hasGrown({ conditions }: AlertRecord, at: WallMs): boolean {
   const standing = Object.entries(conditions).filter(([, { until }]) => until === null);
   const isNew = ({ since, joinedAt = since }: AlertCondition) => at < joinedAt;
@@ -243,7 +250,7 @@ function hasGrown({ conditions }: AlertRecord, at: WallMs): boolean {
   );
 }
 
-/** Covers all that the record tells (ALARM-5), although the clock of the agent that wrote it may be ahead. */
+/** Covers every recorded condition (ALARM-5), even if the clock of the agent that wrote it is ahead. */
 export function withAcknowledgement(alarm: AlertRecord, by: string, now: WallMs): AlertRecord {
   const joined = Object.values(alarm.conditions).map(({ since, joinedAt = since }) => joinedAt);
   const told = Object.values(alarm.told).map(({ at }) => at + 1);
@@ -255,7 +262,7 @@ function newsAt(last: SentNotification | undefined): WallMs {
   return last?.newsAt ?? last?.at ?? 0;
 }
 
-/** The first one first. */
+/** Returns the oldest first. */
 export function acknowledgementsOf({ lapsed, acknowledged }: AlertRecord): readonly Acknowledgement[] {
   return [lapsed, acknowledged].filter((one) => one !== undefined && one !== null);
 }
@@ -268,7 +275,7 @@ function isToldOver({ told }: AlertRecord): boolean {
   return Object.values(told).every(({ about, isDone }) => about === "over" && isDone);
 }
 
-/** A clock that was ahead, here or at the agent that spoke before, must not keep messages back until others have caught up. */
+/** Limits all times to `now`, so that a clock that was ahead, here or at the previous sender, delays no notification. */
 function notAfter(alarm: AlertRecord, now: WallMs): AlertRecord {
   const past = (at: WallMs) => (now < at ? now - 1 : at);
   const each = <T>(entries: Readonly<Record<string, T>>, change: (one: T) => T) =>
@@ -312,12 +319,12 @@ function dueTo(
   if (isOver) return null;
   if (alarm.acknowledged !== null && last.at < alarm.acknowledged.at && last.about !== "acknowledged")
     return next("acknowledged");
-  // ALARM-3. Who has acknowledged it hears at once of what that does not cover.
+  // ALARM-3. A condition that the acknowledgement does not cover is sent at once.
   const hasNewAccess = Object.entries(alarm.conditions).some(
     ([key, { since, joinedAt = since }]) => key.startsWith("emergency-access/") && newsAt(last) < joinedAt,
   );
   const isAtOnce =
-    hasLapsed || hasNewAccess || last.about === "acknowledged" || newsAt(last) < hurtsSince(alarm);
+    hasLapsed || hasNewAccess || last.about === "acknowledged" || newsAt(last) < affectsUsersSince(alarm);
   if (isNew && (isAtOnce || now - last.at >= repeatAfterMs)) return next("worse");
   // ALARM-7.
   const isBetter = last.wasUnserved && isServed && worth.some(({ until }) => until === null);
@@ -327,8 +334,8 @@ function dueTo(
   return isForgotten ? { ...next("opened"), isAgain: true } : null;
 }
 
-/** When the first condition that hurts customers joined it; 0: none has. */
-function hurtsSince({ conditions }: AlertRecord): WallMs {
+/** When the first condition that affects users joined the alert, or 0 if none has. */
+function affectsUsersSince({ conditions }: AlertRecord): WallMs {
   const joined = Object.entries(conditions).flatMap(([key, { since, joinedAt = since }]) =>
     affectsCustomers(key) ? [joinedAt] : [],
   );
@@ -337,6 +344,6 @@ function hurtsSince({ conditions }: AlertRecord): WallMs {
 
 function remindAfter({ conditions }: AlertRecord): SpanMs {
   const standing = Object.entries(conditions).filter(([, { until }]) => until === null);
-  if (standing.some(([key]) => affectsCustomers(key))) return remindHurtAfterMs;
+  if (standing.some(([key]) => affectsCustomers(key))) return remindOutageAfterMs;
   return standing.some(([, { urgency }]) => urgency === "page") ? remindAfterMs : Number.POSITIVE_INFINITY;
 }

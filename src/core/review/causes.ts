@@ -1,4 +1,4 @@
-/** All that is wrong in, one line for each cause out: what the loss of a region brings with it stands under that region. */
+/** Groups conditions by cause. The effects of a lost region, for example, are listed under that region. */
 import { type Diagnostic, diagnostic } from "../model/diagnostic.ts";
 import type { RegionName } from "../model/id.ts";
 import type { RecentView } from "../model/review/recent.ts";
@@ -6,7 +6,7 @@ import type { SpanMs } from "../model/time.ts";
 
 /** Its code is `region-hurt` if only its effects show that something is wrong with a region. */
 export interface Cause extends Diagnostic {
-  /** What follows from it. Empty: it stands for itself. */
+  /** The conditions that result from this one. */
   readonly effects: readonly Diagnostic[];
 }
 
@@ -42,7 +42,7 @@ function groupedByRegion(conditions: readonly Diagnostic[]): readonly Cause[] {
 
 type Change = Pick<RecentView["changes"][number], "at" | "kind" | "key" | "text">;
 
-/** Clocks and looks of regions differ by so much. */
+/** The clocks and observations of regions differ by up to this time. */
 const togetherMs: SpanMs = 10_000;
 
 /** Services that went down in a region together, or came back, are one change. `changes`: the oldest first, as the result is. */
@@ -59,7 +59,7 @@ export function gatheredChanges<T extends Change>(changes: readonly T[]): readon
   return groups.map((group) => {
     const first = group[0] as T;
     const [, service, region] = first.key.split("/");
-    // One that flaps is one.
+    // A flapping service counts once.
     const services = new Set(group.map(({ key }) => key)).size;
     return services === 1
       ? first
@@ -67,7 +67,7 @@ export function gatheredChanges<T extends Change>(changes: readonly T[]): readon
   });
 }
 
-/** The same for changes that can be one; null: it stands for itself. */
+/** Returns the key by which changes are merged, or null if this one is never merged. */
 function placeOf({ key, kind }: Change): string | null {
   const [room, , region] = key.split("/");
   return room === "service-down" && region !== undefined ? `${kind} ${region}` : null;

@@ -1,8 +1,8 @@
 /**
- * One status after the other in, the lines of "the last hour" out: what began and ended, and who leads.
+ * Compares successive statuses, and returns the events of "the last hour": conditions that began or were resolved, and new
+ * primaries.
  *
- * - A condition is announced once it has lasted a while, with the time when it began: a change of primary passes through
- *     states that nobody needs to hear of.
+ * A condition is reported only once it has lasted, because every change of primary passes through brief ones.
  */
 import { compareSeverity, type Diagnostic } from "../model/diagnostic.ts";
 import { alertJson } from "../model/diagnostic-json.ts";
@@ -22,16 +22,16 @@ export interface Change {
   readonly text: string;
 }
 
-/** What stands, by key. `since`: as urgent as it is now. */
+/** The active conditions by key. `since` is when each reached its current severity. */
 export interface Watched {
   readonly view: StatusView;
   readonly standing: ReadonlyMap<
     string,
     { readonly condition: Diagnostic; readonly since: WallMs; readonly isTold: boolean }
   >;
-  /** Announced, and neither standing nor over: there is no primary, or no control store, to measure them by. */
+  /** Reported conditions that cannot be measured now, because there is no primary or no control store. */
   readonly open?: readonly Diagnostic[];
-  /** Who was last seen to lead, by key: a primary that was out of sight is no new one. */
+  /** The last known primaries by key, so that one that was briefly unknown is not reported as new. */
   readonly led: ReadonlyMap<string, string>;
 }
 

@@ -84,8 +84,10 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
     standbys: standbys.map(({ standby }) => standby),
     unprotected: unprotectedIn(topology),
     basis: {
-      ...{ version, topology: topology.digest },
-      ...{ peakRps: peakDemand(facts.demand, now), bytes: facts.extents.at(-1)?.bytes ?? 0 },
+      version,
+      topology: topology.digest,
+      peakRps: peakDemand(facts.demand, now),
+      bytes: facts.extents.at(-1)?.bytes ?? 0,
     },
   };
 }
@@ -168,7 +170,7 @@ const efforts = ["rehearse", "move", "rehearse/region", "standby", "load"];
 const effortOf = ({ key }: Diagnostic) =>
   efforts.findLastIndex((effort) => `${key}/`.startsWith(`${effort}/`));
 
-/** What people do, and what they have ordered, is no fault. */
+/** These result from operators' actions, and are not faults. */
 const byPeople = ["emergency-access", "second-person", "plan-asks", "degraded", "drill"];
 
 /** What is wrong now, whichever failure comes next. */

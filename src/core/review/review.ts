@@ -1,4 +1,4 @@
-/** Evidence of the regions in, one story out: as data for the console, and as Markdown for the author of the review. */
+/** Merges the evidence of all regions into one review, as data for the console and as Markdown. */
 
 import type { RegionName } from "../model/id.ts";
 import type { Acknowledgement, AlertRecord } from "../model/notification.ts";
@@ -29,19 +29,19 @@ import { budgetUsed, filedImpact, impactMsOf } from "./trends.ts";
 /** Clocks of hosts differ a little, and agents look once a second. */
 const sameWithinMs = 5_000;
 const textsMax = 200;
-/** Each region writes down what it saw so soon after the end of an alarm. */
+/** Each region files its evidence within this time after an alert closes. */
 const filedWithinMs = 20_000;
-/** A failover is over in seconds. A plan for a lost region that begins so soon after it is the answer to it. */
+/** A plan for a lost region that starts within this time after a failover is part of the response. */
 const answeredWithinMs = 900_000;
 
 export interface ReviewFacts {
   readonly id: string;
   readonly evidence: readonly EvidenceRecord[];
-  /** Changes of primary during the alarm, or the one that is reviewed. */
+  /** Changes of primary during the alert, or the one that is reviewed. */
   readonly incidents: readonly IncidentRecord[];
-  /** All that people have asked for. Absent: nothing is known of them. */
+  /** All operators' requests, if known. */
   readonly requests?: readonly RequestRecord[];
-  /** Plans that were carried out. Absent: nothing is known of them. */
+  /** The plans that ran, if known. */
   readonly runs?: readonly Run[];
   /** Of all services. */
   readonly availabilities?: readonly number[];
@@ -52,11 +52,11 @@ export interface ReviewFacts {
   readonly now: WallMs;
 }
 
-/** null: nothing is known under this id. */
+/** Returns null if no incident has this ID. */
 export function reviewOf(facts: ReviewFacts): ReviewView | null {
   const { id, evidence, record, regions, now } = facts;
   const alarm = evidence[0]?.alarm;
-  // The first primary of a new data store is no trouble.
+  // The first primary of a new data store is not an incident.
   const incidents = facts.incidents
     .filter((one) => one.kind !== "bootstrap" || one.id === id)
     .toSorted((a, b) => a.impactAt - b.impactAt);
@@ -73,16 +73,16 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   const heard = new Set(evidence.map(({ region }) => region));
   const isFiled = typeof alarm?.closedAt === "number" && now - alarm.closedAt >= filedWithinMs;
   const calmAt = alarm ? endOf(alarm) : beganAt;
-  const seen = sightingsIn(evidence);
-  // What began meanwhile may end after the alarm's last trouble, and was too short to become part of it.
+  const seen = observationsIn(evidence);
+  // A condition that was too brief to join the alert may be resolved after the alert's last one.
   const told = seen.filter(({ since = 0 }) => beganAt - sameWithinMs < since && since <= (calmAt ?? 0));
-  // An alarm takes in the changes of its two calm minutes too.
+  // An alert also includes the changes of primary in its quiet period.
   const endedAt = calmAt === null ? null : Math.max(calmAt, ...ends, ...told.map(({ at }) => at));
   const until = endedAt ?? now;
   const asked = (facts.requests ?? []).filter(
     ({ id, at }) => (beganAt <= at && at <= until) || incidents.some(({ request }) => request === id),
   );
-  // Whoever leaves a region may begin before it fails, and ends when customers have been served for a while.
+  // An evacuation may start before the region fails, and finishes only after users have been served for a while.
   const runs = (facts.runs ?? []).filter(
     (run) =>
       run.at <= until + (!alarm && run.now === "unplanned" ? answeredWithinMs : 0) &&
@@ -154,12 +154,12 @@ function stopsOf(
   return times.map(([from, to]) => to - from);
 }
 
-/** A role has one person: the last one who got it. */
+/** A role belongs to the user who was assigned it last. */
 function rolesNow(roles: readonly ReviewRole[]): readonly ReviewRole[] {
   return [...new Map(roles.map((one) => [one.role.toLowerCase(), one])).values()];
 }
 
-/** When its last trouble ended: an alarm closes only after a time of calm. */
+/** When the last condition was resolved. The alert closes only after its quiet period. */
 function endOf({ closedAt, conditions }: AlertRecord): WallMs | null {
   const ends = Object.values(conditions).map(({ until }) => until ?? closedAt ?? Number.NaN);
   if (ends.length === 0 || ends.some(Number.isNaN)) return closedAt;
@@ -217,18 +217,18 @@ function roleLine({ at, by, role, person }: ReviewRole): Line {
   return { at, text, kind: "happened", seenBy: [] };
 }
 
-interface Sighting extends Line {
+interface Observation extends Line {
   readonly key: string;
   readonly seenBy: string[];
-  /** Of an end: when that began. Absent: it is no end, or nobody knows. */
+  /** For a resolved condition: when it began, if known. */
   readonly since?: WallMs;
 }
 
-/** What several regions saw together is one. */
-function sightingsIn(evidence: readonly EvidenceRecord[]): readonly Sighting[] {
-  const lines: Sighting[] = [];
+/** Merges the events that several regions observed at the same time. */
+function observationsIn(evidence: readonly EvidenceRecord[]): readonly Observation[] {
+  const lines: Observation[] = [];
   const seen = evidence.flatMap(({ region, changes }) => changes.map((change) => ({ ...change, region })));
-  // An agent that has started again remembers nothing, and none writes down what lasts a moment. The alarm has both.
+  // An agent's history can miss a brief condition, or one from before a crash. The alert record has both.
   const isSeen = (key: string, kind: string, by = Number.POSITIVE_INFINITY) =>
     seen.some((one) => one.key === key && one.kind === kind && one.at < by);
   const unseen = Object.entries(evidence[0]?.alarm.conditions ?? {}).flatMap(([key, one]) =>
@@ -261,7 +261,7 @@ function stepLines({ impactAt, steps, writtenBy, dataStore }: IncidentRecord): r
   }));
 }
 
-/** null: there is no such action, or it is done. */
+/** Returns null if the action does not exist, or is already done. */
 export function changedReview(
   before: ReviewRecord | null,
   body: ReviewBody,
@@ -298,7 +298,7 @@ export function changedReview(
   }
 }
 
-/** Only alarms are acknowledged. A change of primary has a review of its own, beside that of the alarm around it. */
+/** Only alerts are acknowledged. A change of primary has a review of its own, beside that of the alert around it. */
 export function unacknowledgedText(review: Pick<ReviewView, "id">): string {
   return isAlarm(review) ? "never" : "not applicable";
 }
@@ -366,7 +366,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
   ].join("\n");
 }
 
-/** Text of people stays text: no markup, no links, no table cells. */
+/** Escapes users' text, so that it cannot form markup, links or table cells. */
 function escaped(text: string): string {
   return text.replace(/\s+/g, " ").replace(/[\\`*_{}[\]<>#|!&~]/g, "\\$&");
 }

@@ -1,4 +1,4 @@
-/** Who takes the writes, and who would: a sentence for all data stores of which the same is true. */
+/** Says which region accepts writes and which would take over, in one sentence for data stores that are alike. */
 
 import { hostOf } from "../model/hosts.ts";
 import { livenessOf } from "../model/liveness.ts";
@@ -8,7 +8,7 @@ import { type DataStoreView, isBlocked, type StatusView } from "../model/status.
 import { reachesMajority } from "./conditions/condition.ts";
 import { withSilentPrimary } from "./verdict.ts";
 
-/** `isNextTold`: something else says already what one more loss would mean. */
+/** `isNextTold` omits the effect of one more failure, because the caller states it. */
 export function servedText(view: StatusView, isNextTold: boolean): readonly string[] {
   const groups = groupBy(view.dataStores, ({ primary, frozen, stalled, takeover }) =>
     JSON.stringify([primary?.region, frozen, stalled, takeover && forAll(takeover.text)]),
@@ -32,10 +32,10 @@ export function servedText(view: StatusView, isNextTold: boolean): readonly stri
   });
 }
 
-/** Without the copies that prove it: each store has its own. */
+/** Removes the names of the standbys, which differ between data stores. */
 const forAll = (takeover: string) => takeover.replace(/ \([^()]*every acknowledged write\)/, "");
 
-/** What customers have while nobody accepts writes. `to`: which, if not all. */
+/** Describes what users get without a primary. `to` names the data stores, unless all are affected. */
 function stillServed({ services, regions, dataStores, outcomes }: StatusView, to: string): string {
   const answering = services.flatMap(({ isDown, mode, targets, down = [] }) =>
     isDown || mode === "off" ? [] : targets.filter((target) => !down.some(({ region }) => region === target)),

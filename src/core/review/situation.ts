@@ -1,10 +1,10 @@
 /**
- * One account of the situation: what customers have, what a person has to do now, what happens without anybody, what can wait until
- * morning, and what one more loss would mean.
+ * The on-call summary: whether users are served, what an operator must do now, what happens automatically, what can wait until
+ * morning, and what one more failure would cost.
  *
- * - Nobody is told to rest while customers are not served, or while nobody knows whether they are.
- * - What gets no worse until morning wakes nobody a second time, although its first message did.
- * - Nothing is said to happen by itself once it has failed, has taken too long, or lacks the agents that decide on it.
+ * - It never says that the operator can rest while users are not served, or while that is unknown.
+ * - A problem that gets no worse until morning can wait, even if it has paged.
+ * - A recovery is not called automatic once it has failed, has taken too long, or lacks a majority of agents.
  */
 
 import { alertJson } from "../model/diagnostic-json.ts";
@@ -40,7 +40,7 @@ export const operatorActionTexts: Readonly<Record<SituationView["you"], string>>
   rest: "No action is needed before morning",
 };
 
-/** Whether somebody has to act. A region that hears too few others may be the one that is cut off, while all is well elsewhere. */
+/** Says whether an operator must act. A region without a majority may itself be the one that is cut off. */
 export function operatorActionText(view: StatusView, you: SituationView["you"]): string {
   if (you === "wait" && conditionsOf(view).some(castsDoubt))
     return "Users may be affected: keep watching, and act if this lasts";
@@ -49,22 +49,22 @@ export function operatorActionText(view: StatusView, you: SituationView["you"]):
     : operatorActionTexts[you];
 }
 
-/** Urgent as news, and no worse in the morning. */
+/** These page, but get no worse until morning. */
 const canWait = ["region-silent", "unprotected", "emergency-access"];
-/** The same of a copy, without which others go on. */
-const canWaitOfCopy = ["disk", "damaged", "gate"];
+/** These can wait if they concern a standby, because the other members continue without it. */
+const canWaitOnStandby = ["disk", "damaged", "gate"];
 /** What an agent that has lost the control store cannot know. */
 const unknowable = ["writes-stopped", "service-down", "region-hurt", "link"];
 const stopped = "writes-stopped/";
 const silence = "region-silent/";
-/** From an evening until somebody is awake. */
+/** From an evening until an operator is awake. */
 const nightMs: SpanMs = 12 * 3_600_000;
-/** Longer than any takeover takes. Those who were told to look again in a minute do so then. */
+/** Longer than any failover. The status tells operators to check again after this time. */
 const takeoverMaxMs: SpanMs = 60_000;
 /** A control store that has lost its leader has another one by then. */
 const electionMaxMs: SpanMs = 10_000;
 
-/** `outlook`: asked only if something is wrong. */
+/** `outlook` is called only if there is a problem. */
 export function summarizeSituation(view: StatusView, outlook: () => OutlookView): SituationView {
   const conditions = conditionsOf(view);
   const customers = verdictOf(view, conditions);
@@ -82,14 +82,14 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
   );
   const leaving = handingOver(view);
   const waiting = [...copies, ...leaving.map(({ primary }) => primary?.member)];
-  const mending = view.dataStores.flatMap((store) => mendingKeys(store, view));
+  const recovering = view.dataStores.flatMap((store) => recoveringKeys(store, view));
   const isNow = ({ key, code, subject, severity, params }: Cause) =>
     affectsCustomers(key) ||
     (severity === "error" &&
       !canWait.includes(code) &&
-      !(canWaitOfCopy.includes(code) && waiting.includes(subject))) ||
+      !(canWaitOnStandby.includes(code) && waiting.includes(subject))) ||
     (params.hurtsInMs ?? nightMs) < nightMs ||
-    (params.variant === "commits-alone" && !mending.includes(key)) ||
+    (params.variant === "commits-alone" && !recovering.includes(key)) ||
     missed.includes(key) ||
     isLongBlind;
   const now = causes.filter(isNow).flatMap((cause): Todo[] => {
@@ -97,21 +97,23 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
     const store = view.dataStores.find(({ name }) => cause.key === stopped + name);
     if (store === undefined) return [todoOf(cause)];
     if (store.asks) return [decision(store, store.asks, view)];
-    return isOnItsWay(store, view) ? [] : [todoOf({ ...cause, advice: adviceOnStuck(view) })];
+    return isRecoveryExpected(store, view) ? [] : [todoOf({ ...cause, advice: adviceOnStuck(view) })];
   });
-  // The lease of the lost primary has not ended yet, and afterwards everybody would wait for this person.
+  // The lost primary's lease has not expired yet, and afterwards the failover would wait for this approval.
   const foreseen = withSilentPrimary(view).filter(
     ({ asks, takeover }) => !asks && takeover?.needs === "approval",
   );
   for (const { name, primary } of foreseen)
     now.push({
-      ...{ key: stopped + name, urgency: "page", advice: `holdfast approve ${name}` },
+      key: stopped + name,
+      urgency: "page",
+      advice: `holdfast approve ${name}`,
       text: `unless ${primary?.region} responds again, writes to ${name} will wait for your approval`,
     });
-  // What one more loss would leave depends on whether the primary still leads.
+  // The cost of one more failure depends on whether the primary still holds its lease.
   const isUnsure = isBlind || (customers.served === "unknown" && now.length === 0);
   const until = causes.length === 0 || isUnsure ? "" : oneMore(view, outlook().regions);
-  // In a minute it works again, or calls for a person.
+  // Within a minute a stalled archive either recovers or raises an alert.
   const retried = (view.archives ?? []).filter(({ problem }) => problem !== "");
   const isOpen = customers.served !== "yes" || retried.length > 0;
   return {
@@ -120,7 +122,7 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
     you: now.length > 0 ? "act" : isOpen ? "wait" : "rest",
     now,
     byItself: byItself(view),
-    byMorning: causes.filter((cause) => !isNow(cause) && !mending.includes(cause.key)).map(todoOf),
+    byMorning: causes.filter((cause) => !isNow(cause) && !recovering.includes(cause.key)).map(todoOf),
     whenYouLike: all.filter((cause) => !isWorth(cause)).map(todoOf),
     until,
   };
@@ -139,8 +141,8 @@ function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
   );
 }
 
-/** Whether writes can be expected back without anybody. */
-function isOnItsWay({ unledMs = 0, members }: DataStoreView, view: StatusView): boolean {
+/** Whether writes can be expected to resume without an operator. */
+function isRecoveryExpected({ unledMs = 0, members }: DataStoreView, view: StatusView): boolean {
   const heard = liveRegions(hostViews(view));
   const hasCopy = members.length === 0 || members.some((member) => heard.includes(hostOf(member)));
   // The time without a majority says nothing about how long a takeover takes.
@@ -151,11 +153,11 @@ function isOnItsWay({ unledMs = 0, members }: DataStoreView, view: StatusView): 
   return reachesMajority(view) && hasCopy && (unledMs < takeoverMaxMs || isBegun);
 }
 
-/** Regions without which, if they are silent, a data store takes no writes, or only at the price of others. */
+/** Regions whose silence stops a data store's writes, or lets them resume only with a loss. */
 function missedRegions(view: StatusView): readonly RegionName[] {
   const unled = view.dataStores.filter(lacksPrimary);
   const stuck = view.dataStores.filter(({ stalled, isStrict }) => stalled && isStrict);
-  // When its lease has ended, nobody will be able to show that it has every write.
+  // Once the lease has expired, no standby can prove that it has every write.
   const lone = withSilentPrimary(view).filter(
     ({ durable, takeover }) => takeover?.needs === "repair" && durable.acknowledgements === 0,
   );
@@ -167,7 +169,9 @@ function missedRegions(view: StatusView): readonly RegionName[] {
     .map(({ name }) => name)
     .filter(
       (name) =>
-        unled.some((store) => (store.asks ? store.asks.awaits.includes(name) : !isOnItsWay(store, view))) ||
+        unled.some((store) =>
+          store.asks ? store.asks.awaits.includes(name) : !isRecoveryExpected(store, view),
+        ) ||
         stuck.some((store) => awaited(store).includes(name)) ||
         lone.some(({ primary }) => primary?.region === name),
     );
@@ -202,7 +206,7 @@ function decision(
       };
 }
 
-/** The host of a region whose agent is heard is there already. */
+/** Names what to bring back. If a region's agent is alive, only its standby is missing. */
 function missingOf(awaits: readonly RegionName[], { regions }: StatusView): string {
   const heard = liveRegions(hostViews({ regions }));
   if (!awaits.some((name) => heard.includes(name)))
@@ -236,7 +240,7 @@ function byItself(view: StatusView): readonly string[] {
       // With a primary it is what a planned return waits for.
       if (primary !== null) return holding.includes(failbackWaitText) ? [holding] : [];
       const isFirst = phase === "claimed" && store.epoch === 1;
-      if (isFirst || !isOnItsWay(store, view)) return [];
+      if (isFirst || !isRecoveryExpected(store, view)) return [];
       const asking = view.mode === "auto" ? "" : " and an operator approves";
       return [
         `another ${store.members.some(({ hostName }) => hostName) ? "member" : "region"} takes over writes to ${name} if it can${asking}${holding && `: ${holding}`}`,
@@ -246,7 +250,7 @@ function byItself(view: StatusView): readonly string[] {
       .filter((region) => livenessOf(region) === "silent")
       .map(({ name }) => `${name} rejoins once its agent runs and is reachable`),
     ...dataStores.flatMap((store) => {
-      const isOpen = store.takeover?.needs === "repair" && mendingKeys(store, view).length > 0;
+      const isOpen = store.takeover?.needs === "repair" && recoveringKeys(store, view).length > 0;
       const meanwhile = isOpen ? `; meanwhile ${store.name} is not protected` : "";
       return returningOf(store, view).map(
         ({ name }) => `${name} becomes a standby again, as long as its agent runs${meanwhile}`,
@@ -258,7 +262,7 @@ function byItself(view: StatusView): readonly string[] {
   ];
 }
 
-/** Members that are on their way back to the primary, and have met nothing that needs a person. */
+/** Members that are rejoining, and have no problem that needs an operator. */
 function returningOf({ members, primary, epoch }: DataStoreView, view: StatusView): readonly MemberView[] {
   // An agent that is late may have been removed.
   const heard = reportingRegions(hostViews(view));
@@ -272,8 +276,8 @@ function returningOf({ members, primary, epoch }: DataStoreView, view: StatusVie
   );
 }
 
-/** Conditions that are nobody's work, because all that the data store lacks is on its way, as after each switchover. */
-function mendingKeys(store: DataStoreView, view: StatusView): readonly string[] {
+/** Conditions that need no operator because all missing standbys are rejoining, as after a switchover. */
+function recoveringKeys(store: DataStoreView, view: StatusView): readonly string[] {
   const returning = returningOf(store, view);
   const heard = liveRegions(hostViews(view));
   const isAll = memberAndWalCopyViews(store).every(
@@ -282,7 +286,7 @@ function mendingKeys(store: DataStoreView, view: StatusView): readonly string[] 
   return returning.length > 0 && isAll ? [`unprotected/${store.name}`] : [];
 }
 
-/** A primary that has handed over, and whose agent has nothing against starting it again. */
+/** Whether this is a former primary that its agent is about to restart. */
 function isLeftBehind(member: MemberView, epoch: Epoch, { mode }: StatusView): boolean {
   return mode !== "observe" && member.state === "stopped" && member.epoch === epoch - 1 && !member.because;
 }

@@ -1,4 +1,4 @@
-/** The first paragraph of a review: what customers noticed, what changed, and how soon somebody knew. */
+/** The first paragraph of a review: the impact on users, what changed, and how soon the fault was noticed. */
 
 import type { AlertRecord } from "../model/notification.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
@@ -15,7 +15,7 @@ import { describeBudget, noticedMsOf } from "./trends.ts";
 interface Facts extends Pick<ReviewView, "withoutWritesMs" | "requests" | "acknowledgedAfterMs"> {
   /** Changes of primary, the oldest first. */
   readonly incidents: readonly IncidentRecord[];
-  /** What people asked for meanwhile. */
+  /** Operators' requests during the incident. */
   readonly asked: readonly RequestRecord[];
   /** Plans that were carried out meanwhile. */
   readonly runs: readonly Run[];
@@ -24,13 +24,13 @@ interface Facts extends Pick<ReviewView, "withoutWritesMs" | "requests" | "ackno
   readonly impact: Impact | null;
   /** How often writes stopped. */
   readonly stops: number;
-  /** How long customers were hurt. */
+  /** How long users were affected. */
   readonly hurtMs: SpanMs;
-  /** Share of a month's error budget that it used; null: nobody has one. */
+  /** The share of a month's error budget that it used, by time; null if no service has a budget. */
   readonly budget: number | null;
 }
 
-/** A shorter wait is lost in that for a commit. */
+/** A shorter delay is no more than the latency of a commit. */
 const feltMs = 100;
 
 /** A sentence each. */
@@ -41,7 +41,7 @@ export function summaryOf(facts: Facts): readonly string[] {
   // A full disk takes writes for as long as they fit into its files.
   const upTo = incidents.some(({ stuckMs }) => stuckMs) ? "up to " : "";
   return [
-    // The last word of a lost primary is all that is known of its end.
+    // Only the last lease renewal of a lost primary is known, so the time is approximate.
     writesText(facts.stops, withoutWritesMs, upTo || "about "),
     ...edgesText(incidents),
     ...(impact ? impactText(impact) : []),
@@ -63,7 +63,7 @@ export function summaryOf(facts: Facts): readonly string[] {
   ];
 }
 
-/** What a person decides takes minutes, and the time without writes has it in it. */
+/** An approval can take minutes, which are part of the time without writes. */
 function approvalText(
   { kind, dataStore, impactAt, chronicle }: IncidentRecord,
   asked: readonly RequestRecord[],

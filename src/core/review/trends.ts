@@ -1,7 +1,7 @@
 /**
- * Incidents and drills in, figures for each month out.
+ * Computes the monthly figures of incidents and drills.
  *
- * An alarm and the changes of primary during it are one incident. A planned change of primary outside of one is none.
+ * An alert and the changes of primary during it are one incident. A planned change outside an alert is not an incident.
  */
 
 import { describeSpan } from "../model/primitives/describe.ts";
@@ -16,7 +16,7 @@ import { type IncidentRecord, measured } from "./incident.ts";
 import type { Period } from "./outcomes/ledger.ts";
 import { affectsCustomers } from "./verdict.ts";
 
-/** What came just before the first message belongs to its alarm. */
+/** A failover this shortly before an alert belongs to it. */
 const beforeAlarmMs: SpanMs = 60_000;
 const monthsMax = 12;
 /** A month of 30 days, as error budgets are counted. */
@@ -79,7 +79,7 @@ export function trendsOf(facts: TrendFacts): TrendsView {
   };
 }
 
-/** Share of a month's error budget by the strictest objective, 1 is all of it; null: nobody has one, as at 100 %. */
+/** Returns the share of a month's error budget at the strictest objective, or null if there is no budget, as at 100 %. */
 export function budgetUsed(hurtMs: SpanMs, availabilities: readonly number[]): number | null {
   const strictest = Math.max(...availabilities);
   return availabilities.length === 0 || strictest >= 1 ? null : hurtMs / ((1 - strictest) * monthMs);
@@ -91,7 +91,7 @@ export function filedImpact(evidence: readonly EvidenceRecord[]): Impact | undef
   return evidence.flatMap(({ impact }) => impact ?? []).toSorted((a, b) => errors(b) - errors(a))[0];
 }
 
-/** All times in which customers were hurt, each moment once: one alarm may have several outages. */
+/** The total time for which users were affected. Overlapping outages count once. */
 export function impactMsOf(
   alarm: EvidenceRecord["alarm"] | undefined,
   changes: readonly IncidentRecord[],
@@ -111,7 +111,7 @@ export function impactMsOf(
   return sum;
 }
 
-/** The changes of primary that belong to an alarm. A failover before it does not, if a planned change came between the two. */
+/** The changes of primary that belong to an alert. A failover before it does not, if a planned change came between the two. */
 export function changesDuring(
   alarm: EvidenceRecord["alarm"],
   incidents: readonly IncidentRecord[],
@@ -129,7 +129,7 @@ export function changesDuring(
   });
 }
 
-/** The longest time until the fault behind a failover was noticed. Where the agent that took over does not know it, the alarm does. */
+/** The longest time until the fault behind a failover was noticed. Where the agent that took over does not know it, the alert does. */
 export function noticedMsOf(
   alarm: EvidenceRecord["alarm"] | undefined,
   changes: readonly IncidentRecord[],

@@ -1,4 +1,4 @@
-/** The first sentence of the console: whether customers are served, as far as the agent that says so can know. */
+/** The headline of the status and the console: whether users are served, as far as this agent knows. */
 
 import type { Diagnostic } from "../model/diagnostic.ts";
 import { hostOf } from "../model/hosts.ts";
@@ -9,11 +9,11 @@ import type { DataStoreView, StatusView } from "../model/status.ts";
 import { hostViews } from "../model/status.ts";
 import { reachesMajority } from "./conditions/condition.ts";
 
-/** What customers notice: no writes, a service that answers nobody, a journey that fails. */
+/** The keys of the conditions that users notice. */
 const hurting =
   /^((writes-stopped|writes-held|commits-blocked|journey|region-worse|service-failing|sql-failing)\/|service-down\/[^/]+$)/;
 
-/** `key`: of a condition. */
+/** Takes the key of a condition. */
 export function affectsCustomers(key: string): boolean {
   return hurting.test(key);
 }
@@ -94,7 +94,7 @@ export function withSilentPrimary({ dataStores, regions }: StatusView): readonly
   return dataStores.filter(({ primary }) => primary && silent.some(({ name }) => name === hostOf(primary)));
 }
 
-/** Without the reasons, which are longer than what a phone shows at once. */
+/** Omits the reasons, which would not fit on a phone. */
 function headline(hurt: readonly Diagnostic[]): string {
   const [first = "", ...others] = hurt.map(({ text }) => text.split(": ")[0] ?? text);
   const rest =

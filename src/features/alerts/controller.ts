@@ -1,4 +1,4 @@
-/** Keeps the record of the open alarm, in memory while the control store is away, and sends what is due if this agent is the sender. */
+/** Maintains the alert record, in memory while the control store is down, and sends due notifications if this agent is the sender. */
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { NotifierName, RegionName, Revision } from "../../core/model/id.ts";
 import type { AlertRecord } from "../../core/model/notification.ts";
@@ -19,26 +19,26 @@ import { consoleLink } from "./links.ts";
 import { readAlertRecord } from "./record.ts";
 
 export interface Alerting {
-  /** The open alarm; null: there is none. */
+  /** The open alert, or null. */
   alarm(): AlertRecord | null;
-  /** Open or over. */
+  /** The latest alert, open or closed. */
   last(): AlertRecord | null;
   /** The problems that have lasted long enough for an alert. Empty while this agent may be the one that is cut off. */
   firing(): readonly Diagnostic[];
   /** Notifiers that cannot be reached -> why. */
   unsent(): ReadonlyMap<string, string>;
-  /** Resolves with why not; empty: it is written down, and the notifiers hear of it. */
+  /** Resolves with an error message, or with an empty string once the acknowledgement is stored. */
   acknowledge(by: string, signal: AbortSignal): Promise<string>;
-  /** Sends a message to see that it arrives. Resolves with why not; null: no notifier has this name. */
+  /** Sends a test notification. Resolves with an error message, an empty string on success, or null for an unknown receiver. */
   try(name: string, by: string, signal: AbortSignal): Promise<string | null>;
 }
 
 export interface AlertParts {
-  /** Notifier of the topology -> where its messages go. Absent: people get no messages. */
+  /** The channel of each receiver. Without it, no notification is sent. */
   readonly channels?: ReadonlyMap<NotifierName, OpenChannel>;
-  /** With which receivers of messages acknowledge an alarm. Absent: they do it in the console. */
+  /** Creates the links with which receivers acknowledge an alert. */
   readonly alarmLinks?: AlertLinks;
-  /** Since the last beacon of a region; null: nothing can be said. Absent: not measured. */
+  /** Returns the time since a region's last beacon, or null if unknown. */
   readonly silence?: (region: RegionName) => SpanMs | null;
 }
 
@@ -51,7 +51,7 @@ interface Options {
 }
 
 const writeTimeoutMs = 1_500;
-/** A control store that answers and takes no write, such as a full one, counts as away after this time. */
+/** A control store that responds but refuses writes, such as a full one, counts as down after this time. */
 const refusedForMs = 5_000;
 
 export function startAlerts(runtime: Runtime, { topology, region, parts, trail, view }: Options): Alerting {
@@ -63,7 +63,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
   /** `isWritten` false: only this agent knows it, because the control store was away. */
   let last: { readonly record: AlertRecord; readonly isWritten: boolean } | null = null;
   let revision: Revision = 0;
-  /** Opened here while the control store was away, before others wrote of another one. */
+  /** An alert that this agent opened without the control store, and that another agent's alert has replaced. */
   let replaced: AlertRecord | null = null;
   let refusedSince: InstantMs | null = null;
   let contact: Contact = { lostAt: null, settledAt: 0 };
@@ -103,7 +103,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
     delivery.receive(record);
   };
 
-  /** If the store does not take it, the message is sent again, with the same id (ALARM-2). */
+  /** If the write fails, the notification is resent with the same ID (ALARM-2). */
   const note = async (alarm: string, change: (record: AlertRecord) => AlertRecord | null): Promise<void> => {
     for (let tries = 0; tries < 5 && last?.record.id === alarm; tries++) {
       const changed = change(last.record);
@@ -132,7 +132,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
   runtime.every("sending notifications", 500, async () => {
     const now = view();
     if (replaced !== null && !isAway(now)) {
-      // Other agents know nothing of this alarm, so they would not tell its receivers that it is over.
+      // Other agents know nothing of this alert, so they would not tell its receivers that it is over.
       delivery.sendAll(nextAlertStep(expired(replaced), factsOf(now, [])));
       replaced = null;
     }
@@ -153,7 +153,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
     const before = last;
     const within = clock.timeout(writeTimeoutMs, signal);
     if (now.isStoreLost || !(await write(record, within))) {
-      // If a message was marked as sent meanwhile, the next look goes on from there.
+      // If a notification was marked as sent meanwhile, the next round continues from that record.
       if (!isAway(now) || last !== before) return;
       last = { record, isWritten: false };
     }

@@ -35,7 +35,13 @@ export function viewArchive(
   const from = retainedFrom(record ?? null, archive ? facts.now - archive.keepMs : 0);
   const earlier = record && archive ? earlierRanges(record, facts.now - archive.keepMs) : [];
   return {
-    ...{ dataStore, place, by: record?.by ?? "", from, completeAt, behindMs, problem },
+    dataStore,
+    place,
+    by: record?.by ?? "",
+    from,
+    completeAt,
+    behindMs,
+    problem,
     ...(earlier.length > 0 && { earlier }),
     ...(record?.problem && record.isPlaceFault && { isPlaceFault: true }),
     ...(record?.undone && { undone: record.undone }),

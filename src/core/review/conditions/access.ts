@@ -1,4 +1,4 @@
-/** What waits for a person, and whom processes no longer trust. */
+/** Diagnostics for operators' actions, and for certificates that processes no longer accept. */
 
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
@@ -7,7 +7,7 @@ import { faultText } from "../../model/review/fault.ts";
 import type { StatusView } from "../../model/status.ts";
 import type { SpanMs } from "../../model/time.ts";
 
-/** What one person does, and the others should know. */
+/** What one operator is doing that the others should know. */
 export function operatorConditions(view: StatusView): readonly Diagnostic[] {
   const { breakGlass = [], closedBreakGlass = [], proposals = [], runs = [], planTroubles = [] } = view;
   return [
@@ -27,7 +27,7 @@ export function operatorConditions(view: StatusView): readonly Diagnostic[] {
             diagnostic(
               "plan-asks",
               id,
-              // Who leaves a region that answers sits before it.
+              // The operator who started a planned run is already watching it.
               now === "unplanned" ? "error" : "warning",
               `the plan ${plan} waits for an operator: ${first}`,
               `holdfast plan runs ${id}`,
@@ -53,7 +53,7 @@ export function operatorConditions(view: StatusView): readonly Diagnostic[] {
       diagnostic(
         "second-person",
         id,
-        // A service stands still until somebody decides.
+        // Writes are stopped until a second user decides.
         act === "allow-data-loss" ? "error" : "warning",
         `${by} waits for a second user: ${act}${why && `: ${why}`}`,
         `holdfast auth confirm ${id}`,

@@ -1,4 +1,4 @@
-/** What is wrong with regions, the links between them, the control store and the way to people. */
+/** Diagnostics for regions, the links between them, the control store and the delivery of notifications. */
 
 import { hostIn } from "../../model/address.ts";
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
@@ -71,7 +71,7 @@ export function regionConditions(view: StatusView): readonly Diagnostic[] {
   ];
 }
 
-/** An edge with a gate is missed sooner, as a remark on its member. */
+/** An unresponsive edge with a gate is reported sooner, by its member. */
 function ofPlanes({ name: region, silentPlanes = [] }: RegionView, view: StatusView): readonly Diagnostic[] {
   const members = view.dataStores.flatMap((store) => store.members.filter((one) => hostOf(one) === region));
   return (members.some(hasUnresponsiveGate) ? [] : silentPlanes).map((name) =>
@@ -88,9 +88,9 @@ function ofPlanes({ name: region, silentPlanes = [] }: RegionView, view: StatusV
 
 const adviceOnLink = "check the network between their hosts";
 
-/** Pairs of regions of which one finds services of the other down that answer there. */
+/** Pairs of regions in which one sees a service of the other as down, although it responds there. */
 function unreachedOf(view: StatusView): readonly (readonly [RegionName, RegionName])[] {
-  // Without the control store nobody knows who lives.
+  // Without the control store it is unknown which agents are alive.
   const alive = view.isStoreLost ? [] : view.regions.filter((region) => livenessOf(region) === "heard");
   const pairs = alive.flatMap(({ name: from, sees }) =>
     view.services.flatMap(({ name }) =>

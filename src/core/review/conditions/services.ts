@@ -1,4 +1,4 @@
-/** What is wrong with services, their journeys and what they depend on. */
+/** Diagnostics for services, their synthetic checks and their dependencies. */
 
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
@@ -87,14 +87,14 @@ export function isUnobservable(view: StatusView, region: RegionName): boolean {
   return view.isStoreLost === true && region !== view.region && !isSilent(view, region);
 }
 
-/** Whether the failure of a service in a region is no longer listed, although nobody has found it well there. */
+/** Whether a service's failure in a region is no longer listed, although no agent has seen it recover. */
 export function isCovered(view: StatusView, key: string): boolean {
   const [kind, service, region] = key.split("/");
   if (kind !== "service-down" || region === undefined) return false;
   return isUnobservable(view, region) || view.services.some(({ name, isDown }) => isDown && name === service);
 }
 
-/** Of so many services. Requests may be answered all the same, which no health check shows. */
+/** The phrase for `count` services. They may still serve requests, which a health check does not show. */
 export function failsEverywhere(count: number): string {
   return `${count === 1 ? "fails its health check" : "fail their health checks"} in all regions`;
 }
@@ -148,7 +148,7 @@ export function syntheticCheckConditions(view: StatusView): readonly Diagnostic[
 }
 
 const dayMs = 86_400_000;
-/** Others may need some days to renew it. */
+/** The owner of a dependency may need some days to renew its certificate. */
 const certificateDays = 14;
 
 /** Certificates of six days are renewed two days before their end. */
