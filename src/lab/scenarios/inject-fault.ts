@@ -170,6 +170,10 @@ async function injectAt(parts: FaultContext, fault: ScenarioFault, region: strin
       const text = fault.fault === "region-kill" ? "every process" : "PostgreSQL";
       return { ...injection, text: `${text} of ${region} was killed` };
     }
+    case "region-errors": {
+      const injection = await inject(parts.world, fault.fault, region, forMs);
+      return { ...injection, text: `the service of ${region} fails every request` };
+    }
     case "member-wiped": {
       const { member } = parts.world.region(region);
       if (!member) throw new Error(`${region} has no member to wipe`);

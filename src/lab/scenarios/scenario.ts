@@ -74,6 +74,8 @@ const fault = z.discriminatedUnion("fault", [
   z.strictObject({ fault: z.literal("loss"), at: place, percent: z.number().gt(0).max(100), ...timing }),
   /** Separates the region from clients elsewhere, and not from other regions. */
   z.strictObject({ fault: z.literal("clients-cut"), at: place, ...timing }),
+  /** The region's service fails every request, but passes its health check. */
+  z.strictObject({ fault: z.literal("region-errors"), at: place, ...timing }),
   /** Pauses a process (SIGSTOP) and resumes it later. */
   z.strictObject({
     fault: z.literal("pause"),

@@ -53,13 +53,11 @@ export function withStatusChecks<V extends Pick<Verdict, "met" | "checks" | "vio
 ): V {
   const { incident, bounds } = evidence;
   const wrong = falseReassurances(evidence);
-  const checks = [
-    objective("status-true", "Reassuring statuses while requests failed", "count", 0, wrong.length),
-  ];
+  const checks = [objective("status-true", "Reassuring statuses during failures", "count", 0, wrong.length)];
   if (incident) {
     const { certain, possible } = bounds;
     const nearest = Math.min(possible, Math.max(certain, incident.failed));
-    const label = `Miscounted failures (incident ${incident.failed}, clients ${certain} to ${possible})`;
+    const label = `Miscount: ${incident.failed} failed, clients ${certain}-${possible}`;
     checks.push(
       objective(
         "incident-count",
