@@ -152,7 +152,7 @@ function Effects({ effects }: { readonly effects: NonNullable<Todo["effects"]> }
   // A lost region may have hundreds: they are drawn for those who look.
   const [isOpen, setOpen] = useState(false);
   if (effects.length === 0) return null;
-  const names = effects.map(({ subject }) => subject);
+  const names = [...new Set(effects.map(({ subject }) => subject))];
   const more = names.length - namedMax;
   const listed = more > 1 ? `${names.slice(0, namedMax).join(", ")} and ${more} more` : names.join(", ");
   const toggled = (event: Event) => setOpen((event.target as HTMLDetailsElement).open);

@@ -15,8 +15,9 @@ import { reviewRoutes } from "../api/review-routes.ts";
 
 export const historyEveryMs: SpanMs = 30_000;
 /** A file without new errors or events is rewritten only this often. */
-const calmEveryMs: SpanMs = 300_000;
+const calmEveryMs: SpanMs = 120_000;
 
+const periods = z.array(z.object({ from: z.number(), to: z.number() }));
 const ledgerFile = z.looseObject({
   schema: z.literal(1),
   since: z.number().nullable(),
@@ -28,7 +29,8 @@ const ledgerFile = z.looseObject({
   minutes: outcomeBuckets,
   hours: outcomeBuckets,
   days: outcomeBuckets,
-  failovers: z.array(z.object({ from: z.number(), to: z.number() })),
+  failovers: periods,
+  gaps: periods,
 });
 
 export function openStoredHistory(stateDir: string) {

@@ -75,7 +75,7 @@ function deployment() {
         for (const [name, agent] of agents) if (!cut.has(name)) await agent.look();
       }
     },
-    failed: () => west()?.impact({ from: 1e9, to: now })?.http.failed,
+    failed: (from = 1e9) => west()?.impact({ from, to: now })?.http.failed,
     status() {
       const view = { ...seen({}), ...west()?.status() };
       const conditions = [...outcomeConditions(view), ...syntheticCheckConditions(view)];
@@ -125,6 +125,18 @@ test("each failure counts once across restarts of the agent and the edge, and ol
   start("west");
   await run(2, "served");
   assert.deepEqual([status(), failed()], [["yes"], 380]);
+});
+
+test("an agent that was down during an incident counts its failures afterwards", async () => {
+  const { cut, run, start, failed } = deployment();
+  await run(4, "served");
+  cut.add("west");
+  await run(150, "served");
+  await run(4, "failed");
+  cut.clear();
+  start("west");
+  await run(2, "served");
+  assert.equal(failed(1e9 + 150_000), 40);
 });
 
 test("a synthetic check pages once it fails in every region", async () => {

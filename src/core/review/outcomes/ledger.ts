@@ -39,13 +39,15 @@ export interface Ledger {
   days: OutcomeBucket[];
   /** The latest changes of primary, each for as long as the recovery time objective covers it. */
   failovers: Period[];
+  /** The latest periods in which an edge was not read. Their outcomes are all recorded at their start. */
+  gaps: Period[];
 }
 
 export const regionBucketMs: SpanMs = 10_000;
 const minutesKeptMs = 6 * hourMs;
 const hoursKeptMs = 3 * dayMs;
 const budgetMs = 30 * dayMs;
-const failoversMax = 50;
+const periodsMax = 50;
 /** After a change of primary, queues drain, and its errors stay in the recent window. */
 const settleMs = recentMs + 10_000;
 
@@ -59,6 +61,7 @@ export function emptyLedger(): Ledger {
     hours: [],
     days: [],
     failovers: [],
+    gaps: [],
   };
 }
 
@@ -79,7 +82,9 @@ export function advance(
   const counts = { ...growth, slow: Math.min(growth.slow, growth.served + growth.failed) };
   if (recentMs < elapsedMs) {
     // The errors of a gap most likely belong to the fault that began it. Spread over the gap, they would look like a lasting burn.
-    if (known) record(ledger, now - elapsedMs, counts);
+    if (!known || totalIn(counts) === 0) return noOutcomes;
+    record(ledger, now - elapsedMs, counts);
+    ledger.gaps = [...ledger.gaps, { from: now - elapsedMs, to: now }].slice(-periodsMax);
     return noOutcomes;
   }
   record(ledger, now, counts);
@@ -124,7 +129,7 @@ function record(ledger: Ledger, at: WallMs, counts: OutcomeCounts): void {
 export function noteFailover(ledger: Ledger, from: WallMs, rtoMs: SpanMs, now: WallMs): void {
   const known = ledger.failovers.find((one) => one.from === from);
   const to = Math.max(known?.to ?? 0, Math.min(now, from + rtoMs) + settleMs);
-  ledger.failovers = [...ledger.failovers.filter((one) => one !== known), { from, to }].slice(-failoversMax);
+  ledger.failovers = [...ledger.failovers.filter((one) => one !== known), { from, to }].slice(-periodsMax);
 }
 
 /** Whether the minute overlaps a failover, or the time that its detection may have taken. */
@@ -132,12 +137,15 @@ export function isNearFailover({ failovers }: Ledger, { at }: OutcomeBucket): bo
   return failovers.some(({ from, to }) => from - settleMs < at + minuteMs && at <= to);
 }
 
-/** Keeps the minutes of failovers for their reviews. Days are limited by number, so that a wrong clock cannot erase them. */
+/** Keeps the minutes of failovers and gaps for their reviews. Days are limited by number, so that a wrong clock cannot erase them. */
 export function prune(ledger: Ledger, now: WallMs): void {
   for (const [region, buckets] of Object.entries(ledger.regions))
     ledger.regions[region] = [...between(buckets, now - hourMs, now)];
   ledger.minutes = ledger.minutes.filter(
-    (one) => now - minutesKeptMs < one.at || isNearFailover(ledger, one),
+    (one) =>
+      now - minutesKeptMs < one.at ||
+      isNearFailover(ledger, one) ||
+      ledger.gaps.some(({ from }) => from - (from % minuteMs) === one.at),
   );
   ledger.hours = ledger.hours.slice(-hoursKeptMs / hourMs);
   ledger.days = ledger.days.slice(-400);
@@ -160,7 +168,8 @@ export function during(
         ? between(ledger.days, from - dayMs, to)
         : between(ledger.hours, from - hourMs, to),
     );
-  let start = from - minuteMs;
+  const gaps = ledger.gaps.filter((gap) => from <= gap.to);
+  let start = Math.min(from, ...gaps.map((gap) => gap.from)) - minuteMs;
   for (const minute of between(ledger.minutes, 0, start).toReversed()) {
     const isBad = (1 - availability) * totalIn(minute) < errorsIn(minute);
     if (!isBad || minute.at <= start - minuteMs || isNearFailover(ledger, minute)) break;

@@ -50,7 +50,8 @@ export class RecentOutcomes {
       return;
     }
     const isBad = 0 < errorsIn(sample) || countMin <= sample.waiting;
-    const added = before ? sample : window;
+    const firstError = this.#samples.findIndex((one) => 0 < errorsIn(one));
+    const added = before ? sample : sumOutcomes(this.#samples.slice(firstError));
     this.#streak = {
       since: before?.since ?? at,
       lastBadAt: isBad ? at : (before?.lastBadAt ?? at),
