@@ -9,7 +9,7 @@ import { seconds } from "../../src/sim/kernel.ts";
 import { plainShape, storeName } from "../../src/sim/shapes.ts";
 import { World } from "../../src/sim/world.ts";
 
-test("the incident is stored as under way while a check fails, and validated once it passes", (t) => {
+test("the incident is stored unvalidated while a check fails, and validated once it passes", (t) => {
   const world = new World({
     seed: 1,
     shape: plainShape,

@@ -131,7 +131,8 @@ export function titleOf({
 }
 
 const statusTexts: Readonly<Record<string, string>> = {
-  running: "under way",
+  // A change of primary is stored before its validation only if its checks keep failing.
+  running: "not validated",
   stands: "open",
   declared: "over",
   ended: "over",

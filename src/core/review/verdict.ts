@@ -60,6 +60,8 @@ function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
     view.traffic && !hasServedRequests(view)
       ? "Health checks pass (no recent requests were measured)"
       : "Customers are served";
+  const burn = conditions.find(({ code, severity }) => code === "budget-burn" && severity === "error");
+  if (burn) return { tone: "warn", text: `${lead}, but ${headline([burn])}`, served: "yes" };
   const paused = conditions.flatMap(({ subject, params }) =>
     params.variant === "replay-paused" ? [subject] : [],
   );
@@ -76,7 +78,7 @@ const doubts = ["service-errors", "sql-errors", "requests-failing", "requests-di
 
 /** Whether some users' requests fail, or are not measured. */
 export function castsDoubt({ code, severity }: Diagnostic): boolean {
-  return code === "budget-burn" ? severity === "error" : doubts.includes(code) && severity !== "notice";
+  return doubts.includes(code) && severity !== "notice";
 }
 
 function hasServedRequests({ outcomes, traffic }: StatusView): boolean {
