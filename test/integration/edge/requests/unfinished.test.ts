@@ -64,7 +64,7 @@ test("EXCHANGE-6: clients that stop in the middle of an upload do not eject its 
     if (request.url === "/healthz") response.writeHead(500).end();
     else request.resume();
   });
-  const limits = { ...shortLimits, bodyWithinMs: 2 * hasty.holdMaxMs };
+  const limits = { ...shortLimits, headWithinMs: 3000, bodyWithinMs: 2 * hasty.holdMaxMs };
   await using edge = await startHere(edgeConfig(state.path, { limits }));
   const orders = service([target("west", west.port)], { rules: hasty });
   await edge.apply(signed(table(1, { services: { orders } })));
