@@ -18,6 +18,7 @@ async function startWorld(rules: Partial<ServiceRoute["rules"]> = {}) {
   const origin = await startOrigin(({ url }, response) => {
     if (url === "/healthz") checks++;
     else fault.requests++;
+    if (url === "/hangs") return;
     if (url === "/waits" && fault.requests === 1) return void waiting.push(() => response.end("first try"));
     response.statusCode = url === "/healthz" ? fault.health : fault.status;
     if (fault.isChunked) response.write("a page");
@@ -146,20 +147,24 @@ test("writes stop waiting for a primary that only this edge cannot reach once it
   assert.deepEqual([await world.ask("/", "POST"), world.fault.requests], ["200", 1]);
 });
 
-test("a GET that waits for a failover restarts as soon as another region is preferred", async () => {
+test("GETs that wait for a failover all restart as soon as another region is preferred", async () => {
   await using world = await startWorld({ tryTimeoutMs: 600_000 });
-  await using central = await startOrigin((_, response) => response.end("central"));
+  const arrived: (() => void)[] = [];
+  await using central = await startOrigin(({ url }, response) =>
+    url === "/healthz" ? response.end() : arrived.push(() => response.end("central")),
+  );
   const targets = [...world.orders.targets, target("central", central.port)];
   const preferring = (region: string) => ({
     services: { orders: { ...world.orders, targets, prefer: { regions: [region] } } },
   });
   await world.lead(1, preferring("west"));
   await world.ask("/.holdfast/servez");
-  const page = world.ask("/waits");
-  await until(() => world.fault.requests === 1, "it has arrived");
+  const pages = Array.from({ length: 6 }, () => world.ask("/hangs"));
+  await until(() => world.fault.requests === 6, "they have arrived");
   await world.lead(2, preferring("central"));
-  world.respond();
-  assert.equal(await page, "200 central");
+  await until(() => arrived.length === 6, "they have restarted");
+  for (const respond of arrived) respond();
+  assert.deepEqual(await Promise.all(pages), Array(6).fill("200 central"));
 });
 
 test("while commits are stalled, a POST waits at the edge beyond holdMax, and GETs are served", async () => {

@@ -1,7 +1,7 @@
 /**
  * Limits the number of repeats, so that retries do not overload a failing region (SAFE-16).
  *
- * - BUDGET-1. At any moment at most `ratio` of the requests under way are repeats.
+ * - BUDGET-1. At any moment at most `ratio` of the requests under way are repeats. The first retry after a failover is exempt.
  * - BUDGET-2. Over time at most `ratio` of the requests are repeated, so servers get at most 1.2 times the load from clients. BUDGET-1
  *   alone does not ensure this: if a region refuses within a millisecond, few repeats are under way at once, but there may be very many.
  * - BUDGET-3. At least `atLeast` repeats per second are allowed. Otherwise a single client could never repeat.

@@ -46,6 +46,8 @@ export class Tries {
   #firstDroppedAt: InstantMs = 0;
   /** A try that was abandoned because of the primary, although its target is alive. */
   #abandonedForPrimary: Try | null = null;
+  /** The epoch of the routing table when the last try began. */
+  #epoch = 0;
   #onTable: (() => void) | null = null;
   #isFinished = false;
 
@@ -89,7 +91,12 @@ export class Tries {
 
   /** Whether the retry budget covers the next try. */
   get mayBegin(): boolean {
-    return !this.#nextIsRetry || mayRetryNow(this.#scope.backend, this.#nextIsResend);
+    const { backend } = this.#scope;
+    if (!this.#nextIsRetry) return true;
+    // After a failover, BUDGET-1 would put the oldest requests behind all new ones.
+    if (backend.route.dataStores.length > 0 && this.#epoch < backend.table.epoch)
+      return !this.#nextIsResend || mayResendNow(backend);
+    return mayRetryNow(backend, this.#nextIsResend);
   }
 
   begin(upstream: Upstream, picker: TargetPicker): void {
@@ -99,6 +106,7 @@ export class Tries {
     const isResend = this.#nextIsResend;
     this.#nextIsRetry = this.#nextIsResend = false;
     this.#picker = picker;
+    this.#epoch = backend.table.epoch;
     this.#main = this.#createTry(upstream, isRetry, isResend);
     this.#watchFailover();
     this.#start(this.#main);

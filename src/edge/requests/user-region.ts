@@ -10,6 +10,9 @@ import { hashOf } from "../../core/traffic/rendezvous.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
 
+/** A region that is far from both the user and the primary is slow, so one busy moment must not keep a user there for good. */
+const awayMaxS = 900;
+
 export class UserRegion {
   readonly #scope: ExchangeScope;
   /** HOME-1. The text that identifies the session, or null. */
@@ -60,12 +63,15 @@ export class UserRegion {
   addCookie(region: string, headers: string[]): void {
     const { backend, request } = this.#scope;
     if (!this.#isMoved || region !== this.home || backend.rules.affinity) return;
+    // These services spread each user over regions anyway.
+    if (backend.route.prefer?.writesOnly || backend.rules.balancing.regions === "shared") return;
     if (fieldOf(headers, "set-cookie") === null) {
       // A shared cache must not give the cookie to other users.
       const isPublic = /public|s-maxage/i.test(fieldOf(headers, "cache-control") ?? "");
       if (isPublic || fieldOf(request.upstream.headers, "cookie") === null) return;
     }
-    headers.push("set-cookie", `${this.#cookieName}=${region}; Path=/; HttpOnly; SameSite=Lax`);
+    const lifetime = region === backend.sampler.ownRegion ? "" : `; Max-Age=${awayMaxS}`;
+    headers.push("set-cookie", `${this.#cookieName}=${region}; Path=/; HttpOnly; SameSite=Lax${lifetime}`);
   }
 
   #pinnedRegion(): string | null {
