@@ -56,7 +56,14 @@ export async function runDemoDrill(options: DrillOptions): Promise<DrillReport> 
       const region = options.region ?? regionOf[holder] ?? "";
       say(`fault: ${fault} in ${region}: ${faultTexts[fault]}`);
       const turnsBefore = observer.turns.length;
-      const ran = await runFault(options, region, options.durationMs ?? faultDurationMs[fault], epoch);
+      observer.onTurn = ({ record }) => {
+        if (record.phase === "committed" && !record.handover && epoch < record.epoch)
+          say(`promoted: ${record.holder} is primary (epoch ${record.epoch})`);
+      };
+      const durationMs = options.durationMs ?? faultDurationMs[fault];
+      const ran = await runFault(options, region, durationMs, epoch).finally(() => {
+        observer.onTurn = null;
+      });
       const recovery = observer.turns.findLast(
         ({ record }) => record.phase === "committed" && epoch < record.epoch,
       );

@@ -43,6 +43,8 @@ export class Observer {
   #waiting = new Set<() => void>();
   /** Changes of epoch, phase or handover, without renewals. */
   readonly turns: LeaseTurn[] = [];
+  /** Called with each new entry of `turns`. */
+  onTurn: ((turn: LeaseTurn) => void) | null = null;
 
   constructor(store: Store) {
     this.#store = store;
@@ -161,8 +163,11 @@ export class Observer {
         before?.epoch !== record.epoch ||
         before.phase !== record.phase ||
         before.handover?.to !== record.handover?.to
-      )
-        this.turns.push({ at: monotonicNow(), record });
+      ) {
+        const turn = { at: monotonicNow(), record };
+        this.turns.push(turn);
+        this.onTurn?.(turn);
+      }
       this.#leases.set(name, record);
     } else if (room === "agent") this.#takeAgent(name, decoded.record as AgentRecord);
     else if (room === "request") this.#requests.set(name, decoded.record as RequestRecord);

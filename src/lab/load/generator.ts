@@ -28,6 +28,8 @@ export interface LoadConfig extends ClientTimes {
   readonly recordsMax: number;
   /** At this number of requests in flight, further ones fail as `overloaded` without being sent, and the run proves nothing. */
   readonly inFlightMax: number;
+  /** If a request is sent later than this, the load was not as stated, and the run ends with a problem. */
+  readonly lateMaxMs: SpanMs;
 }
 
 export const loadDefaults = {
@@ -42,10 +44,10 @@ export const loadDefaults = {
   recordsMax: 500_000,
   /** 300 a second for the 15 s until the deadline, with a reserve. */
   inFlightMax: 6_000,
+  /** A healthy machine sends within 20 ms. */
+  lateMaxMs: 1_000,
 } satisfies Partial<LoadConfig>;
 
-/** Latest sending that is still accepted. A later one means that the load was not as stated; on a healthy machine it is below 20 ms. */
-const lateMaxMs = 1_000;
 /** Number of acknowledged orders, the newest, that reads choose from. */
 const knownMax = 512;
 /** One read in ten lists orders, and nine ask for a single one. */
@@ -120,7 +122,7 @@ export class LoadGenerator {
       problems.push(`${this.#overloaded} requests not sent: ${this.#config.inFlightMax} were in flight`);
     if (this.#sent >= this.#config.recordsMax)
       problems.push(`stopped after ${this.#config.recordsMax} requests, the most that a run records`);
-    if (this.#latestMs > lateMaxMs)
+    if (this.#latestMs > this.#config.lateMaxMs)
       problems.push(
         `requests were sent up to ${Math.round(this.#latestMs)} ms late, because the machine was too busy`,
       );

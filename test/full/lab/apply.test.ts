@@ -112,6 +112,8 @@ test("another lease profile, a setting, a weight, a service and a SQL port are a
     run: "apply",
     places,
     recordFile,
+    // A late request is still judged, and this test asserts no latency.
+    lateMaxMs: 10_000,
     ordersPerSecond: 20,
     readsPerSecond: 40,
   });
@@ -149,9 +151,7 @@ test("another lease profile, a setting, a weight, a service and a SQL port are a
   const stored = await readOrders(members[0]?.direct ?? "", "apply");
   const { requests, violations, problems } = judgeRun(history, stored, []);
   context.diagnostic(JSON.stringify(requests));
-  // A request that the load sends late is still sent and judged, and this test asserts no latency.
-  const others = problems.filter((problem) => !problem.includes("too busy"));
-  assert.deepEqual({ violations, problems: others }, { violations: [], problems: [] });
+  assert.deepEqual({ violations, problems }, { violations: [], problems: [] });
   assert.deepEqual([requests.safeFailed, requests.unsafeFailed], [0, 0], JSON.stringify(requests.failures));
   assert.ok(400 < requests.total, `${requests.total} requests`);
 });

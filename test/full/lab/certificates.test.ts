@@ -44,7 +44,14 @@ before(
       edges: [edge, ...demo.state.regions.map((other) => other.edge).filter((other) => other !== edge)],
     }));
     const recordFile = join(folder, "load.json");
-    load = startLoad({ run: "certificates", places, recordFile, ordersPerSecond: 10, readsPerSecond: 20 });
+    load = startLoad({
+      run: "certificates",
+      places,
+      recordFile, // A late request is still judged, and this test asserts no latency.
+      lateMaxMs: 10_000,
+      ordersPerSecond: 10,
+      readsPerSecond: 20,
+    });
   },
   { timeout: 150_000 },
 );
@@ -119,9 +126,7 @@ test("meanwhile no request failed, and no primary changed", { timeout: 60_000 },
   const stored = await readOrders(demo.state.members[0]?.direct ?? "", "certificates");
   const { requests, violations, problems } = judgeRun(history, stored, []);
   context.diagnostic(JSON.stringify(requests));
-  // A request that the load sends late is still sent and judged, and this test asserts no latency.
-  const others = problems.filter((problem) => !problem.includes("too busy"));
-  assert.deepEqual({ violations, problems: others }, { violations: [], problems: [] });
+  assert.deepEqual({ violations, problems }, { violations: [], problems: [] });
   assert.equal(requests.safeFailed, 0, JSON.stringify(requests.failures));
   // What cannot be repeated ends when the service needs longer than its second, as on a busy machine.
   const cut = history.requests.filter(

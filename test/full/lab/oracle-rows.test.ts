@@ -26,6 +26,8 @@ test("kill -9 of the database under load: the oracle finds nothing lost or doubl
       recordFile: join(folder, "record.json"),
       unsafeShare: 0.3,
       // A lab that starts beside this test can starve the generator. At this rate, a minute of overdue requests fits its limit.
+      // A late request is still judged, and this test asserts no latency.
+      lateMaxMs: 10_000,
       ordersPerSecond: 60,
       readsPerSecond: 30,
     });
@@ -45,11 +47,7 @@ test("kill -9 of the database under load: the oracle finds nothing lost or doubl
     };
     const found = await judge();
     assert.deepEqual(found.violations, []);
-    // A machine that is too busy makes a poor drill, and a good enough test.
-    assert.deepEqual(
-      found.problems.filter((problem) => !problem.includes("too busy")),
-      [],
-    );
+    assert.deepEqual(found.problems, []);
     assert.ok(found.orders.acknowledged > 200);
     assert.ok(found.requests.safeFailed > 0, "there is no edge here that would hold");
     const [window] = found.windows;
