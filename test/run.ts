@@ -1,5 +1,5 @@
 /**
- * Runs the tests of a tier, side by side where they do not disturb one another. No test is retried.
+ * Runs the tests of a tier, side by side where they do not disturb one another. The runner retries no test.
  *
  * Processes and files that a test leaves behind are removed, named, and count as a failure.
  */
@@ -100,7 +100,7 @@ const failed = [...outcomes].filter(([, outcome]) => hasFailed(outcome));
 lines.push(...failed.map(([name, { failing }]) => `FAILED ${name}: ${failing.join("; ")}`));
 lines.unshift(
   "",
-  `slowest files, each with the time that it had a processor${areTimesKept ? ` (all: ${relative(root, timesFile)})` : ""}:`,
+  `slowest jobs, each with the time that it had a processor${areTimesKept ? ` (all: ${relative(root, timesFile)})` : ""}:`,
   ...byTime.slice(0, 8).map(timeLine),
   `processors had nothing to do for ${Math.round(100 * idleShare())} % of the time`,
   "",
@@ -140,6 +140,8 @@ function tell(job: Job, events: readonly TestEvent[]): void {
   if (jobs.length > 1 && !outcomes.has(job.name)) say(`— ${job.name}`);
   for (const event of events) {
     addEvent(outcomeOf(job.name), event, root);
+    // A test that repeats an invalid measurement says so, and the summary shows it again.
+    if (event.type === "test:stdout") lines.push(...(event.data.message.match(/^RETRIED .*/gm) ?? []));
     // A job's own closing lines: there is one ending, above.
     const isClosing = event.type === "test:diagnostic" && event.data.file === undefined;
     if (!isClosing && event.type !== "test:summary") report.write(event);

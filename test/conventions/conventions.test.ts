@@ -219,20 +219,15 @@ test("no test is marked skip, only or todo", () => {
 
 test("nothing that is committed names the machine that it was written on, or a registry", () => {
   // Put together here, so that this file does not name them either.
-  const forbidden = [
-    ["", "work"],
-    ["", "tmp", "brief"],
-  ].map((parts) => parts.join("/"));
   const hosts = [
     ["registry", "npmjs"],
     ["registry", "yarnpkg"],
     ["proxy", "golang"],
   ].map((parts) => parts.join("."));
-  const places = [
-    ...forbidden.map((path) => `(?<![\\w.~-])${path}\\b`),
-    ...hosts.map((host) => host.replace(".", "\\.")),
-  ];
-  const pattern = new RegExp(places.join("|"));
+  // With a subdirectory, because the checkout may have a path that a guide uses too, such as /app.
+  const forbidden = [...hosts, ...["src/", "test/", "bench/", "scripts/"].map((each) => join(root, each))];
+  const escaped = forbidden.map((name) => name.replace(/\W/g, "\\$&"));
+  const pattern = new RegExp(`(?<![\\w.~-])(${escaped.join("|")})`);
   const named = all.flatMap(({ file, text }) =>
     text
       .split("\n")

@@ -58,13 +58,16 @@ function problemsIn({ text, place }: Example): readonly string[] {
   }
   if (/^ {2}run: \[/m.test(text)) {
     const file = join(folder, "commands.yaml");
-    // The reader installs their own script there.
-    writeFileSync(file, text.replace(/\/usr\/local\/bin\/[\w.-]+/g, "/bin/sh"));
+    // The reader has their own script and account. Only root may name another account than its own.
+    const account = process.getuid?.() === 0 ? "as: nobody" : "";
+    const local = text
+      .replace(/\/usr\/local\/bin\/[\w.-]+/g, "/bin/sh")
+      .replace(/\bas: (?!root\b)[\w-]+/g, account);
+    writeFileSync(file, local, { mode: 0o644 });
     const commands = openHostCommands(file);
-    // The user that an example names is looked for last, and is not here.
     return [...text.matchAll(/^([\w-]+):/gm)].flatMap(([, name = ""]) => {
       const because = commands.whyNotAllowed(name);
-      return because === "" || /has no user/.test(because) ? [] : [because];
+      return because === "" ? [] : [because];
     });
   }
   return readText(text, place).documents.flatMap((document) => {

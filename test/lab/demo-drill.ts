@@ -27,6 +27,7 @@ export async function assertDrill(fault: string, more: readonly string[] = []): 
   const forward = [...reached].sort((a, b) => a - b);
   assert.deepEqual(reached, forward, `every mark is reached, in order: ${JSON.stringify(chronicle)}`);
   assert.equal(chronicle.t0, 0);
+  assert.match(told, /promoted: \S+ is primary .*the fault is over/s);
   assert.ok(epoch.before + 2 <= epoch.after, "taken over, and handed back");
   assert.ok(
     Number(chronicle.t5) < Number(rejoin.asStandbyMs),
@@ -54,6 +55,9 @@ async function provingRun(
       assert.equal(brokeSafety(report), false, told);
       await demo.leavesNothing({ withinMs: 5000, files: true });
       if (report.problems.length === 0 || tried === triesMax) return { code, report, told };
+      console.log(
+        `RETRIED ${fault}: attempt ${tried} of ${triesMax} was discarded with ${report.requests.safeFailed} failed idempotent requests: ${report.problems.join("; ")}`,
+      );
     } finally {
       await demo.remove();
       rmSync(folder, { recursive: true, force: true });

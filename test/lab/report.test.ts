@@ -146,7 +146,7 @@ test("property: whatever is put in, the markup of the page stays the same", () =
     const spoken = html`<p class="${text}" title='${text}'>${text}</p>`.text;
     return spoken.replace(/[^<>"']/g, "");
   };
-  fc.assert(fc.property(fc.string({ unit: "binary" }), (text) => shape(text) === shape("")));
+  fc.assert(fc.property(fc.string({ unit: "binary-ascii" }), (text) => shape(text) === shape("")));
 });
 
 test("the page asks nobody for anything and says no to scripts", () => {

@@ -1,8 +1,8 @@
 /** The options of the test commands, and the files that they select. */
-import { execFileSync } from "node:child_process";
 import { parseArgs } from "node:util";
+import { commitShard, recentChanges } from "./commit-shard.ts";
 import { mentions } from "./mentions.ts";
-import { ciShardsOf, remainder, type Selection, select, shardsOf, tiers } from "./tiers.ts";
+import { remainder, type Selection, select, shardsOf, tiers } from "./tiers.ts";
 
 const help = `usage: npm test [-- WORD...]                  the fast tier; with words, matching files of any tier
        npm run test:integration [-- WORD...]  adapters against the real parts, and the main end-to-end paths
@@ -11,12 +11,12 @@ const help = `usage: npm test [-- WORD...]                  the fast tier; with 
 
   WORD              only files whose path contains one of the words, such as "edge" or "lab/load"
   --shard K/N       with test:full: the K-th of N parts of what the first two tiers leave out, without the kubelet and lifecycle tests
-  --shard commit    the same in parts of about two minutes, without longer files; the current commit chooses one
+  --shard commit    about two minutes of those files, preferring the tests of recently changed files
   --list            print the files and run nothing
   --save-durations  record how long each file took; the runner orders and shards files by that
   --help            this text
 
-A skipped test is a failure in the fast tier, and in every tier with CI=true.
+A file without tests fails. A skipped test is a failure in the fast tier, and in every tier with CI=true.
 `;
 
 export interface CommandLine {
@@ -65,14 +65,10 @@ function shardOf(root: string, text: string): { readonly files: readonly string[
   const isByCommit = text === "commit";
   if (!isByCommit && !(1 <= Number(k) && Number(k) <= Number(n)))
     refuse(`--shard takes K/N, such as 2/4, or "commit"; not "${text}"`);
-  const shards = isByCommit ? ciShardsOf(all) : shardsOf(all, Number(n));
-  const files = shards[isByCommit ? commitNumber(root) % shards.length : Number(k) - 1] ?? [];
+  const files = isByCommit
+    ? commitShard(root, all, recentChanges(root))
+    : (shardsOf(all, Number(n))[Number(k) - 1] ?? []);
   return { files, title: [`npm run test:full -- --shard ${text}`, ...files].join("\n  ") };
-}
-
-function commitNumber(root: string): number {
-  const hash = execFileSync("git", ["rev-parse", "HEAD"], { cwd: root, encoding: "utf8" });
-  return Number.parseInt(hash.slice(0, 8), 16);
 }
 
 function parse() {

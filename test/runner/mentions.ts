@@ -1,24 +1,26 @@
 /** What the runner can tell from the text of a test file and of the test modules that it imports. */
-import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { textIn } from "../../src/host/files/best-effort.ts";
 
-/** What a process has once, what takes time, and what starts or measures something. */
-const ownProcess =
-  /child_process|worker_threads|node:(net|http|dgram)|\bspawn|\bmock\b|\bprocess\.(?!execPath)|\bperformance\.|globalThis|\b(before|after)(Each)?\(|\blisten\(|createServer|\bfetch\(|setTimeout|\bsleep\b|\bpause\(|HOLDFAST_/;
+/** State that the tests of a process would share: its environment, globals, built-in modules, timers and resource usage. */
+const processState =
+  /\bprocess\.(env(\.\w+|\[.+\]) = |chdir|umask|exitCode|cpuUsage|memoryUsage)|globalThis|syncBuiltinESMExports|mock\.timers|@own-process/;
 
-/** Whether the file only computes. Such files run in one process, which loads what they share once. */
-export function onlyComputes(root: string, file: string): boolean {
-  // The files of a job are all thorough, or none is.
-  return !mentions(root, file, ownProcess, new Set(["test/thorough.ts"]));
+export function needsOwnProcess(root: string, file: string): boolean {
+  return processState.test(textIn(join(root, file)));
 }
 
 export function mentions(root: string, file: string, pattern: RegExp, seen = new Set<string>()): boolean {
   if (seen.has(file)) return false;
   seen.add(file);
-  const path = join(root, file);
-  const text = existsSync(path) ? readFileSync(path, "utf8") : "";
-  if (pattern.test(text)) return true;
-  return [...text.matchAll(/"(\.{1,2}\/[^"]+\.ts)"/g)]
-    .map(([, to = ""]) => join(dirname(file), to))
-    .some((to) => to.startsWith("test/") && mentions(root, to, pattern, seen));
+  if (pattern.test(textIn(join(root, file)))) return true;
+  return relativePathsIn(root, file).some(
+    (to) => to.startsWith("test/") && mentions(root, to, pattern, seen),
+  );
+}
+
+/** The TypeScript files that `file` imports or starts, relative to `root`. */
+export function relativePathsIn(root: string, file: string): readonly string[] {
+  const paths = textIn(join(root, file)).matchAll(/"(\.{1,2}\/[^"]+\.ts)"/g);
+  return [...paths].map(([, to = ""]) => join(dirname(file), to));
 }

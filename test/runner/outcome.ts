@@ -13,11 +13,13 @@ export interface Outcome {
   readonly leftOut: string[];
   /** What is wrong beside the tests' own results; each counts as a test that failed. */
   readonly problems: string[];
+  /** Tests that have finished in the current file. */
+  testsInFile: number;
 }
 
 export function noOutcome(): Outcome {
   const counts = { tests: 0, suites: 0, passed: 0, failed: 0, cancelled: 0, skipped: 0, todo: 0 };
-  return { counts, failing: [], leftOut: [], problems: [] };
+  return { counts, failing: [], leftOut: [], problems: [], testsInFile: 0 };
 }
 
 export function hasFailed({ counts, problems }: Outcome): boolean {
@@ -29,8 +31,18 @@ export function addEvent(outcome: Outcome, event: TestEvent, root: string): void
     const of = event.data.counts;
     for (const name of names) if (name !== "failed") outcome.counts[name] += of[name];
     outcome.counts.failed += of.tests - of.passed - of.cancelled - of.skipped - of.todo;
+    // Node's counts leave out a suite that fails while it loads, or in a hook.
+    if (outcome.failing.length > 0 && !hasFailed(outcome))
+      outcome.problems.push(`${outcome.failing.join(", ")} failed outside a test`);
   }
-  if (event.type === "test:fail") outcome.failing.push(event.data.name);
+  if (event.type !== "test:pass" && event.type !== "test:fail") return;
+  const { name, nesting, details } = event.data;
+  // A file is reported under its path: as a suite in a shared process, and otherwise only if it has no test.
+  if (nesting === 0 && /^\S+\.test\.ts$/.test(name)) {
+    if (event.type === "test:pass" && outcome.testsInFile === 0) outcome.problems.push(`${name} has no test`);
+    outcome.testsInFile = 0;
+  } else if (details.type !== "suite") outcome.testsInFile += 1;
+  if (event.type === "test:fail") outcome.failing.push(name);
   if (event.type === "test:pass" && event.data.skip)
     outcome.leftOut.push(`${relative(root, event.data.file ?? "")}: ${String(event.data.skip)}`);
 }

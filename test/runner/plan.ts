@@ -1,7 +1,9 @@
 /** Turns test files into jobs: which run in one process, in which order, and how much of the machine each needs. */
 import { availableParallelism } from "node:os";
-import { mentions, onlyComputes } from "./mentions.ts";
-import { type Selection, secondsOf } from "./tiers.ts";
+import { groupBy } from "../../src/core/model/primitives/group-by.ts";
+import { mentions, needsOwnProcess } from "./mentions.ts";
+import { needs, sharedProcesses } from "./needs.ts";
+import { type Selection, secondsOf, tierOf } from "./tiers.ts";
 
 /** What is run at a time by one process of Node. */
 export interface Job {
@@ -28,55 +30,41 @@ export function mayBegin(job: Job, others: readonly Job[], atATime: number): boo
   return others.length === 0 || others.reduce((sum, { load }) => sum + load, job.load) <= atATime;
 }
 
-/** The core has no clock and no process: its tests compute only, whatever they name. */
-const pure = /^test\/(core\/|features\/[^/]+\/decisions)/;
-
-/** These use a whole core, and never wait. */
-const simulated = /^test\/(integration\/|full\/)?sim\//;
-
 /** What is mutated and run in memory would be written down as compiled code, hundreds of megabytes of it. */
 const mutating = /mutants\.test\.ts$/;
-
-const withRegistry = /\/(sdk\/package|cli\/debian-package|kubernetes\/kubelet|lifecycle\/lifecycle)/;
-
-/** Promises of 50 ms by a real clock, a whole Kubernetes node, and hosts that boot systemd. */
-const alone = /\/(fencer\/(fencer|postgres)|kubernetes\/kubelet|lifecycle\/lifecycle)\./;
-
-/** Starts the agents of several regions. On two cores only one such deployment runs at a time, beside one light job. */
-const deployment =
-  /\bDemoProcess\.start\(|new DemoProcess\(\[|\bstartDemo\(|= newWorld\(|\bnew (Hosts|Installation|PagedRegions|Containers)\b|\/(adopting-region|copying-regions|lab-process)\.ts"|\[(cli, )?"(demo|dev|practice)",/;
 
 export function planOf(root: string, { files, isThorough }: Selection): readonly Job[] {
   const jobOf = (file: string): Job => ({
     name: file,
     files: [file],
-    load: loadOf(root, file),
-    network: withRegistry.test(file) ? "machine" : "own",
+    load: loadOf(file),
+    network: needs(file, "registry") ? "machine" : "own",
     timeoutMs: Math.max(900_000, 3000 * secondsOf(file)),
     startsPrograms: !mutating.test(file),
     hasProperties: mentions(root, file, /"fast-check"/),
     isThorough,
   });
-  const inOneProcess = (name: string, group: readonly string[]): readonly Job[] => {
-    const [first, ...rest] = group;
-    if (first === undefined) return [];
-    return [{ ...jobOf(first), name: rest.length === 0 ? first : name, files: group, hasProperties: true }];
-  };
-  const computing = files.filter((file) => pure.test(file) || onlyComputes(root, file));
-  const rules = computing.filter((file) => !simulated.test(file));
-  // A short simulation spends most of its time loading and optimizing the code that all of them share.
-  const simulations = isThorough ? [] : computing.filter((file) => file.startsWith("test/sim/"));
-  const others = files.filter((file) => !rules.includes(file) && !simulations.includes(file));
+  const groups = groupBy(files, (file) => {
+    const isLong = needs(file, "deployment") || (isThorough && needs(file, "wholeCore"));
+    const shares = tierOf(file) === "fast" && !isLong && !needsOwnProcess(root, file);
+    return shares ? sharedProcesses.find((directory) => file.startsWith(directory)) : undefined;
+  });
+  const shared = sharedProcesses.flatMap((directory): Job[] => {
+    const group = groups.get(directory) ?? [];
+    const [first] = group;
+    if (first === undefined || group.length === 1) return group.map(jobOf);
+    const name = `${group.length} files in ${directory}`;
+    return [{ ...jobOf(first), name, files: group, load: 1, hasProperties: true }];
+  });
+  const single = (groups.get(undefined) ?? [])
+    .map(jobOf)
+    .sort((a, b) => secondsOf(b.name) - secondsOf(a.name));
   // Deployments follow one another, so they begin first; and no long job is left for the end.
-  const jobs = [...inOneProcess("simulations, in one process", simulations), ...others.map(jobOf)].sort(
-    (a, b) => b.load - a.load || secondsOf(b.name) - secondsOf(a.name),
-  );
-  const shared = inOneProcess("files that only compute, in one process", rules);
-  return [...shared.map((job) => ({ ...job, load: 1 })), ...jobs];
+  return [...shared, ...single].sort((a, b) => b.load - a.load);
 }
 
-function loadOf(root: string, file: string): number {
-  if (alone.test(file)) return capacity;
-  if (simulated.test(file) || withRegistry.test(file)) return 2;
-  return mentions(root, file, deployment) ? 3 : 1;
+function loadOf(file: string): number {
+  if (needs(file, "wholeMachine")) return capacity;
+  if (needs(file, "deployment")) return 3;
+  return needs(file, "wholeCore") ? 2 : 1;
 }

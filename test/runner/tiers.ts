@@ -51,21 +51,15 @@ export function shardsOf(files: readonly string[], count: number): readonly (rea
   return shards.map((shard) => shard.files.sort());
 }
 
-/** A shard with this sum of durations takes about two minutes on two slow cores. */
-const shardSeconds = 90;
-
-/** The shards of which CI runs one. A file that is longer than a shard would exceed CI's budget, so it is in none of them. */
-export function ciShardsOf(files: readonly string[]): readonly (readonly string[])[] {
-  const fitting = files.filter((file) => secondsOf(file) <= shardSeconds);
-  const seconds = fitting.reduce((sum, file) => sum + secondsOf(file), 0);
-  return shardsOf(fitting, Math.max(1, Math.ceil(seconds / shardSeconds)));
-}
-
 const durationsFile = new URL("durations.json", import.meta.url);
 const durations = JSON.parse(readFileSync(durationsFile, "utf8")) as Readonly<Record<string, number>>;
 
 /** For files that were never timed, or are too short to be listed. */
 const defaultSeconds: Readonly<Record<Tier, number>> = { fast: 2, integration: 5, full: 15 };
+
+export function isTimed(file: string): boolean {
+  return file in durations;
+}
 
 export function secondsOf(file: string): number {
   return durations[file] ?? defaultSeconds[tierOf(file)];
@@ -75,7 +69,8 @@ export function secondsOf(file: string): number {
 export function saveDurations(root: string, measured: ReadonlyMap<string, number>): void {
   const kept = testFiles(root).flatMap((file) => {
     const seconds = measured.get(file) ?? durations[file];
-    return seconds === undefined || seconds < 2 ? [] : [[file, Math.round(seconds)] as const];
+    if (seconds === undefined || (seconds < 2 && tierOf(file) === "fast")) return [];
+    return [[file, Math.ceil(seconds)] as const];
   });
   writeFileSync(durationsFile, `${JSON.stringify(Object.fromEntries(kept), null, 2)}\n`);
 }

@@ -1,6 +1,12 @@
-/** Several test files in one process, which loads what they share once. */
+/** Runs several test files in one process, one after the other. Each is a suite, so its hooks apply only to its own tests. */
+import { flushCompileCache } from "node:module";
 import { resolve } from "node:path";
+import { suite } from "node:test";
 import { pathToFileURL } from "node:url";
 
 for (const file of process.env.HOLDFAST_TEST_FILES?.split("\n") ?? [])
-  await import(pathToFileURL(resolve(file)).href);
+  await suite(file, async () => {
+    await import(pathToFileURL(resolve(file)).href);
+    // Other processes would otherwise compile the same modules until this one exits.
+    flushCompileCache();
+  });

@@ -51,7 +51,7 @@ function play(shape: Shape, faults: readonly Fault[], untilS = 12) {
 }
 
 test("seeds with several hosts per region break no invariant", () => {
-  for (let seed = firstHostSeed; seed < firstHostSeed + (isThorough ? 1000 : 30); seed++)
+  for (let seed = firstHostSeed; seed < firstHostSeed + (isThorough ? 1000 : 10); seed++)
     assert.equal(run(planFor(seed)).violation, null, `seed ${seed}`);
 });
 

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compare } from "../../bench/prediction-parts/compare.ts";
+import { isThorough } from "../thorough.ts";
 
 /** Seeds whose prediction was once wrong. */
 const regressions = [
@@ -10,9 +11,10 @@ const regressions = [
 ];
 
 test("a region that status names, or its stated alternative, takes over when the primary's region fails", () => {
-  const outcomes = [...Array.from({ length: 15 }, (_, index) => index + 1), ...regressions].map(
-    (seed) => compare(seed).outcome,
-  );
+  const outcomes = [
+    ...Array.from({ length: isThorough ? 15 : 4 }, (_, index) => index + 1),
+    ...regressions,
+  ].map((seed) => compare(seed).outcome);
   assert.deepEqual(
     outcomes.filter((outcome) => outcome.startsWith("WRONG")),
     [],

@@ -82,10 +82,9 @@ test("a deadline is kept, too, where not even a connection is made", { timeout: 
   };
   for (const [name, ask] of Object.entries(ways)) {
     const began = performance.now();
-    await ask();
-    const tookMs = performance.now() - began;
-    // The connect timeout would end it after 2 s.
-    assert.ok(149 <= tookMs && tookMs < 1900, `${name}: ${tookMs} ms`);
+    // The connect timeout is 2 s. Timers fire in order, however busy the machine is.
+    assert.notEqual(await Promise.race([ask(), sleep(1500, "late", { ref: false })]), "late", name);
+    assert.ok(149 <= performance.now() - began, name);
   }
 });
 

@@ -6,6 +6,7 @@ import type { RoutingTable, ServiceRoute } from "../../../src/core/model/routing
 import { digestOf } from "../../../src/core/traffic/accept.ts";
 import { sha256 } from "../../../src/edge/table/signature.ts";
 import { type LoadedTable, TableLoader } from "../../../src/edge/table/table-loader.ts";
+import { isThorough } from "../../thorough.ts";
 import { keys, service, signed, table, target } from "../parts/tables.ts";
 
 const names = [
@@ -82,7 +83,7 @@ test("the reading thread and the main thread give the same result, whichever tab
         before = now;
       },
     ),
-    { numRuns: 40, endOnFailure: true },
+    { numRuns: isThorough ? 40 : 10, endOnFailure: true },
   );
   await there.close();
 });

@@ -39,6 +39,7 @@ class Agents {
   readonly believes = new Map<string, string>();
   /** The store answers, and is full. */
   isFull = false;
+  readonly #timers = new Set<() => void>();
   #record: StoredRecord | null = null;
   readonly #agents = new Map<string, Alerting & Pick<ReturnType<typeof manualRuntime>, "hear" | "look">>();
 
@@ -49,7 +50,15 @@ class Agents {
           compareAndSwap: async (key: string, expect: number, value: string) =>
             this.#swap(key, expect, value),
         } as unknown as Store,
-        clock: { ...systemClock, now: () => this.now, wall: () => this.now },
+        clock: {
+          ...systemClock,
+          now: () => this.now,
+          wall: () => this.now,
+          after: (_ms, act) => {
+            this.#timers.add(act);
+            return () => void this.#timers.delete(act);
+          },
+        },
       });
       const notifying = startAlerts(runtime, {
         topology,
@@ -103,6 +112,12 @@ class Agents {
         for (let turn = 0; turn < 20; turn++) await Promise.resolve();
       }
     }
+  }
+
+  /** Ends the pauses before the next attempts to send. */
+  async retry(): Promise<void> {
+    for (const act of [...this.#timers]) if (this.#timers.delete(act)) act();
+    await new Promise(setImmediate);
   }
 
   agent(region: string) {
@@ -205,7 +220,7 @@ test("a receiver that refuses is named until it takes the message", { timeout: 3
   await agents.tick(2);
   assert.deepEqual(agents.agent("central").unsent(), new Map([["on-call", "it answered 404"]]));
   agents.answer = { kind: "sent" };
-  await new Promise((resolve) => setTimeout(resolve, 1500));
+  await agents.retry();
   assert.deepEqual(agents.agent("central").unsent(), new Map());
   assert.equal(new Set(agents.sent.map(({ id }) => id)).size, 1);
 });
@@ -223,7 +238,7 @@ test("a message that some of its people have is theirs, and the others get it fr
   );
   assert.deepEqual(agents.agent("west").unsent(), new Map([["on-call", "b: greylisted"]]));
   agents.answer = { kind: "sent" };
-  await new Promise((resolve) => setTimeout(resolve, 1500));
+  await agents.retry();
   assert.deepEqual(agents.agent("west").unsent(), new Map());
   assert.equal(new Set(agents.sent.map(({ id }) => id)).size, 1);
 });
@@ -312,7 +327,7 @@ test("a region that reaches no receiver leaves the message to the next", { timeo
     ["west"],
   );
   // West tries again after a second, and gives up.
-  await new Promise((resolve) => setTimeout(resolve, 1500));
+  await agents.retry();
   await agents.tick(3);
   assert.deepEqual(
     agents.sent.map(({ region }) => region),

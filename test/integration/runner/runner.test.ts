@@ -6,9 +6,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { commitShard, shardSeconds } from "../../runner/commit-shard.ts";
+import { declaredNeeds } from "../../runner/needs.ts";
+import { addEvent, hasFailed, noOutcome } from "../../runner/outcome.ts";
 import { giveOwnNetworks } from "../../runner/own-network.ts";
 import { type Job, mayBegin, planOf } from "../../runner/plan.ts";
-import { ciShardsOf, remainder, secondsOf, select, shardsOf, tierOf } from "../../runner/tiers.ts";
+import { runSideBySide } from "../../runner/side-by-side.ts";
+import { remainder, secondsOf, select, shardsOf, tierOf } from "../../runner/tiers.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 
@@ -28,14 +32,65 @@ test("shards hold every remaining file once", () => {
   for (const count of [1, 4, 12]) assert.deepEqual(shardsOf(files, count).flat().sort(), files);
 });
 
-test("every shard that CI can pick is short, and only long files are in none", () => {
-  const files = remainder(root);
-  const shards = ciShardsOf(files);
-  for (const shard of shards) assert.ok(shard.reduce((sum, file) => sum + secondsOf(file), 0) <= 100);
+test("a commit's shard has the tests of its changes, and stays short however much changed", () => {
+  const files = [...remainder(root), "test/full/never-timed.test.ts"];
+  const changed = "test/full/cli/completion.test.ts";
+  for (const commit of ["a", "b", "c"]) {
+    assert.ok(commitShard(root, files, { commit, paths: [[changed], files] }).includes(changed));
+    for (const paths of [[], [files], [files.slice(-1)]]) {
+      const shard = commitShard(root, files, { commit, paths });
+      const seconds = shard.reduce((sum, file) => sum + secondsOf(file), 0);
+      assert.ok(shardSeconds / 2 < seconds && seconds <= shardSeconds, `${seconds} s`);
+      assert.ok(!shard.includes("test/full/never-timed.test.ts"));
+    }
+  }
+});
+
+test("every declared need matches a file", () => {
+  const { files } = select(root, "full", []);
+  const matches = (start: string) => files.some((file) => file.startsWith(`test/${start}`));
   assert.deepEqual(
-    shards.flat().sort(),
-    files.filter((file) => secondsOf(file) <= 90),
+    Object.values(declaredNeeds)
+      .flat()
+      .filter((start) => !matches(start)),
+    [],
   );
+});
+
+test("a file fails if it has no test, does not load or has a failing hook, also in a shared process", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "runner-"));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  // With this variable, Node refuses to run test files from a test.
+  delete process.env.NODE_TEST_CONTEXT;
+  const good = 'import { after, test } from "node:test"; test("passes", () => {});';
+  const texts = {
+    good,
+    other: good,
+    empty: "",
+    broken: "throw 1;",
+    hook: `${good} after(() => { throw 1; });`,
+  };
+  const pathOf = (name: string) => join(folder, `${name}.test.ts`);
+  for (const [name, text] of Object.entries(texts)) writeFileSync(pathOf(name), text);
+  const [light] = planOf(root, select(root, "fast", ["runner/outcome."]));
+  assert.ok(light);
+  const names = ["good", "good other", "empty", "good empty other", "broken good", "hook good"];
+  const jobs = names.map((name) => ({ ...light, name, files: name.split(" ").map(pathOf) }));
+  const passed: string[] = [];
+  const running = runSideBySide(jobs, {
+    folder,
+    capacity: 1,
+    compileCache: join(folder, "compiled"),
+    evidence: join(folder, "evidence"),
+    signal: t.signal,
+    tell({ name }, events) {
+      const outcome = noOutcome();
+      for (const event of events) addEvent(outcome, event, root);
+      if (!hasFailed(outcome)) passed.push(name);
+    },
+  });
+  for await (const { leftBehind } of running) assert.deepEqual(leftBehind, []);
+  assert.deepEqual(passed, ["good", "good other"]);
 });
 
 test("a file that starts a deployment is never planned as a light job", () => {

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { connect } from "node:http2";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { folder, until } from "../parts/edges.ts";
-import { readAll } from "../parts/origins.ts";
-import { openRaw } from "../parts/raw-client.ts";
-import { shortLimits, startServed } from "../parts/served.ts";
+import { folder, until } from "../../../edge/parts/edges.ts";
+import { readAll } from "../../../edge/parts/origins.ts";
+import { openRaw } from "../../../edge/parts/raw-client.ts";
+import { shortLimits, startServed } from "../../../edge/parts/served.ts";
 
 const limits = { ...shortLimits, headWithinMs: 1500, bodyWithinMs: 1500 };
 const http2 = { tls: true, cleartext: true, streamsMax: 100, resetBurst: 50, resetsPerSecond: 1 };

@@ -4,12 +4,12 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import type { Played } from "../../../src/lab/scenarios/verdict-text.ts";
-import { holdfast } from "../../cli/run.ts";
-import { isLeftOut } from "./place-probe.ts";
+import type { Played } from "../../../../src/lab/scenarios/verdict-text.ts";
+import { holdfast } from "../../../cli/run.ts";
+import { isLeftOut } from "../../../lab/net/place-probe.ts";
 
-/** Of 1.5 minutes each, on a machine that does nothing else: `HOLDFAST_LOSSES=10`. */
-const rounds = Number(process.env.HOLDFAST_LOSSES ?? 0);
+/** Each takes 1.5 minutes. `HOLDFAST_LOSSES=10` runs more. */
+const rounds = Number(process.env.HOLDFAST_LOSSES ?? 3);
 const kinds = ["cut", "kill", "freeze"];
 /** What holds on any machine, however busy. */
 const always = ["lost", "doubled", "other", "overlap", "epoch-shared", "no-promotion", "history"];

@@ -4,9 +4,9 @@ import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { edgeConfig, folder, startHere, until } from "../parts/edges.ts";
-import { startOrigin } from "../parts/origins.ts";
-import { patient, rules, service, signed, table, target } from "../parts/tables.ts";
+import { edgeConfig, folder, startHere, until } from "../../../edge/parts/edges.ts";
+import { startOrigin } from "../../../edge/parts/origins.ts";
+import { patient, rules, service, signed, table, target } from "../../../edge/parts/tables.ts";
 
 const hasty = { ...rules, tryTimeoutMs: 100 };
 

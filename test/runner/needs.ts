@@ -1,0 +1,70 @@
+/** Declares what test files need of the machine. Each entry is the start of a path below test/. Other files are light jobs. */
+
+/** They assert 50 ms on a real clock, run a Kubernetes node, or boot systemd. */
+const wholeMachine = [
+  "integration/fencer/fencer.",
+  "integration/fencer/postgres.",
+  "full/kubernetes/kubelet.",
+  "full/lifecycle/lifecycle.",
+];
+
+/** They start the agents of several regions. On two cores one of them runs at a time, beside one light job. */
+const deployment = [
+  "lab/failover.",
+  "integration/cli/join.",
+  "integration/console/console.",
+  "integration/lab/",
+  "full/adapters/postgres/major-upgrade.",
+  "full/cli/container.",
+  "full/cli/demo-folder.",
+  "full/cli/host-lifecycle.",
+  "full/cli/live-drill.",
+  "full/cli/major-upgrade.",
+  "full/cli/nat.",
+  "full/cli/recovery-kit.",
+  "full/cli/role-secrets.",
+  "full/cli/store.",
+  "full/console/plans.",
+  "full/console/practice.",
+  "full/examples/cart.",
+  "full/examples/valkey.",
+  "full/lab/",
+];
+
+/** They download packages, so they use the machine's network. */
+const registry = [
+  "full/sdk/package",
+  "full/cli/debian-package.",
+  "full/kubernetes/kubelet.",
+  "full/lifecycle/lifecycle.",
+];
+
+/** They compute without ever waiting. */
+const wholeCore = ["sim/", "integration/sim/", "full/sim/", ...registry];
+
+export const declaredNeeds = { wholeMachine, deployment, registry, wholeCore };
+
+export function needs(file: string, need: keyof typeof declaredNeeds): boolean {
+  return declaredNeeds[need].some((start) => file.startsWith(`test/${start}`));
+}
+
+/**
+ * A file of the fast tier shares a process with the others whose first match is the same directory, because loading the product takes
+ * longer than most tests. The processes start in this order.
+ */
+export const sharedProcesses = [
+  "core/",
+  "sim/",
+  "agent/",
+  "edge/sql/",
+  "edge/requests/",
+  "edge/clients/",
+  "edge/table/",
+  "edge/",
+  "adapters/postgres/",
+  "adapters/",
+  "features/",
+  "cli/",
+  "lab/",
+  "",
+].map((directory) => `test/${directory}`);
