@@ -47,7 +47,11 @@ function release(names: readonly string[]): number {
     return 1;
   }
   const open = stages.filter((stage) => !progress.hasPassed(stage)).map(({ name }) => name);
-  log(open.length === 0 ? "every stage has passed" : `not ready, still to run: ${open.join(", ")}`);
+  log(
+    open.length === 0
+      ? `every stage has passed: commit stages.json, then run "git tag -a v${version}"`
+      : `not ready, still to run: ${open.join(", ")}`,
+  );
   log(`the results are in ${directory}`);
   return 0;
 }

@@ -21,7 +21,7 @@ import { saveDurations } from "./runner/tiers.ts";
 const root = fileURLToPath(new URL("..", import.meta.url));
 process.chdir(root);
 
-const { selection, title, allowsSkips, savesDurations } = readCommandLine(root);
+const { selection, title, allowsSkips, savesDurations, countsFile } = readCommandLine(root);
 const jobs = planOf(root, selection);
 
 const folder = makeRunFolder();
@@ -106,6 +106,8 @@ lines.unshift(
   "",
 );
 const sum = sumOf(all);
+const retried = lines.filter((line) => line.startsWith("RETRIED ")).length;
+if (countsFile) writeFileSync(countsFile, `${JSON.stringify({ ...sum, retried })}\n`);
 const closing = { ...sum, duration_ms: Math.round(performance.now() - startedAt) };
 const word: Readonly<Record<string, string>> = { passed: "pass", failed: "fail" };
 for (const [name, count] of Object.entries(closing)) lines.push(`ℹ ${word[name] ?? name} ${count}`);

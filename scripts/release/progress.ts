@@ -1,6 +1,7 @@
-/** Runs the stages of a release in order, and remembers on which files each one has passed. */
+/** Runs the stages of a release in order, and records every attempt and the files on which each stage has passed. */
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
+import { availableParallelism, cpus, totalmem } from "node:os";
 import { replaceFile } from "../../src/host/files/atomic-file.ts";
 
 export interface Stage {
@@ -12,6 +13,8 @@ export interface Stage {
   readonly output?: string;
   /** Throws if the stage fails. */
   run(): void;
+  /** Reads the counts of the attempt that has just passed or failed. */
+  results?(): object | undefined;
 }
 
 export interface Commit {
@@ -20,10 +23,18 @@ export interface Commit {
   readonly tree: readonly string[];
 }
 
-interface Pass {
+interface Attempt {
   readonly commit: string;
-  readonly inputsHash: string;
-  readonly seconds: number;
+  readonly hardware: string;
+  readonly outcome: "passed" | "failed" | "interrupted";
+  readonly seconds?: number;
+  readonly results?: object | undefined;
+}
+
+interface StageRecord {
+  /** Set only if the last attempt passed. */
+  readonly inputsHash?: string;
+  readonly attempts: readonly Attempt[];
 }
 
 /** Holds the results, of which `stages.json` is committed. No stage depends on it. */
@@ -49,19 +60,31 @@ export class Progress {
       const hasPassed = this.hasPassed(stage);
       log(`${stage.name}: ${hasPassed ? "has already passed" : stage.summary}`);
       if (hasPassed) continue;
-      // The stage overwrites the reports of an earlier pass.
-      this.#record(stage, undefined);
-      const startedAt = performance.now();
-      try {
-        stage.run();
-      } catch (error) {
-        log(`${stage.name}: ${error instanceof Error ? error.message : String(error)}`);
-        return stage;
-      }
-      const seconds = Math.round((performance.now() - startedAt) / 1000);
-      this.#record(stage, { commit: this.#commit.id, inputsHash: this.#inputsHash(stage), seconds });
+      if (!this.#attempt(stage, log)) return stage;
     }
     return null;
+  }
+
+  #attempt(stage: Stage, log: (line: string) => void): boolean {
+    const earlier = this.#read()[stage.name]?.attempts ?? [];
+    const hardware = `${availableParallelism()} cores of ${cpus()[0]?.model}, ${Math.round(totalmem() / 2 ** 30)} GiB`;
+    const attempt = { commit: this.#commit.id, hardware };
+    // The stage overwrites the reports of an earlier pass, and this process may be killed meanwhile.
+    this.#record(stage, { attempts: [...earlier, { ...attempt, outcome: "interrupted" }] });
+    const startedAt = performance.now();
+    let outcome: Attempt["outcome"] = "passed";
+    try {
+      stage.run();
+    } catch (error) {
+      log(`${stage.name}: ${error instanceof Error ? error.message : String(error)}`);
+      outcome = "failed";
+    }
+    const seconds = Math.round((performance.now() - startedAt) / 1000);
+    this.#record(stage, {
+      ...(outcome === "passed" && { inputsHash: this.#inputsHash(stage) }),
+      attempts: [...earlier, { ...attempt, outcome, seconds, results: stage.results?.() }],
+    });
+    return outcome === "passed";
   }
 
   #inputsHash({ ignores }: Stage): string {
@@ -70,11 +93,11 @@ export class Progress {
     return createHash("sha256").update(inputs.join("\0")).digest("hex");
   }
 
-  #read(): Readonly<Record<string, Pass>> {
+  #read(): Readonly<Record<string, StageRecord>> {
     return existsSync(this.#file) ? JSON.parse(readFileSync(this.#file, "utf8")) : {};
   }
 
-  #record({ name }: Stage, pass: Pass | undefined): void {
-    replaceFile(this.#file, `${JSON.stringify({ ...this.#read(), [name]: pass }, null, 2)}\n`, 0o644);
+  #record({ name }: Stage, record: StageRecord): void {
+    replaceFile(this.#file, `${JSON.stringify({ ...this.#read(), [name]: record }, null, 2)}\n`, 0o644);
   }
 }

@@ -1,14 +1,15 @@
 /** What a release must pass, and the artifacts that it builds. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { version } from "../../src/core/model/version.ts";
 import { packagedDrivers } from "../../src/lab/drivers/workload.ts";
 import { remainder, select, shardsOf } from "../../test/runner/tiers.ts";
 import type { Stage } from "./progress.ts";
+import { summarizeChaos } from "./results.ts";
 import { type Lockfile, type Sbom, withoutDevPackages } from "./sbom.ts";
 
-/** The commit of 0.4.0. */
+/** The commit of 0.5.0. */
 const lastRelease = "63706d80";
 export const root = join(import.meta.dirname, "../..");
 /** With `CI`, a skipped test fails. `install-test-parts.sh` puts helm in that directory. */
@@ -31,28 +32,58 @@ export function releaseStages(directory: string): readonly Stage[] {
     summary,
     run: () => run(root, "npm", "run", command, "--", ...args),
   });
+  /** Passes `--json` to the script, and records a summary of that report. */
+  const reporting = <Report>(
+    summarize: (report: Report) => object,
+    ...args: Parameters<typeof script>
+  ): Stage => {
+    const file = join(directory, `${args[0]}.json`);
+    const stage = script(...args, "--json", file);
+    let hasRun = false;
+    return {
+      ...stage,
+      run() {
+        rmSync(file, { force: true });
+        hasRun = true;
+        stage.run();
+      },
+      results: () =>
+        hasRun && existsSync(file) ? summarize(JSON.parse(readFileSync(file, "utf8"))) : undefined,
+    };
+  };
+  const tests = (...args: Parameters<typeof script>) => reporting((counts: object) => counts, ...args);
   const chaos = (name: string, summary: string, ...args: readonly string[]): Stage => {
-    const reports = ["--json", join(directory, `${name}.json`), "--logs", join(directory, name)];
+    const logs = ["--logs", join(directory, name)];
     const installed = ["--installed", "--drivers", ...packagedDrivers];
-    const stage = script(name, summary, "holdfast", "lab", "chaos", ...installed, ...args, ...reports);
+    const stage = reporting(
+      summarizeChaos,
+      name,
+      summary,
+      "holdfast",
+      "lab",
+      "chaos",
+      ...installed,
+      ...args,
+      ...logs,
+    );
     return { ...stage, ignores: isTestOrPage };
   };
   const testsIn = (folder: string, name: string, summary: string): Stage =>
-    running(select(root, "full", [folder]).files, script(name, summary, "test:full", folder));
+    running(select(root, "full", [folder]).files, tests(name, summary, "test:full", folder));
   const shards = shardsOf(remainder(root), 12).map((files, index, { length }) => {
     const part = `${index + 1}/${length}`;
     return running(
       files,
-      script(`full-${index + 1}`, `part ${part} of the full tier`, "test:full", "--shard", part),
+      tests(`full-${index + 1}`, `part ${part} of the full tier`, "test:full", "--shard", part),
     );
   });
   const upgrade = ["upgrade", "--from", lastRelease, "--store", "etcd"];
   return [
     script("checks", "types, style and unused code", "check"),
-    script("fast", "the fast tier", "test"),
+    tests("fast", "the fast tier", "test"),
     running(
       select(root, "integration", []).files,
-      script("integration", "the integration tier", "test:integration"),
+      tests("integration", "the integration tier", "test:integration"),
     ),
     ...shards,
     testsIn("test/full/kubernetes/", "kubelet", "the image and the chart on a kubelet"),

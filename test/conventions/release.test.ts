@@ -17,6 +17,7 @@ test("a release runs no stage after a failed one, and repeats none that has pass
     const stages = ["checks", "tests", "artifacts"].map((name) => ({
       name,
       summary: "",
+      results: () => ({ failed: name === failing ? 1 : 0 }),
       run: () => {
         ran.push(name);
         if (name === failing) throw new Error("failed");
@@ -28,6 +29,10 @@ test("a release runs no stage after a failed one, and repeats none that has pass
   assert.deepEqual(attempt("tests"), { failed: "tests", ran: ["checks", "tests"] });
   assert.deepEqual(attempt(), { failed: undefined, ran: ["tests", "artifacts"] });
   assert.deepEqual(attempt(), { failed: undefined, ran: [] });
+  const [first, second, ...more] = JSON.parse(readFileSync(join(directory, "stages.json"), "utf8")).tests
+    .attempts;
+  assert.deepEqual([first.commit, first.outcome, first.results], ["a", "failed", { failed: 1 }]);
+  assert.deepEqual([second.outcome, second.results, more], ["passed", { failed: 0 }, []]);
 });
 
 test("a commit repeats the stages that depend on the files that it changes", (t) => {

@@ -12,6 +12,7 @@ const help = `usage: npm test [-- WORD...]                  the fast tier; with 
   WORD              only files whose path contains one of the words, such as "edge" or "lab/load"
   --shard K/N       with test:full: the K-th of N parts of what the first two tiers leave out, without the kubelet and lifecycle tests
   --shard commit    about two minutes of those files, preferring the tests of recently changed files
+  --json FILE       also write the counts of tests to this file
   --list            print the files and run nothing
   --save-durations  record how long each file took; the runner orders and shards files by that
   --help            this text
@@ -24,6 +25,7 @@ export interface CommandLine {
   readonly title: string;
   readonly allowsSkips: boolean;
   readonly savesDurations: boolean;
+  readonly countsFile?: string | undefined;
 }
 
 /** Exits after `--help` and `--list`, and with 2 if the options are wrong or select no file. */
@@ -45,6 +47,7 @@ export function readCommandLine(root: string): CommandLine {
     title: shard?.title ?? `${name === null ? "" : `${name} tier: `}${selection.files.length} files`,
     allowsSkips: process.env.CI !== "true" && name !== "fast",
     savesDurations: values["save-durations"] === true,
+    countsFile: values.json,
   };
 }
 
@@ -77,6 +80,7 @@ function parse() {
       options: {
         tier: { type: "string" },
         shard: { type: "string" },
+        json: { type: "string" },
         update: { type: "boolean" },
         list: { type: "boolean" },
         "save-durations": { type: "boolean" },
