@@ -1,7 +1,7 @@
 /**
  * Builds the Debian packages: Holdfast with its own Node, for hosts that have none or an old one.
  *
- *     npm run package            for amd64 and arm64, into this folder
+ *     npm run package            for amd64 and arm64, if there is a Node for them (see packaged-node.ts)
  *     npm run package -- amd64
  *
  * The same sources give the same bytes: versions come from package-lock.json, and every time of a file is that of the commit.
@@ -28,6 +28,7 @@ import { registerIn } from "../src/cli/command-groups.ts";
 import { completionFor } from "../src/cli/help/completion.ts";
 import { version } from "../src/core/model/version.ts";
 import { manPages } from "./man-pages.ts";
+import { type AddNode, findNode } from "./packaged-node.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 /** Debian's name of an architecture -> that of npm. */
@@ -44,6 +45,12 @@ if (wrong !== undefined) {
   process.stderr.write(`no package for ${wrong}: name ${known.join(" or ")}, or nothing for both\n`);
   process.exit(2);
 }
+const builds = (asked.length > 0 ? (asked as Architecture[]) : known).flatMap((architecture) => {
+  const { add, notice } = findNode(architecture, root);
+  if (notice !== null) process.stderr.write(`${notice}\n`);
+  return add === null ? [] : [{ architecture, add }];
+});
+if (builds.length < Math.max(1, asked.length)) process.exit(1);
 // Of what is committed; a package made of an export has none, and says when it was made.
 const madeAt =
   process.env.SOURCE_DATE_EPOCH ??
@@ -56,17 +63,17 @@ try {
     cwd: root,
     stdio: ["ignore", "ignore", "inherit"],
   });
-  for (const architecture of asked.length > 0 ? (asked as Architecture[]) : known)
-    await build(architecture, join(work, architecture));
+  for (const { architecture, add } of builds) await build(architecture, add, join(work, architecture));
 } finally {
   rmSync(work, { recursive: true, force: true });
 }
 
-async function build(architecture: Architecture, folder: string): Promise<void> {
+async function build(architecture: Architecture, addNode: AddNode, folder: string): Promise<void> {
   const program = join(folder, "usr/lib/holdfast");
   mkdirSync(program, { recursive: true });
   execFileSync("tar", ["-xzf", join(work, `holdfast-${version}.tgz`), "--strip-components=1", "-C", program]);
   rmSync(join(program, "node_modules"), { recursive: true, force: true });
+  addNode(program, work);
   addDependencies(program, architectures[architecture]);
   addLauncher(folder);
   await addManual(folder);
@@ -102,23 +109,19 @@ interface Manifest {
   readonly optionalDependencies: Readonly<Record<string, string>>;
 }
 
-/** The locked versions, for the host's processor, with Node itself. */
+/** The locked versions, for the host's processor. */
 function addDependencies(program: string, cpu: string): void {
   const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as Manifest;
   const lock = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as {
     readonly packages: Readonly<Record<string, { readonly version: string }>>;
   };
-  const node = `node-linux-${cpu}`;
   const optional = Object.entries(manifest.optionalDependencies).filter(([name]) => !leftOut.test(name));
   const wanted = {
     name: "holdfast",
     version,
     dependencies: manifest.dependencies,
     // npm refuses a program for another processor anywhere else.
-    optionalDependencies: {
-      ...Object.fromEntries(optional),
-      [node]: lock.packages[`node_modules/${node}`]?.version,
-    },
+    optionalDependencies: Object.fromEntries(optional),
   };
   const place = join(work, `dependencies-${cpu}`);
   mkdirSync(place);
@@ -133,9 +136,7 @@ function addDependencies(program: string, cpu: string): void {
     stdio: ["ignore", "ignore", "inherit"],
   });
   const modules = join(place, "node_modules");
-  cpSync(join(modules, node, "bin/node"), join(program, "bin/node"));
-  cpSync(join(modules, node, "LICENSE"), join(program, "bin/LICENSE.node"));
-  for (const each of [".bin", ".package-lock.json", node])
+  for (const each of [".bin", ".package-lock.json"])
     rmSync(join(modules, each), { recursive: true, force: true });
   cpSync(modules, join(program, "node_modules"), { recursive: true });
 }
@@ -167,7 +168,7 @@ async function addManual(folder: string): Promise<void> {
     "usr/share/doc/holdfast/copyright",
     `Holdfast is under the Apache License 2.0: /usr/share/common-licenses/Apache-2.0
 
-It brings Node (/usr/lib/holdfast/bin/LICENSE.node), and packages of npm, each with its licence in its folder below
+It brings Node (/usr/lib/holdfast/licenses), and packages of npm, each with its licence in its folder below
 /usr/lib/holdfast/node_modules.
 `,
   );

@@ -20,7 +20,8 @@ export interface Lockfile {
 export function withoutDevPackages(sbom: Sbom, lock: Lockfile): Sbom {
   const shipped = new Set(
     Object.entries(lock.packages)
-      .filter(([, { dev }]) => !dev)
+      // Only a checkout uses the Node from npm.
+      .filter(([path, { dev }]) => !dev && !/^(scripts\/node$|node_modules\/node-linux-)/.test(path))
       .map(([path, { name, version }]) => `${name ?? path.split("node_modules/").at(-1)}@${version}`),
   );
   return {

@@ -13,7 +13,7 @@ import { fileURLToPath } from "node:url";
 import { findProgram } from "../../../src/host/find-program.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
-const missing = ["dpkg-deb", "etcd", "man"].filter((name) => findProgram(name) === null);
+const missing = ["dpkg-deb", "etcd", "man", "micromamba"].filter((name) => findProgram(name) === null);
 const isRoot = process.getuid?.() === 0;
 const skip = missing.length > 0 ? `needs ${missing.join(" and ")}` : !isRoot && "needs root";
 
@@ -63,6 +63,14 @@ test("a host is set up, removed and purged, and its database stays", { skip }, (
   const file = build(join(home, "first"));
   execFileSync("cp", [file, join(disk, "holdfast.deb")]);
   on("dpkg -i /holdfast.deb");
+  assert.match(
+    on("cat /usr/lib/holdfast/node-origin.txt"),
+    /^[0-9a-f]{64} {2}(node-v|conda-forge::nodejs=)/m,
+  );
+  assert.equal(
+    on("grep -rl holdfast-package- /usr/lib/holdfast/bin /usr/lib/holdfast/lib 2>/dev/null || true"),
+    "",
+  );
   assert.match(on("man holdfast-init"), /set up the first host/);
 
   const regions = "--region west=127.0.24.1 --region east=127.0.24.2 --witness north=127.0.24.3 --here west";
