@@ -131,7 +131,7 @@ ${Object.entries(report.settings)
   .map(([name, text]) => `- \`${name}\`: ${text}.`)
   .join("\n")}
 
-\`patroni-fastest-*\` has a ttl of 20, the least that Patroni's versions from 3.2 on permit; 3.0.2 takes less, and had two writers for some seconds with a ttl of 5 in an earlier trial of ours.
+\`patroni-fastest-*\` has a ttl of 20, the least that Patroni's versions from 3.2 on permit.
 
 Each of three regions has one member. ${roundTripMs > 0 ? `A round trip takes ${roundTripMs} ms between any two regions, and between the clients and each region.` : "There is no distance between them."} Only \`holdfast-default-sync\` uses TLS. Holdfast is started as \`holdfast test lab\` starts it, its clients enter by the edges. The peers' clients enter by HAProxy in each region, with the checks of Patroni's manual (every 3 s, 3 to fall, 2 to rise) where a system has its defaults, and every 500 ms, 2 to fall and 1 to rise, where it is tuned: no system waits for its proxy. Patroni's HAProxy asks \`/primary\`, that of pg_auto_failover asks PostgreSQL itself. The monitor of pg_auto_failover is in the third region, the primary in the first. PostgreSQL is the same for all, and so is etcd, with elections after 600 ms (for Holdfast without \`fast\`: 1 s, its default).
 
