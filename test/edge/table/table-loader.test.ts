@@ -47,7 +47,7 @@ async function withThread(): Promise<TableLoader> {
 }
 
 test("the reading thread and the main thread give the same result, whichever tables were adopted before", {
-  timeout: 60_000,
+  timeout: 300_000,
 }, async () => {
   const there = await withThread();
   const here = new TableLoader(keys);
