@@ -4,9 +4,12 @@ import { resolve } from "node:path";
 import { suite } from "node:test";
 import { pathToFileURL } from "node:url";
 
-for (const file of process.env.HOLDFAST_TEST_FILES?.split("\n") ?? [])
+for (const file of process.env.HOLDFAST_TEST_FILES?.split("\n") ?? []) {
   await suite(file, async () => {
     await import(pathToFileURL(resolve(file)).href);
     // Other processes would otherwise compile the same modules until this one exits.
     flushCompileCache();
   });
+  // Synchronous tests never yield, so their results would be lost if a later file hangs.
+  await new Promise(setImmediate);
+}
