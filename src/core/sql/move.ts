@@ -25,6 +25,8 @@ export interface RestorableState {
   readonly statements: readonly PreparedStatement[];
   /** The statement without a name, which a client may use again; null: there is none. */
   readonly unnamed: PreparedStatement | null;
+  /** Set if some commits of the session may not have waited for a standby. It then survives a switchover, but no failover. */
+  readonly mayLoseCommits?: true;
 }
 
 export interface PreparedStatement {
@@ -88,11 +90,14 @@ export function decideMove(items: readonly StateItem[], user: string): MoveDecis
     } else if (what === "user") {
       isComplete = true;
       if (name !== user) return stays("it has changed its session user");
-    } else return stays(Object.hasOwn(pins, what) ? `${pins[what]}: ${name}` : `it has a ${what}`);
+    } else if (what !== "asynchronous")
+      return stays(Object.hasOwn(pins, what) ? `${pins[what]}: ${name}` : `it has a ${what}`);
   }
   if (!isComplete) return stays("its state report is incomplete");
   if (statementsMax < statements.length || bytesMax < bytes) return stays("it has too much state to restore");
-  return { kind: "moves", remake: { settings: settings.sort(inOrder), defaults, statements, unnamed } };
+  const remake = { settings: settings.sort(inOrder), defaults, statements, unnamed };
+  const mayLoseCommits = items.some(({ what }) => what === "asynchronous");
+  return { kind: "moves", remake: mayLoseCommits ? { ...remake, mayLoseCommits } : remake };
 }
 
 /** Functions of other users could have given a wrong answer to the query itself. */

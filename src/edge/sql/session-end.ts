@@ -73,6 +73,16 @@ export const invalidWalPosition = fatal(
   "Set it to what pg_current_wal_insert_lsn() returned at the primary, such as 0/16B3748.",
   "22023",
 );
+export const uncheckedWalPosition = fatal(
+  "holdfast.after was set in the same transaction or request as this read, so the standby cannot wait for that position",
+  "Set it in a request of its own, and outside a transaction: use autocommit, or commit after the SET.",
+  "25001",
+);
+export const statementStaysStale = fatal(
+  "a prepared statement is no longer valid, and the client has not prepared it again",
+  "Connect again.",
+  "0A000",
+);
 /** This error has PostgreSQL's SQLSTATE for a connection that `pg_hba.conf` rejects. */
 export const tlsRequired = fatal(
   "this edge accepts SQL clients over TLS only",

@@ -19,26 +19,8 @@ const queryToXml = 2924;
 /** The kind of row for a session's temporary schema. An empty one does not prevent a move. */
 export const temporarySchema = "temporary-schema";
 
-/** Extensions that keep no session state that a client depends on. */
-const statelessExtensions =
-  `plpgsql pg_trgm btree_gin btree_gist citext hstore pgcrypto uuid-ossp unaccent intarray ltree cube
-  earthdistance fuzzystrmatch isn lo seg tablefunc tsm_system_rows tsm_system_time bloom dict_int
-  dict_xsyn file_fdw postgres_fdw sslinfo xml2 intagg autoinc insert_username moddatetime refint tcn
-  pg_stat_statements pg_buffercache pgstattuple pageinspect pgrowlocks pg_freespacemap pg_visibility
-  pg_walinspect amcheck pg_prewarm adminpack vector postgis postgis_topology postgis_raster pg_partman`.split(
-    /\s+/,
-  );
-
-/** A condition on `pg_extension`. */
-export const unknownExtension = `extname not in (${statelessExtensions.map((name) => `'${name}'`).join(", ")})`;
-
-/**
- * SQL for the name of a trigger's table if that table belongs to an extension, and otherwise null. Only writes that name such a table
- * reach it.
- */
-export const extensionTableOfTrigger = (oid: string): string => `
-  (select c.relname::text from pg_trigger t join pg_class c on c.oid = t.tgrelid
-    join pg_depend m on m.classid = 'pg_class'::regclass and m.objid = c.oid and m.deptype = 'e' where t.oid = ${oid})`;
+/** An SQL condition: the session's commits do not wait for a standby's disk. */
+export const commitsAsynchronously = "current_setting('synchronous_commit') not in ('on', 'remote_apply')";
 
 /** This setting marks a read-only session. Its next standby must have replayed all that it has seen or waits for. */
 const readOnlySetting = "current_setting('holdfast.reads', true)";
@@ -76,6 +58,7 @@ union all select 'setting', '${minLsnSetting}',
   where ${readOnlySetting} is not null
 union all select case when from_sql then 'sql-prepared' else 'prepared' end, name, statement, parameter_types::oid[]::text
   from pg_catalog.pg_prepared_statement()
+union all select 'asynchronous', '', null, null where ${commitsAsynchronously}
 union all select 'cursor', name, null, null from pg_catalog.pg_cursor() where name <> ''
 union all select case when current_setting('holdfast.listen', true) = 'again' then 'listens' else 'channel' end, c, null, null
   from pg_catalog.pg_listening_channels() c

@@ -66,7 +66,7 @@ export const gateMutants: readonly EdgeMutant[] = [
   },
   {
     name: "proof: it counts although its own wait was cancelled",
-    file: "gate/internal-query.ts",
+    file: "protocol/internal-query.ts",
     from: "if (isSyncRepWaitCancelled(body))",
     to: "if (false)",
     tests: "integration/edge/sql/commit-proof.test.ts",
@@ -82,7 +82,7 @@ export const gateMutants: readonly EdgeMutant[] = [
   },
   {
     name: "proof: functions are taken to hide no warnings",
-    file: "gate/catalog.ts",
+    file: "catalog/catalog.ts",
     from: "this.#transitiveCallersOf(marker.hidesWarnings)",
     to: "new Set([marker.hidesWarnings])",
     tests: "integration/edge/sql/commit-proof.test.ts",

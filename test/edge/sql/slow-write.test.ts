@@ -44,7 +44,7 @@ test("a statement in the same chunk as SET holdfast.after waits for the standby"
   }
 });
 
-test("inside a transaction, where the gate cannot query, a statement after SET holdfast.after is forwarded", async () => {
+test("inside a transaction, where the gate cannot query, a read after SET holdfast.after is refused", async () => {
   await using gate = await startQueriedGate({ isForReaders: true, answer: null });
   const { postgres } = gate;
   using client = await gate.connect();
@@ -52,7 +52,8 @@ test("inside a transaction, where the gate cannot query, a statement after SET h
   await until(() => postgres.queries.length === 2, "the position arrives");
   const [{ socket } = assert.fail()] = postgres.queries;
   socket.write(Buffer.concat([done("BEGIN"), ready("T"), done("SET"), ready("T")]));
-  await until(() => postgres.queries.length === 3, "the next one");
+  await until(() => client.received().includes("C25001"), "the error arrives");
+  assert.equal(postgres.queries.length, 2);
 });
 
 test("a client receives its last response before the error that closes its session", async () => {

@@ -1,10 +1,10 @@
 /** When the gate queries a session, and how often it retries. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { CatalogCache } from "../../../src/edge/sql/gate/catalog-cache.ts";
-import { InternalQuery } from "../../../src/edge/sql/gate/internal-query.ts";
+import { CatalogCache } from "../../../src/edge/sql/catalog/catalog-cache.ts";
 import { StateReporter } from "../../../src/edge/sql/gate/state-reporter.ts";
 import { StatementHistory } from "../../../src/edge/sql/gate/statement-history.ts";
+import { InternalQuery } from "../../../src/edge/sql/protocol/internal-query.ts";
 import { ProtocolState } from "../../../src/edge/sql/protocol/postgres-wire.ts";
 import { fatal } from "../../../src/edge/sql/session-end.ts";
 import { int32 } from "../../../src/host/postgres-messages.ts";

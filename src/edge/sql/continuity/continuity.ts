@@ -12,7 +12,7 @@ import { cancelled } from "../session-end.ts";
 import { crashWarning, type SessionLoss } from "./crash-evidence.ts";
 import { Execution } from "./execution.ts";
 import { FastPathRead } from "./fast-path-read.ts";
-import { analyzeInterruption, type Interruption, type Unrecoverable } from "./interruption.ts";
+import { analyzeInterruption, type Interruption, needsCheck, type Unrecoverable } from "./interruption.ts";
 import { Recovery, type RecoveryOutcome } from "./recovery.ts";
 import type { Failover } from "./replay-rules.ts";
 import { RequestQueue } from "./request.ts";
@@ -79,6 +79,11 @@ export class Continuity {
   /** During a recovery, whether the interrupted transaction may have committed. */
   get mayHaveCommitted(): boolean {
     return this.#interruption !== null && this.#interruption.commit.kind !== "none";
+  }
+
+  /** Whether the recovery depends on `Failover.effects`. */
+  get needsCatalog(): boolean {
+    return this.#interruption !== null && needsCheck(this.#interruption);
   }
 
   /** During a recovery, whether a transaction block was interrupted. */

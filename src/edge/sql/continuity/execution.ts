@@ -9,9 +9,6 @@ import { isSequenceQuery, opaque, type Statement } from "./statement.ts";
 import { type JournalBudget, Transaction } from "./transaction.ts";
 import { bind, encodeMessage, execute, parse } from "./wire.ts";
 
-/** A placeholder among a statement's identifiers for the triggers and defaults that a write can run (`recovery-check.ts`). */
-export const anyWrite = "+";
-
 interface Portal {
   readonly parse: ClientMessage | undefined;
   readonly bind: string;
@@ -157,7 +154,6 @@ export class Execution {
     if (kind === "opaque") this.state.isKnown = false;
     if (isSequenceQuery(statement) && this.sequenceUse.calledFunction !== "currval")
       this.sequenceUse.calledFunction = statement.name === "currval" ? "currval" : "lastval";
-    if (kind === "write" || kind === "utility") this.state.addIdentifier(anyWrite);
     this.state.addIdentifiers(identifiers);
   }
 

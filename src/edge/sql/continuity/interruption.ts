@@ -5,7 +5,7 @@
  *   shows that it did not commit, or the next primary's catalog shows that it could not write. In any other case the connection is
  *   closed.
  */
-import { anyWrite } from "./execution.ts";
+import { transactionLockFunctions } from "../text/functions.ts";
 import type { Request } from "./request.ts";
 import type { SessionState } from "./session-state.ts";
 import type { Statement } from "./statement.ts";
@@ -70,7 +70,7 @@ export function analyzeInterruption(tracker: Tracker): Interruption | Unrecovera
   // CONTINUITY-15. The holder of a leader's lock must know before a rival can take it at the next primary.
   if (
     pending.length === 0 &&
-    identifiersOf(transaction.statements ?? []).some((word) => word.includes("_advisory_xact_lock"))
+    identifiersOf(transaction.statements ?? []).some((word) => transactionLockFunctions.has(word))
   )
     return { because: "its idle transaction has lost an advisory lock" };
   const predicted = tracker.execution.predict(
@@ -147,7 +147,10 @@ function commitOf(tracker: Tracker, pendingStatements: readonly Statement[]): Co
 }
 
 export function identifiersOf(statements: readonly Statement[]): readonly string[] {
-  return statements.flatMap(({ kind, identifiers }) =>
-    kind === "write" || kind === "utility" ? [anyWrite, ...identifiers] : identifiers,
-  );
+  return statements.flatMap(({ identifiers }) => identifiers);
+}
+
+/** Whether the session has done anything since its gate's last report. */
+export function needsCheck({ hasWork, state }: Interruption): boolean {
+  return hasWork || state.identifiers.size > 0;
 }

@@ -9,8 +9,8 @@
  */
 import { serializationFailure } from "../session-end.ts";
 import { StateResponse } from "../state-query.ts";
-import type { Interruption } from "./interruption.ts";
-import { parseRecoveryCheck, type RecoveryCheckResult, recoveryCheck } from "./recovery-check.ts";
+import { type Interruption, needsCheck } from "./interruption.ts";
+import { evaluateRecoveryCheck, type RecoveryCheckResult, recoveryCheck } from "./recovery-check.ts";
 import {
   type Failover,
   mayHaveCrashedServer,
@@ -76,16 +76,16 @@ export class Recovery {
   }
 
   *#recover(failover: Failover, toServer: (text: string) => void): Coroutine<RecoveryOutcome> {
-    const { hasWork, state, commit, transaction } = this.#interruption;
+    const { hasWork, commit, transaction } = this.#interruption;
     const resumed = { kind: "resumed", toClient: "", requests: "" } as const;
-    if (!hasWork && state.identifiers.size === 0) return resumed;
-    const check = yield* this.#check(toServer);
+    if (!needsCheck(this.#interruption)) return resumed;
+    const check = yield* this.#check(failover, toServer);
     if (check === null) return closed("the next primary did not respond to the recovery check");
     if (check.sessionStateSetter !== null)
       return closed(`${check.sessionStateSetter} may keep state in the session`);
-    if (!hasWork) return resumed;
     if (check.nonWalTable !== null)
-      return closed(`the transaction used the foreign or unlogged table ${check.nonWalTable}`);
+      return closed(`it may have used a foreign or unlogged table: ${check.nonWalTable}`);
+    if (!hasWork) return resumed;
     if (commit.kind === "reads" && check.sideEffectSource !== null)
       return closed(`the transaction may have committed an effect of ${check.sideEffectSource}`);
     if (commit.kind === "ticket") {
@@ -104,12 +104,15 @@ export class Recovery {
     return yield* refusal === null ? this.#replay(transaction.journal ?? []) : this.#rollBack(refusal);
   }
 
-  *#check(toServer: (text: string) => void): Coroutine<RecoveryCheckResult | null> {
+  *#check({ effects }: Failover, toServer: (text: string) => void): Coroutine<RecoveryCheckResult | null> {
+    if (effects === null) return null;
     const response = new StateResponse();
     this.#checkResponse = response;
     toServer(recoveryCheck(this.#interruption).toString("latin1"));
     while (this.#checkResponse !== null) yield;
-    return response.items === null || response.hasFailed ? null : parseRecoveryCheck(response.items);
+    return response.items === null || response.hasFailed
+      ? null
+      : evaluateRecoveryCheck(this.#interruption, effects, response.items);
   }
 
   /** The transaction has committed. `response`: see `CommitInFlight`. */

@@ -7,6 +7,7 @@
  * - CONTINUITY-14. A statement that may have crashed its server does not run again. Its connection closes, since 40001 would invite a retry.
  */
 import type { TimelineFork } from "../../../core/model/record.ts";
+import type { IdentifiersByEffect } from "../catalog/call-graph.ts";
 import type { CrashRole } from "./crash-evidence.ts";
 import type { Interruption } from "./interruption.ts";
 import type { RecoveryCheckResult } from "./recovery-check.ts";
@@ -30,6 +31,8 @@ export interface Failover {
   readonly forks: readonly TimelineFork[] | null;
   readonly replayAfterLocks: boolean;
   readonly crash: CrashRole;
+  /** From the next primary's catalog, or null if that was not read. */
+  readonly effects: IdentifiersByEffect | null;
 }
 
 const lockFreeKinds: readonly StatementKind[] = ["begin", "setting", "rollback-to", "deallocate", "unlisten"];
@@ -65,7 +68,7 @@ export function replayRefusal(
       because: "it is too large to replay, has used COPY, or had an error in a pipeline",
     };
   if (check.advisoryLock !== null)
-    return { code: "advisory-lock", because: `it has called ${check.advisoryLock}` };
+    return { code: "advisory-lock", because: `it may hold an advisory lock of ${check.advisoryLock}` };
   if (replayAfterLocks) return null;
   const locking = deliveredStatements.find((statement) => !isLockFree(statement));
   const source = locking ? summaryOf(locking) : check.lockSource;

@@ -116,12 +116,9 @@ export class SessionState {
   addIdentifiers(identifiers: readonly string[]): void {
     if (identifiers === this.#lastIdentifiers) return;
     this.#lastIdentifiers = identifiers;
-    for (const identifier of identifiers) this.addIdentifier(identifier);
-  }
-
-  addIdentifier(identifier: string): void {
-    if (this.identifiers.size < identifiersMax) this.identifiers.add(identifier);
-    else this.isKnown = false;
+    for (const identifier of identifiers)
+      if (this.identifiers.size < identifiersMax) this.identifiers.add(identifier);
+      else this.isKnown = false;
   }
 
   endTransaction(): void {

@@ -6,6 +6,7 @@
  */
 import { parseSet, type SetConfigCall, setConfigCalls } from "../text/assignment.ts";
 import { beginsInnerWrite, sequenceNamedAt } from "../text/effects.ts";
+import { readOnlyWords, sessionChangingFunctions } from "../text/functions.ts";
 import { parseSequenceQuery } from "../text/sequence-query.ts";
 import { identifierOf, tokenize, wordOf } from "../text/tokens.ts";
 
@@ -48,11 +49,6 @@ export const opaque: Statement = { kind: "opaque", name: "", sql: "", identifier
 /** An opaque text that begins with a rollback, such as ROLLBACK AND CHAIN. */
 export const opaqueRollback: Statement = { ...opaque };
 
-/** Functions that change the session in a way that the edge cannot repeat, or that run a text as SQL. */
-const opaqueWords = new Set(
-  `pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared pg_advisory_unlock pg_advisory_unlock_shared
-   setseed query_to_xml query_to_xmlschema query_to_xml_and_xmlschema ts_stat ts_rewrite`.split(/\s+/),
-);
 /** These settings expire with the transaction, even without LOCAL. */
 const transactionSettings = new Set([
   "transaction",
@@ -71,14 +67,6 @@ const transactionModes = [
   "not deferrable",
   "deferrable",
 ].map((mode) => mode.split(" "));
-/** Keywords and built-in functions that often precede a parenthesis. An omission only costs a round trip before COMMIT. */
-const builtInWords = new Set(
-  `select from where and or not in on as any all exists values join using over filter by when then else lateral array row cast
-   count sum min max avg coalesce nullif greatest least lower upper length now extract date_trunc unnest array_agg string_agg json_agg
-   jsonb_agg json_build_object jsonb_build_object row_number varchar numeric set_config current_setting union`.split(
-    /\s+/,
-  ),
-);
 const modifying = new Set(["insert", "update", "delete", "merge"]);
 const kinds = new Map<string, StatementKind>([
   ...["select", "with", "values", "table", "(", "show"].map((word) => [word, "read"] as const),
@@ -169,12 +157,12 @@ function classifyQuery(initial: StatementKind, tokens: readonly string[]): State
     if (word === null) continue;
     identifiers.push(word, ...sequenceNamedAt(tokens, at));
     const before = tokens[at - 1] ?? "";
-    if (word.length > 6 && (opaqueWords.has(word) || word.startsWith("pg_temp"))) return opaque;
+    if (word.length > 6 && (sessionChangingFunctions.has(word) || word.startsWith("pg_temp"))) return opaque;
     if (token === "into" && before !== "insert" && before !== "merge") return opaque;
     if (token === "hold" && before === "with") return opaque;
     if (kind !== "read" && kind !== "call") continue;
     if (beginsInnerWrite(tokens, at)) kind = "write";
-    else if (tokens[at + 1] === "(" && !builtInWords.has(word)) kind = "call";
+    else if (tokens[at + 1] === "(" && !readOnlyWords.has(word)) kind = "call";
   }
   const calls = identifiers.includes("set_config") ? setConfigCalls(tokens) : [];
   if (calls.some(({ name }) => isUnrepeatable(name ?? ""))) return opaque;

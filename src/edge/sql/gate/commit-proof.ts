@@ -16,12 +16,12 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { calledFunction, valueIn } from "../../../host/postgres-messages.ts";
+import { type Catalog, identifiersWithoutCatalog } from "../catalog/catalog.ts";
+import type { CatalogCache } from "../catalog/catalog-cache.ts";
 import { internalStatement, sync } from "../continuity/wire.ts";
+import { type InternalQuery, queryCancelled, retriesMax } from "../protocol/internal-query.ts";
 import type { StartupInfo } from "../protocol/startup-packet.ts";
 import { messageLevelSetting } from "../text/effects.ts";
-import { type Catalog, identifiersWithoutCatalog } from "./catalog.ts";
-import type { CatalogCache } from "./catalog-cache.ts";
-import { type InternalQuery, queryCancelled, retriesMax } from "./internal-query.ts";
 import type { StatementHistory } from "./statement-history.ts";
 
 /**

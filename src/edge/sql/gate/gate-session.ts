@@ -26,8 +26,10 @@ import type { Address } from "../../../core/model/topology.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { reset } from "../../clients/reset.ts";
 import { connectWithSharedBuffer, copyIfShared } from "../../clients/shared-read-buffer.ts";
+import type { CatalogCache } from "../catalog/catalog-cache.ts";
 import { withLocalDelivery } from "../local-socket.ts";
 import { ClientMessageQueue } from "../protocol/client-messages.ts";
+import { InternalQuery } from "../protocol/internal-query.ts";
 import {
   backendKeyIn,
   endsWithReadyForQuery,
@@ -38,8 +40,13 @@ import {
 import { bufferedMaxBytes } from "../protocol/resend-buffer.ts";
 import { originIn, parseStartup, withApplicationName } from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
-import { backendExited, closeGracefully, lingerMs, unloggedDataLost } from "../session-end.ts";
-import type { CatalogCache } from "./catalog-cache.ts";
+import {
+  backendExited,
+  closeGracefully,
+  lingerMs,
+  uncheckedWalPosition,
+  unloggedDataLost,
+} from "../session-end.ts";
 import { CommitProof } from "./commit-proof.ts";
 import { GateClient } from "./gate-client.ts";
 import { forwarding } from "./gate-control.ts";
@@ -50,7 +57,6 @@ import {
   isQueuedPrePromotionLogin,
   phaseAfterResponse,
 } from "./gate-phase.ts";
-import { InternalQuery } from "./internal-query.ts";
 import { type RespondingSession, ResponseQueue } from "./response-queue.ts";
 import { SessionIdentity } from "./session-identity.ts";
 import type { SessionOwner } from "./session-owner.ts";
@@ -371,7 +377,8 @@ export class GateSession implements ReportedSession, RespondingSession {
       }
       const { hasAllResponses } = this.#protocol;
       const chunk = this.#requests.take(this.#mustWait);
-      if (this.#usesEmptiedRelation) return this.close(hasAllResponses ? unloggedDataLost : null);
+      const refusal = this.#refusal();
+      if (refusal !== null) return this.close(hasAllResponses ? refusal : null);
       if (!isLoggedIn(this.#phase)) this.#awaitsClientUntil = Number.POSITIVE_INFINITY;
       if (this.#phase !== "active") this.#owner.awaitsServer(this);
       if (this.#server !== null && send(this.#server, chunk)) continue;
@@ -382,11 +389,12 @@ export class GateSession implements ReportedSession, RespondingSession {
     else this.#client.socket.resume();
   }
 
-  /** SESSION-10. */
-  get #usesEmptiedRelation(): boolean {
-    if (!this.hasMoved || !this.proof?.hasCheckedCatalog) return false;
+  /** STATEQUERY-2, SESSION-10. Returns the error for messages that were just taken and must not run, or null. */
+  #refusal(): Buffer | null {
+    if (this.#owner.isForReaders) return this.history.hasUncheckedRead ? uncheckedWalPosition : null;
+    if (!this.hasMoved || !this.proof?.hasCheckedCatalog) return null;
     this.#emptied ??= this.catalog.latest?.identifiersByEffect.usesUnlogged;
-    return this.#emptied !== undefined && this.history.uses(this.#emptied);
+    return this.#emptied && this.history.uses(this.#emptied) ? unloggedDataLost : null;
   }
 
   /** Whether the next message of the client must wait for a response. */

@@ -4,11 +4,13 @@
  * - A commit whose wait for standbys was cancelled is never acknowledged: its session is reset (`commit-proof.ts`).
  * - SESSION-9. A session that replaces another one lacks its values of `currval` and `lastval`. If the client requests one that its edge
  *   has not recorded (CONTINUITY-7), the session is closed. PostgreSQL's own error would claim that there never was a value.
+ * - SESSION-11. The placeholder for a stale prepared statement fails once. If the client runs it again, the session is closed, because its
+ *   driver may never prepare the statement again.
  */
 
 import { type ScanResult, ServerMessageScanner } from "../protocol/server-messages.ts";
 import { withStaleErrors } from "../protocol/stale-statement.ts";
-import { sequenceValueLost } from "../session-end.ts";
+import { sequenceValueLost, statementStaysStale } from "../session-end.ts";
 import type { CommitProof } from "./commit-proof.ts";
 import type { StatementHistory } from "./statement-history.ts";
 
@@ -33,6 +35,7 @@ export class ResponseQueue {
   readonly #scanner = new ServerMessageScanner();
   #chunks: Buffer[] = [];
   #isFirstChecked = false;
+  #staleErrors: Set<string> | undefined;
 
   constructor(session: RespondingSession) {
     this.#session = session;
@@ -74,9 +77,12 @@ export class ResponseQueue {
     const found = this.#scanner.scan(chunk);
     if (found.hasUnconfirmedCommit) return this.#reject();
     if (session.hasMoved && found.sequenceErrorOffset !== null)
-      return this.#closeAt(chunk, found.sequenceErrorOffset);
-    if (session.hasMoved && found.staleErrorOffsets !== null)
+      return this.#closeAt(chunk, found.sequenceErrorOffset, sequenceValueLost);
+    if (session.hasMoved && found.staleErrorOffsets !== null) {
+      const [first = -1] = found.staleErrorOffsets;
+      if (this.#isRepeatedError(chunk, first)) return this.#closeAt(chunk, first, statementStaysStale);
       this.#chunks[0] = withStaleErrors(chunk, found.staleErrorOffsets);
+    }
     if (found.hasCancelledStatement) session.proof?.statementCancelled();
     return !found.endsTransaction || !session.isActive || this.#checkTransactionEnd(found);
   }
@@ -91,10 +97,20 @@ export class ResponseQueue {
     return proof?.mayForward(this.#scanner.takeWriteTag()) ?? true;
   }
 
-  /** SESSION-9. Replaces the error at `at` by a fatal one, unless the client already has its beginning. */
-  #closeAt(chunk: Buffer, at: number): boolean {
+  /** SESSION-11. Records the error of a placeholder at `at`, and returns whether the client has received it before. */
+  #isRepeatedError(chunk: Buffer, at: number): boolean {
+    if (at < 0) return false;
+    const error = chunk.toString("latin1", at, at + 1 + chunk.readUInt32BE(at + 1));
+    this.#staleErrors ??= new Set();
+    const isRepeated = this.#staleErrors.has(error);
+    this.#staleErrors.add(error);
+    return isRepeated;
+  }
+
+  /** Replaces the error at `at` by a fatal one, unless the client already has its beginning. */
+  #closeAt(chunk: Buffer, at: number, error: Buffer): boolean {
     if (at < 0) return this.#reject();
-    this.#chunks = [Buffer.concat([chunk.subarray(0, at), sequenceValueLost])];
+    this.#chunks = [Buffer.concat([chunk.subarray(0, at), error])];
     this.#session.disconnectServer();
     return true;
   }

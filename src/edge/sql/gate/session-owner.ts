@@ -3,8 +3,8 @@ import type { Socket } from "node:net";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
 import type { ForwardingMode } from "../../../core/sql/gate.ts";
+import type { CatalogCache } from "../catalog/catalog-cache.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
-import type { CatalogCache } from "./catalog-cache.ts";
 import type { ReporterOwner } from "./state-reporter.ts";
 
 export interface SessionOwner<Session> extends ReporterOwner {

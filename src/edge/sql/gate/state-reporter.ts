@@ -5,7 +5,7 @@
  * - STATEQUERY-1. While a query of the gate is in flight, no client message is forwarded: the responses would be mixed up.
  * - STATEQUERY-2. A client on a standby may set the WAL position of a write (`SET holdfast.after`), and a session that moves sets the
  *   position that it has seen. Its next request waits until the standby has replayed that. If this takes too long, the session moves to
- *   another member.
+ *   another member. The gate can wait only between transactions, so it refuses a read that follows the position more closely.
  * - STATEQUERY-3. An edge that accepts a move request sends all later client messages to the next session. So the gate forwards none of them
  *   while the edge may be moving the session, even if the switchover is cancelled: they would run twice.
  */
@@ -13,6 +13,9 @@ import type { NextPrimary } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { decideMove, type MoveDecision, type StateItem } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
+import type { Catalog } from "../catalog/catalog.ts";
+import type { CatalogCache } from "../catalog/catalog-cache.ts";
+import type { InternalQuery } from "../protocol/internal-query.ts";
 import type { StartupInfo } from "../protocol/startup-packet.ts";
 import { invalidWalPosition } from "../session-end.ts";
 import {
@@ -24,9 +27,6 @@ import {
 } from "../state-query.ts";
 import { encodeStateReport } from "../state-report.ts";
 import { tokenize } from "../text/tokens.ts";
-import type { Catalog } from "./catalog.ts";
-import type { CatalogCache } from "./catalog-cache.ts";
-import type { InternalQuery } from "./internal-query.ts";
 import type { StatementHistory } from "./statement-history.ts";
 
 /** The polling interval for the replay position. A streaming standby replays within milliseconds. */
@@ -246,8 +246,12 @@ export class StateReporter {
       : history.firstEverUsed(identifiersByEffect.usesUnlogged);
     if (unlogged !== undefined)
       return this.#evaluate([], [{ what: "unlogged", name: unlogged, value: null, types: [] }]);
+    const unlisted = [...history.unnamed];
+    const asynchronous = history.firstEverUsed(identifiersByEffect.commitsAsynchronously);
+    if (asynchronous !== undefined)
+      unlisted.push({ what: "asynchronous", name: asynchronous, value: null, types: [] });
     this.#query(sessionStateQuery({ names: [...history.settingNames, ...settingNames], defaults }), (rows) =>
-      this.#evaluate(rows?.map(markBatch) ?? null, history.unnamed),
+      this.#evaluate(rows?.map(markBatch) ?? null, unlisted),
     );
   }
 

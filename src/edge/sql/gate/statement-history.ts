@@ -19,16 +19,15 @@ import {
 import { isAsynchronousLevel } from "../protocol/startup-packet.ts";
 import { copyString } from "../text/cache.ts";
 import {
+  anyStatement,
   cachedEffects,
   marker,
   messageLevelSetting,
   minLsnSetting,
+  setsMinLsn,
   type TextEffects,
   unknownEffects,
 } from "../text/effects.ts";
-
-/** An identifier that every request uses. It stands for operators, policies and other objects that a statement need not name. */
-export const anyStatement = "(any statement)";
 
 const [query, parse, bind] = [..."QPB"].map(code);
 const reportComment = `-- ${reportRequest}`;
@@ -48,6 +47,8 @@ export class StatementHistory implements MessageObserver {
   wantsReport = false;
   /** STATEQUERY-2. The client may have set a WAL position that the gate has not checked. */
   hasUncheckedLsn = false;
+  /** STATEQUERY-2. A read has followed such a position, so the gate could not wait in between. */
+  hasUncheckedRead = false;
   /** A statement may have changed the catalog, and the gate has not announced that. */
   hasChangedCatalog = false;
   /** Whether the client has set `synchronous_commit` below `on`, or null if it has not set it. */
@@ -64,6 +65,8 @@ export class StatementHistory implements MessageObserver {
   #unnamedEffects: TextEffects | null = null;
   /** Prepared statements that set `holdfast.after`, or a setting whose name is a parameter. */
   readonly #lsnSetters = new Map<string, "always" | "by-parameter">();
+  /** Prepared statements that read no table, such as COMMIT. */
+  readonly #nonReaders = new Set<string>();
 
   /** The names of the custom settings that the statements have set. */
   get settingNames(): readonly string[] {
@@ -83,7 +86,10 @@ export class StatementHistory implements MessageObserver {
 
   /** Whether any statement since the login may have used the identifier. */
   hasEverUsed(identifier: string): boolean {
-    return this.#hasEvicted || this.#lastUsedIn.has(identifier);
+    // Markers are never evicted.
+    return (
+      (this.#hasEvicted && !unknownEffects.identifiers.has(identifier)) || this.#lastUsedIn.has(identifier)
+    );
   }
 
   firstEverUsed(identifiers: Iterable<string>): string | undefined {
@@ -137,6 +143,9 @@ export class StatementHistory implements MessageObserver {
       this.#unnamedEffects = effects;
     }
     if (this.#lsnSetters.size > 0) this.#lsnSetters.delete(name);
+    if (effects.reads !== "no") this.#nonReaders.delete(name);
+    else if (this.#nonReaders.size < identifiersMax && !this.#nonReaders.has(name))
+      this.#nonReaders.add(copyString(name));
     this.#add(effects, name);
   }
 
@@ -148,12 +157,14 @@ export class StatementHistory implements MessageObserver {
       for (const identifier of unnamed.identifiers) this.#recordUse(identifier, this.#busyPeriod);
       this.hasChangedCatalog ||= unnamed.changesCatalog;
     }
-    if (this.#lsnSetters.size === 0) return;
-    const sets = this.#lsnSetters.get(cstringAt(bytes, nameAt, to));
+    if (this.#lsnSetters.size === 0 && !this.hasUncheckedLsn) return;
+    const name = cstringAt(bytes, nameAt, to);
+    const sets = this.#lsnSetters.get(name);
     this.hasUncheckedLsn ||=
       sets === "by-parameter"
         ? bytes.toString("latin1", from, to).toLowerCase().includes(minLsnSetting)
         : sets === "always";
+    this.hasUncheckedRead ||= this.hasUncheckedLsn && !this.#nonReaders.has(name);
   }
 
   /** Records a FunctionCall message. */
@@ -164,7 +175,7 @@ export class StatementHistory implements MessageObserver {
 
   /** `statement` is the statement name in a Parse message, or null for a simple query. */
   #add(
-    { identifiers, assignments, hasPrepare, changesCatalog }: TextEffects,
+    { identifiers, assignments, hasPrepare, changesCatalog, reads }: TextEffects,
     statement: string | null,
   ): void {
     if (statement || hasPrepare)
@@ -172,10 +183,14 @@ export class StatementHistory implements MessageObserver {
     else if (statement === null || identifiers === unknownEffects.identifiers)
       for (const identifier of identifiers) this.#recordUse(identifier, this.#busyPeriod);
     this.hasChangedCatalog ||= changesCatalog;
-    for (const { name, value } of assignments) {
+    if (statement === null) {
+      this.hasUncheckedRead ||= reads === "after-min-lsn" || (reads === "yes" && this.hasUncheckedLsn);
+      this.hasUncheckedLsn ||= assignments.some(setsMinLsn);
+    }
+    for (const assignment of assignments) {
+      const { name, value } = assignment;
       if (name === "synchronous_commit" && value !== null) this.isAsynchronous = isAsynchronousLevel(value);
-      if (name === minLsnSetting) this.hasUncheckedLsn = true;
-      if (statement !== null && (name ?? minLsnSetting) === minLsnSetting)
+      if (statement !== null && (name === null || setsMinLsn(assignment)))
         this.#addLsnSetter(statement, name !== null);
       if (name?.includes(".") && !this.#settingNames.has(name)) this.#addSettingName(name);
     }

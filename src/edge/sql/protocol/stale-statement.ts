@@ -18,14 +18,14 @@ const resultTypeChanged = message(
   "SERROR\0VERROR\0C0A000\0Mcached plan must not change result type\0Fplancache.c\0RRevalidateCachedQuery\0\0",
 );
 
-/** The placeholder takes the same number of parameters, so that a Bind gets as far as planning. */
+/** The placeholder takes the same number of parameters, so that a Bind gets as far as planning. Its error is unique to its name. */
 export function placeholderFor({ name, text, types }: PreparedStatement): PreparedStatement {
   let count = types.length;
   for (const token of tokenize(text)?.[0]?.tokens ?? [])
     if (token[0] === "$") count = Math.max(count, Number(token.slice(1)));
   return {
     name,
-    text: `select '${staleStatementMarker}'::pg_catalog.text::pg_catalog.int4 as "${staleStatementMarker}"`,
+    text: `select '${staleStatementMarker} ${Buffer.from(name).toString("hex")}'::pg_catalog.text::pg_catalog.int4 as "${staleStatementMarker}"`,
     types: Array.from({ length: Math.min(count, parametersMax) }, (_, at) => types[at] || textType),
   };
 }

@@ -1,19 +1,24 @@
 /** Connects `Continuity` to a client's session at an edge: its sockets, the deadline of a recovery, the log and the metrics. */
 import type { Epoch } from "../../../core/model/id.ts";
-import type { SpanMs } from "../../../core/model/time.ts";
+import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { RestorableState } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { logEvent } from "../../telemetry/process-log.ts";
+import type { Catalog } from "../catalog/catalog.ts";
+import type { CatalogCache } from "../catalog/catalog-cache.ts";
 import { Continuity } from "../continuity/continuity.ts";
 import { type CrashRole, crashWarning, type SessionLoss } from "../continuity/crash-evidence.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { StateToRestore } from "../continuity/session-state.ts";
+import { InternalQuery } from "../protocol/internal-query.ts";
 import { backendExited, notExecuted, rolledBack } from "../session-end.ts";
 import type { SessionListener } from "./session-listener.ts";
 
 export interface LinkedSession {
   /** The client's address, for the log. */
   readonly address: string;
+  readonly role: string;
+  readonly catalog: CatalogCache;
   readonly sequenceUse: SequenceUse;
   /** Whether the edge can log in for the client. */
   canRepeatLogin(): boolean;
@@ -32,6 +37,7 @@ export interface LinkedSession {
 interface PendingRecovery {
   /** The epoch of the lost primary. */
   readonly epoch: Epoch;
+  readonly startedAt: InstantMs;
   /** The error that the client receives if the recovery fails. */
   readonly finalMessage: Buffer | null;
   readonly crashRole: () => CrashRole;
@@ -51,6 +57,8 @@ export class ContinuityLink {
   readonly #listener: SessionListener<unknown>;
   readonly #continuity: Continuity;
   #recovery: PendingRecovery | null = null;
+  /** Set while a recovery waits for the catalog, which this session may have to read for all. */
+  #catalogQuery: InternalQuery | null = null;
   #isClientPaused = false;
   /** The client has closed its side. The edge passes that on after the last request. */
   #hasPendingEnd = false;
@@ -98,6 +106,7 @@ export class ContinuityLink {
   }
 
   fromServer(bytes: Buffer): void {
+    if (this.#catalogQuery?.isPending) return this.#catalogQuery.receive(Buffer.from(bytes));
     const forwarded = this.#continuity.tryFastPathResponse(bytes);
     if (forwarded === null) this.#continuity.fromServer(bytes.toString("latin1"));
     else if (forwarded.length > 0) this.#session.toClient(forwarded);
@@ -133,6 +142,7 @@ export class ContinuityLink {
    */
   interrupt(epoch: Epoch, finalMessage: Buffer | null): StateToRestore | null {
     const continuity = this.#continuity;
+    this.#endCatalogQuery();
     const restore = continuity.interrupt();
     const crashRole = this.#listener.crashes.record(this.#classifyLoss(finalMessage), monotonicNow());
     if ("because" in restore) {
@@ -143,6 +153,7 @@ export class ContinuityLink {
     const outcomeError = continuity.hasOpenBlock ? rolledBack : notExecuted;
     this.#recovery ??= {
       epoch,
+      startedAt: monotonicNow(),
       crashRole,
       finalMessage: isKnownUncommitted ? outcomeError : null,
       timer: setTimeout(() => this.abortRecovery("its recovery took too long"), this.#listener.holdMaxMs),
@@ -158,7 +169,35 @@ export class ContinuityLink {
 
   /** A new session has replaced the old one. `parameters`: its ParameterStatus values. */
   resume(parameters: ReadonlyMap<string, string>): void {
+    if (this.#recovery !== null && this.#continuity.needsCatalog)
+      void this.#awaitCatalog(this.#recovery, parameters);
+    else this.#resumeWith(null, parameters);
+  }
+
+  async #awaitCatalog(
+    { startedAt }: PendingRecovery,
+    parameters: ReadonlyMap<string, string>,
+  ): Promise<void> {
+    const session = this.#session;
+    const query = new InternalQuery({
+      sendToServer: (request) => session.toServer(request, request.toString("latin1")),
+      queueForClient: (messages) => session.toClient(messages),
+    });
+    this.#catalogQuery = query;
+    const catalog = await session.catalog.readAfter(startedAt, query, session.role);
+    if (query.isClosed) return;
+    this.#endCatalogQuery();
+    this.#resumeWith(catalog, parameters);
+  }
+
+  #endCatalogQuery(): void {
+    this.#catalogQuery?.close();
+    this.#catalogQuery = null;
+  }
+
+  #resumeWith(catalog: Catalog | null, parameters: ReadonlyMap<string, string>): void {
     const failover = {
+      effects: catalog?.identifiersByEffect ?? null,
       forks: this.#recovery && this.#listener.forksSince(this.#recovery.epoch),
       replayAfterLocks: this.#listener.route?.replayAfterLocks === true,
       crash: this.#recovery?.crashRole() ?? "none",
@@ -177,6 +216,7 @@ export class ContinuityLink {
     clearTimeout(this.#recovery?.timer);
     clearTimeout(this.#partialRequestTimer);
     clearTimeout(this.#rollbackTimer);
+    this.#endCatalogQuery();
     this.#continuity.close();
   }
 

@@ -6,6 +6,7 @@ import type { StoreRoute } from "../../../core/model/routing.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import type { SqlLogins } from "../../telemetry/sql-logins.ts";
+import type { CatalogCache } from "../catalog/catalog-cache.ts";
 import type { CrashEvidence } from "../continuity/crash-evidence.ts";
 import type { RecoveryOutcome } from "../continuity/recovery.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
@@ -53,6 +54,7 @@ export interface SessionListener<Session> {
   readonly logins: SqlLogins;
   /** Shared by the sessions of a role and database that have logged in. */
   sequenceUseOf(role: string, database: string): SequenceUse;
+  catalogOf(database: string): CatalogCache;
   /** The promotions after `epoch` up to the route's, in order, or null if not all are known. */
   forksSince(epoch: Epoch): readonly TimelineFork[] | null;
   recordRecovery(outcome: RecoveryOutcome["kind"]): void;

@@ -34,6 +34,8 @@ export class SessionMover {
   readonly #link: GateLink;
   readonly #recorder: SessionRecorder;
   readonly #storedKeyOf = (role: string): Buffer | null => this.#listener.storedKeyOf(role);
+  /** The epoch of the gate that last requested a move, or null if none has. */
+  #movedFrom: Epoch | null = null;
 
   constructor(
     session: MovableSession,
@@ -47,6 +49,11 @@ export class SessionMover {
     this.#recorder = recorder;
   }
 
+  /** SESSIONMOVE-3. Whether writes were lost since the session left its last gate, as in a restore. */
+  get hasLostWrites(): boolean {
+    return this.#movedFrom !== null && this.#movedFrom < (this.#listener.route?.history?.intactSince ?? 0);
+  }
+
   /** Handles a state report of the gate (SESSIONMOVE-1). Returns true if the session is now moving. */
   handleStateReport(target: GateTarget, report: StateReport): boolean {
     // A recovery begins again when the gate closes this session.
@@ -56,6 +63,7 @@ export class SessionMover {
       // The request of a read-only client may run twice.
       const hasRequestInTransit =
         this.#listener.replicaRouter === null && this.#recorder.resendBuffer.bufferedBytes > 0;
+      this.#movedFrom = target.epoch;
       this.#link.switchOver(target, move, hasRequestInTransit);
       return true;
     }
@@ -83,6 +91,10 @@ export class SessionMover {
       return true;
     }
     if (replica === null && !this.#listener.isSynchronous) return false;
+    if (this.#listener.replicaRouter === null && this.#recorder.mayLoseCommits) {
+      if (!this.#recorder.isClientClosing) this.logNotMoved("it has committed without waiting for a standby");
+      return false;
+    }
     const { continuity } = this.#session;
     return continuity !== null && this.#listener.hasContinuity && continuity.isTracking
       ? this.#recover(continuity, epoch, finalMessage)

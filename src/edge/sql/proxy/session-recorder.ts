@@ -149,6 +149,10 @@ export class SessionRecorder {
     return this.moveForRecovery(restorable, { login, clientKey }, authSuccessMessages(scram, serverKey));
   }
 
+  get mayLoseCommits(): boolean {
+    return this.#stateReport?.state.mayLoseCommits === true;
+  }
+
   storeStateReport(report: StateReport): void {
     this.#stateReport = report;
   }

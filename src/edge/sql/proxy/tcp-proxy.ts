@@ -16,6 +16,7 @@ import { reset } from "../../clients/reset.ts";
 import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import { SqlLogins } from "../../telemetry/sql-logins.ts";
+import { CatalogCache } from "../catalog/catalog-cache.ts";
 import { CrashEvidence } from "../continuity/crash-evidence.ts";
 import type { RecoveryOutcome } from "../continuity/recovery.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
@@ -42,7 +43,7 @@ const concurrentMovesMax = 50;
 const movesEveryMs = 1000;
 /** The number of timeline forks to keep. It exceeds the number of failovers that can happen while a session waits. */
 const forksMax = 16;
-const sequenceUsesMax = 10_000;
+const sharedEntriesMax = 10_000;
 
 export interface TcpProxyConfig {
   readonly store: string;
@@ -84,6 +85,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
   readonly journalBudget = { freeBytes: journalsMaxBytes };
   readonly crashes = new CrashEvidence();
   readonly #sequenceUses = new Map<string, SequenceUse>();
+  readonly #catalogs = new Map<string, CatalogCache>();
   /** The timeline forks of the latest promotions. */
   readonly #forks = new Map<Epoch, TimelineFork>();
   #reconnectTimer: NodeJS.Timeout | null = null;
@@ -214,8 +216,14 @@ export class TcpProxy implements SessionListener<TcpSession> {
   sequenceUseOf(role: string, database: string): SequenceUse {
     const key = `${role}\0${database}`;
     const use = this.#sequenceUses.get(key) ?? { calledFunction: null };
-    if (this.#sequenceUses.size < sequenceUsesMax) this.#sequenceUses.set(key, use);
+    if (this.#sequenceUses.size < sharedEntriesMax) this.#sequenceUses.set(key, use);
     return use;
+  }
+
+  catalogOf(database: string): CatalogCache {
+    const catalog = this.#catalogs.get(database) ?? new CatalogCache();
+    if (this.#catalogs.size < sharedEntriesMax) this.#catalogs.set(database, catalog);
+    return catalog;
   }
 
   /** One session moves first: if the new kind of connection fails, the others keep their working ones. */

@@ -100,6 +100,11 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   /** `isInPlace`: the same member is primary again after a planned change, such as a restore. */
   primaryChanged(route: StoreRoute | null, isInPlace = false): void {
+    if (this.#mover.hasLostWrites) {
+      this.#mover.logNotMoved("the next primary may lack acknowledged writes");
+      const isUnsent = this.#link.isMoving && !this.#link.hasRequestInDoubt;
+      return this.#closeWith(!this.isRecovering && (isUnsent || this.#recorder.isIdle) ? notExecuted : null);
+    }
     const outdated = this.#link.primaryChanged(route);
     if (outdated === null) return;
     if (isInPlace) outdated.epoch = route?.epoch ?? outdated.epoch;
@@ -284,6 +289,8 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     if (isReplication) return;
     const session: LinkedSession = {
       address: this.origin.address,
+      role: user,
+      catalog: this.#listener.catalogOf(database),
       sequenceUse: this.#listener.sequenceUseOf(user, database),
       canRepeatLogin: () => this.#recorder.canRepeatLogin(this.#listener.storedKeyOf(user) !== null),
       toServer: (bytes, text) => this.#toServer(bytes, text),

@@ -4,11 +4,15 @@
  */
 import { type Assignment, parseSet, setConfigCalls } from "./assignment.ts";
 import { TextCache } from "./cache.ts";
+import { hiddenStateFunctions, setOf, sqlRunningFunctions } from "./functions.ts";
 import { identifierOf, type Tokenized, tokenize, tokenizeFragment, wordOf } from "./tokens.ts";
 
 export const messageLevelSetting = "client_min_messages";
 /** The WAL position that a client must see on a standby (STATEQUERY-2). */
 export const minLsnSetting = "holdfast.after";
+
+/** An identifier that every request uses. It stands for operators, policies and other objects that a statement need not name. */
+export const anyStatement = "(any statement)";
 
 /** Pseudo-identifiers for effects. They are stored with a text's keywords and identifiers, so the call graph propagates them to callers. */
 export const marker = {
@@ -22,6 +26,8 @@ export const marker = {
   writes: "(writes)",
   /** The SQL may use a table whose name it computes. */
   computesNames: "(computes names)",
+  /** The SQL may lower `synchronous_commit`, so that a failover can lose its commit. */
+  commitsAsynchronously: "(commits asynchronously)",
 } as const;
 
 /** PREPARE, EXECUTE or DEALLOCATE. An empty name stands for all statements. */
@@ -40,6 +46,13 @@ export interface TextEffects {
   readonly changesCatalog: boolean;
   /** The SQL contains a PREPARE, so later statements can run it. */
   readonly hasPrepare: boolean;
+  /** Whether a statement may read a table, and whether it does so after the same text has set `holdfast.after`. */
+  readonly reads: "no" | "yes" | "after-min-lsn";
+}
+
+export interface BodyEffects extends TextEffects {
+  /** The tokens of each statement, including those of dynamic SQL. */
+  readonly code: readonly (readonly string[])[];
 }
 
 /** The effects assumed for a text that is malformed, ambiguous or too long to analyze. */
@@ -49,16 +62,18 @@ export const unknownEffects: TextEffects = {
   commands: [],
   changesCatalog: false,
   hasPrepare: false,
+  reads: "yes",
 };
 
-const setOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
 const visibleLevels = setOf("debug debug1 debug2 debug3 debug4 debug5 log info notice warning");
 const modifying = setOf("insert update delete merge");
 const writingWords = setOf(
   "into create security nextval setval lo_creat lo_create lo_from_bytea lo_import lo_put lo_truncate lo_truncate64 lo_unlink lowrite pg_logical_emit_message",
 );
-/** These change a variable of the backend, or run a text as SQL. */
-const opaqueFunctions = setOf("setseed isn_weak query_to_xml query_to_xml_and_xmlschema ts_stat ts_rewrite");
+const synchronousLevels = setOf("on true yes 1 remote_apply default");
+const readingCommands = setOf("select with table values ( execute declare copy call do explain");
+/** Drivers give each savepoint a new name. */
+const savepointCommands = setOf("savepoint release rollback");
 const sequenceFunctions = setOf("nextval setval currval");
 const ddlCommands = setOf("create alter drop");
 const callingObjects = setOf("function procedure routine aggregate extension view rule trigger policy");
@@ -75,9 +90,15 @@ export function effectsOf(sql: string): TextEffects {
   const statements = tokenize(sql);
   if (statements === null) return unknownEffects;
   const analysis = new Analysis(false);
+  let hasMinLsn = false;
   for (const { tokens } of statements) {
     analysis.commands.push(preparedCommandOf(tokens));
-    analysis.addStatement(tokens, 0);
+    const assigned = analysis.assignments.length;
+    analysis.addStatement(savepointCommands.has(tokens[0] ?? "") ? tokens.slice(0, 1) : tokens, 0);
+    const assignments = analysis.assignments.slice(assigned);
+    hasMinLsn ||= assignments.some(setsMinLsn);
+    if (readingCommands.has(tokens[0] ?? "") && (assignments.length === 0 || tokens.includes("from")))
+      analysis.reads = hasMinLsn ? "after-min-lsn" : "yes";
   }
   return analysis;
 }
@@ -86,10 +107,19 @@ export function effectsOf(sql: string): TextEffects {
  * Analyzes a function body in SQL or PL/pgSQL. A trigger gets no SQL from its caller, so its dynamic SQL is taken to
  * consist of its own strings.
  */
-export function effectsOfBody(body: string, isTrigger: boolean): TextEffects {
+export function effectsOfBody(body: string, isTrigger: boolean): BodyEffects {
   const analysis = new Analysis(isTrigger);
   analysis.addCode(tokenize(body), 1);
   return analysis;
+}
+
+export function setsMinLsn({ name, value }: Assignment): boolean {
+  return name === minLsnSetting && value !== "" && value !== "default";
+}
+
+/** Whether a command of a function body begins at this token. */
+export function beginsCommand(tokens: readonly string[], at: number): boolean {
+  return at === 0 || blockKeywords.has(tokens[at - 1] ?? "");
 }
 
 /** Whether a write begins here, in or after a WITH query. That ends with a parenthesis, `SEARCH ... SET column` or `CYCLE ... USING column`. */
@@ -119,7 +149,9 @@ function isPrepareTransaction(tokens: readonly string[]): boolean {
   return tokens[0] === "prepare" && tokens[1] === "transaction" && tokens[2]?.[0] === "'";
 }
 
-class Analysis implements TextEffects {
+class Analysis implements BodyEffects {
+  readonly code: (readonly string[])[] = [];
+  reads: TextEffects["reads"] = "no";
   readonly identifiers = new Set<string>();
   readonly assignments: Assignment[] = [];
   readonly commands: (PreparedCommand | null)[] = [];
@@ -138,6 +170,7 @@ class Analysis implements TextEffects {
     }
     let hasComputedSql = false;
     for (const { tokens } of statements) {
+      this.code.push(tokens);
       this.addStatement(tokens, depth);
       if (!this.#addDynamicSql(tokens, depth)) hasComputedSql = true;
     }
@@ -159,12 +192,12 @@ class Analysis implements TextEffects {
       const word = wordOf(token);
       if (word === null) continue;
       this.identifiers.add(word);
-      const before = at === 0 ? "" : (tokens[at - 1] as string);
-      if (at === 0 || (0 < depth && blockKeywords.has(before))) {
+      if (at === 0 || (0 < depth && beginsCommand(tokens, at))) {
         command = token;
         this.#addCommand(tokens, at);
       }
-      if (opaqueFunctions.has(word))
+      if (hiddenStateFunctions.has(word)) this.identifiers.add(marker.setsHiddenState);
+      if (sqlRunningFunctions.has(word))
         this.identifiers.add(marker.setsHiddenState).add(marker.writes).add(marker.computesNames);
       for (const name of sequenceNamedAt(tokens, at)) this.identifiers.add(name);
       this.changesCatalog ||= token === "unlogged";
@@ -196,6 +229,8 @@ class Analysis implements TextEffects {
     const { name, value } = assignment;
     this.assignments.push(assignment);
     if (name === null || name === "seed") this.identifiers.add(marker.setsHiddenState);
+    else if (name === "synchronous_commit" && !synchronousLevels.has(value ?? ""))
+      this.identifiers.add(marker.commitsAsynchronously);
     else if (name === "all") this.identifiers.add(marker.changesMessageLevel);
     else if (name === messageLevelSetting)
       this.identifiers.add(

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { CallGraph } from "../../../../src/edge/sql/catalog/call-graph.ts";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
 import { CrashEvidence } from "../../../../src/edge/sql/continuity/crash-evidence.ts";
 import type { Failover } from "../../../../src/edge/sql/continuity/replay-rules.ts";
@@ -48,7 +49,18 @@ function findings(...rows: readonly (readonly string[])[]): string {
   return encodeMessage("V", sized(`<held>${encoded.join(" ")}</held>`).toString("latin1")) + ready("I");
 }
 const noFindings = findings();
-const failover: Failover = { forks: [], replayAfterLocks: false, crash: "none" };
+/** Of a catalog with one function, `f`. */
+function effectsWith(body: string) {
+  const graph = new CallGraph();
+  graph.add({ what: "body", name: "f", value: btoa(body) });
+  return graph.identifiersByEffect();
+}
+const failover: Failover = {
+  effects: effectsWith("select 1"),
+  forks: [],
+  replayAfterLocks: false,
+  crash: "none",
+};
 const insert = parse("", "insert into t values (1)") + bind("", "") + execute("") + sync;
 const inserted = encodeMessage("1") + encodeMessage("2") + complete("INSERT 0 1");
 
@@ -497,9 +509,18 @@ test("a SELECT in flight runs again only once, and not if the catalog shows a wr
     session.fromClient(query("select f()"));
     return session;
   };
-  assert.equal(recover(inFlight(), {}, findings(["write", "f"]))?.kind, "closed");
-  for (const code of ["lock", "advisory-lock"])
-    assert.partialDeepStrictEqual(recover(inFlight(), {}, findings([code, "f"])), { cause: { code } });
+  assert.equal(recover(inFlight(), { effects: effectsWith("delete from t") }, noFindings)?.kind, "closed");
+  assert.equal(recover(inFlight(), { effects: null })?.kind, "closed");
+  for (const [code, body] of [
+    ["lock", "lock t"],
+    ["advisory-lock", "select pg_advisory_xact_lock(1)"],
+  ] as const) {
+    const session = inFlight();
+    session.fromServer(encodeMessage("D", "\0\0"));
+    assert.partialDeepStrictEqual(recover(session, { effects: effectsWith(body) }, noFindings), {
+      cause: { code },
+    });
+  }
   const twice = inFlight();
   assert.equal(recover(twice, {}, noFindings)?.kind, "replayed");
   assert.partialDeepStrictEqual(recover(twice, {}, noFindings), { cause: { code: "second-failover" } });

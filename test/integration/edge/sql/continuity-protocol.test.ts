@@ -8,6 +8,7 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
 import type { Client } from "pg";
+import { identifiersWithoutCatalog as effects } from "../../../../src/edge/sql/catalog/catalog.ts";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
 import {
   bind,
@@ -168,7 +169,7 @@ async function play(
       if (step.kind === "continues") return void socket.write(step.send);
       successor = null;
       if (through?.isRecovering)
-        through.resume({ forks: [], replayAfterLocks: true, crash: "none" }, step.settings);
+        through.resume({ effects, forks: [], replayAfterLocks: true, crash: "none" }, step.settings);
       else next();
       return send();
     }

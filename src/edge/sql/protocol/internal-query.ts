@@ -1,6 +1,6 @@
-/** Runs the gate's own requests in a client's idle session, one at a time, and hides their responses from the client. */
+/** Runs a gate's or edge's own requests in a client's idle session, one at a time, and hides their responses from the client. */
 import { errorIn, type Message, MessageReader } from "../../../host/postgres-messages.ts";
-import { isSyncRepWaitCancelled } from "../protocol/server-messages.ts";
+import { isSyncRepWaitCancelled } from "./server-messages.ts";
 
 export interface QueriedSession {
   sendToServer(request: Buffer): void;

@@ -1,9 +1,9 @@
-/** Caches the `Catalog` of one database. The gate has no connection of its own, so the first session that needs it reads it for all. */
+/** Caches the `Catalog` of one database. Gates and edges have no connection of their own, so the first session that needs it reads it for all. */
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
+import type { InternalQuery } from "../protocol/internal-query.ts";
 import { marker } from "../text/effects.ts";
 import { type Catalog, readCatalog } from "./catalog.ts";
-import type { InternalQuery } from "./internal-query.ts";
 
 /** How long a state report may use the cached catalog. DDL that passes through the gate invalidates it at once. */
 const stateReportMaxAgeMs: SpanMs = 3000;
@@ -79,6 +79,12 @@ export class CatalogCache {
     });
     this.pendingRead = result.then(() => undefined);
     return result;
+  }
+
+  /** Resolves with a catalog whose read began after `since`, by any session, or with null if this session's own read fails. */
+  async readAfter(since: InstantMs, query: InternalQuery, role: string): Promise<Catalog | null> {
+    while (this.pendingRead !== null) await this.pendingRead;
+    return since < this.#readAt ? this.latest : this.read(query, role);
   }
 
   #store(catalog: Catalog, startedAt: InstantMs): void {

@@ -1,0 +1,63 @@
+/** What the analysis of a real catalog finds behind the names in a statement. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type IdentifiersByEffect, insertInto } from "../../../../src/edge/sql/catalog/call-graph.ts";
+import { readCatalog } from "../../../../src/edge/sql/catalog/catalog.ts";
+import { InternalQuery } from "../../../../src/edge/sql/protocol/internal-query.ts";
+import { anyStatement } from "../../../../src/edge/sql/text/effects.ts";
+import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
+
+const define = (name: string, body: string, result = "void") =>
+  `create function ${name}() returns ${result} language plpgsql as $$ begin ${body}; end $$;`;
+const schema = `
+  create table plain (id serial, n int); create policy own on plain using (n::text = current_setting('app.n'));
+  create unlogged table staging (n int); create policy own on staging using (n > 0);
+  create view staged as table staging;
+  create table parent (n int) partition by list (n); create unlogged table child partition of parent default;
+  create unlogged sequence counter; create table numbered (n int default nextval('counter'));
+  create function atomic_read() returns bigint return (select count(*) from staging);
+  create function atomic_write() returns void begin atomic delete from plain; end;
+  ${define("next_number", "perform nextval('public.counter')")}
+  ${define("stage", "delete from staging; return new", "trigger")}
+  create table updated (n int); create trigger stage after update on updated execute function stage();
+  create table inserted (n int); create trigger stage after insert on inserted execute function stage();
+  ${define("add_row", "insert into inserted values (1)")}
+  create view electing as select pg_try_advisory_xact_lock(1);
+  create view pinning as select pg_advisory_lock(1)::text;
+  ${define("hasty", "set local synchronous_commit = off")}
+  ${define("subscribe", "if true then listen news; end if")}
+  ${define("scratch", "create temp table t ()")}
+  ${define("harmless", "/* listen; update */ perform set_config('app.n', 'delete; set a.b = 1', true)")}`;
+
+const expected: Partial<Record<keyof IdentifiersByEffect, readonly string[]>> = {
+  usesUnlogged: ["staged", "parent", "numbered", "atomic_read", "next_number", "updated", "add_row"],
+  modifies: ["atomic_write", "add_row", "lo_unlink"],
+  locks: [`${insertInto}inserted`, "add_row", "atomic_write"],
+  takesAdvisoryLock: ["electing"],
+  changesSession: ["pinning", "hasty", "subscribe", "scratch"],
+  commitsAsynchronously: ["hasty"],
+};
+
+test("effects are found through views, partitions, defaults, triggers and functions, and only there", async () => {
+  await using postgres = await startPostgres();
+  const client = clientOf(postgres.port);
+  await client.connect();
+  await client.query(schema);
+  const stream = client.connection.stream.removeAllListeners("data");
+  const query = new InternalQuery({
+    sendToServer: (bytes) => void stream.write(bytes),
+    queueForClient: () => {},
+  });
+  stream.on("data", (chunk: Buffer) => query.receive(chunk));
+  const effects = (await readCatalog(query, null))?.identifiersByEffect ?? assert.fail("a query failed");
+  const unaffected = ["plain", `${insertInto}plain`, "harmless", "insert", anyStatement];
+  for (const [effect, names] of Object.entries(expected))
+    assert.deepEqual(
+      [...names, ...unaffected].filter((name) => effects[effect as keyof IdentifiersByEffect].has(name)),
+      names,
+      effect,
+    );
+  assert.ok(!effects.locks.has(`${insertInto}updated`));
+  assert.equal((await readCatalog(query, null))?.identifiersByEffect, effects, "the analysis is shared");
+  await client.end();
+});
