@@ -191,13 +191,9 @@ async function setUpDatabase(
 ): Promise<void> {
   const session = server.openSession("holdfast-declared", database);
   try {
-    // PostgreSQL reports a commit as successful even if its wait for synchronous replication was cancelled.
+    // Terminating a commit that waits for synchronous replication makes its rows visible at once.
     if (isNew)
-      await query(
-        session,
-        `revoke execute on function pg_cancel_backend(integer) from public;
-         revoke execute on function pg_terminate_backend(integer, bigint) from public`,
-      );
+      await query(session, "revoke execute on function pg_terminate_backend(integer, bigint) from public");
     const installed = await query<{ name: string }>(session, "select extname as name from pg_extension");
     const [hasPublic] = await query(session, "select from pg_namespace where nspname = 'public'");
     const schema = hasPublic ? "schema public" : "";

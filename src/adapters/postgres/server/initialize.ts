@@ -170,8 +170,7 @@ async function createRoles(server: Server): Promise<void> {
     await appSession.query(
       `revoke all on database ${database} from public;
      ${grants}
-     -- PostgreSQL reports a commit as successful even if its wait for synchronous replication was cancelled.
-     revoke execute on function pg_cancel_backend(integer) from public;
+     -- Terminating a commit that waits for synchronous replication makes its rows visible at once.
      revoke execute on function pg_terminate_backend(integer, bigint) from public;
      ${epochSchemaSql(conf.appRole)}`,
       [],

@@ -41,7 +41,8 @@ for (const { name, binDir } of await installations())
     await owner.query("create index on cities using gin (name gin_trgm_ops)");
     const { rows } = await owner.query("select name from cities where name ilike 'köln'");
     assert.deepEqual(rows, [{ name: "KÖLN" }]);
-    await assert.rejects(owner.query("select pg_cancel_backend(1)"), /permission denied/);
+    await owner.query("select pg_cancel_backend(1)");
+    await assert.rejects(owner.query("select pg_terminate_backend(1)"), /permission denied/);
     await owner.query("create extension hstore");
     assert.deepEqual((await first.requirements?.())?.extensions, ["hstore", "pg_trgm"]);
     await owner.end();
