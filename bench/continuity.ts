@@ -8,7 +8,8 @@
  * default-jdk-headless, php-cli, php-pgsql, ruby-activerecord and ruby-pg. In each run the
  * primary is killed under bank transfers and inserts, with commits that reached its standby and commits that did not. In every fourth run
  * the next primary is killed too, while the sessions recover. The benchmark itself promotes the standby. With `--lab PROFILE`, which
- * needs root, the agents of three regions do, after a crash of PostgreSQL or the loss of its region.
+ * needs root, the agents of three regions do, after a crash of PostgreSQL or the loss of its region. With `--beside`, the edge
+ * pipelines autocommit writes, as it does on the primary's host.
  *
  * Exits 1 if a write was lost or duplicated, or a client got an incorrect response.
  */
@@ -27,6 +28,7 @@ const values = benchFlags(import.meta.url, {
   runs: { type: "string", default: "20" },
   sessions: { type: "string", default: "2" },
   drivers: { type: "string", default: drivers.join(",") },
+  beside: { type: "boolean", default: false },
   lab: { type: "string" },
   json: { type: "string" },
 });
@@ -43,7 +45,9 @@ const lostAt: number[] = [];
 
 using scratch = folder();
 const packages = values.drivers.includes("postgres.js") ? await installPackages(scratch.path) : "";
-await using deployment = await (values.lab ? labDeployment(values.lab as ProfileName) : scriptedDeployment());
+await using deployment = await (values.lab
+  ? labDeployment(values.lab as ProfileName)
+  : scriptedDeployment(values.beside));
 const owner = await connect(deployment.url);
 await owner.query(schema);
 await owner.end();

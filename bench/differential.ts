@@ -5,11 +5,13 @@
  *     npm run bench -- differential --seed 7 --batches 1 --major 15 --shrink 0
  *
  * Needs Linux and PostgreSQL. A batch has 60 sessions and one fault, and its seed selects both. The first failure of each kind is shrunk
- * for at most `--shrink` rounds. Exits 1 if a session got a wrong result.
+ * for at most `--shrink` rounds. Two batches in six also run 20 pairs of sessions that depend on each other.
+ * Exits 1 if a session got a wrong result.
  */
 import { hearLog } from "../test/edge/parts/hear-log.ts";
 import { batchSize, Differential, describeFailure } from "../test/edge/sql/differential/differential.ts";
 import { generateScripts } from "../test/edge/sql/differential/script.ts";
+import { generateTeams } from "../test/edge/sql/differential/teams.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
 
@@ -24,6 +26,7 @@ const values = benchFlags(import.meta.url, {
 const faults = ["none", "failover", "switchover", "failover", "two-failovers", "failover"] as const;
 /** Dropped schemas bloat the catalog, which every new standby copies. */
 const batchesPerServer = 12;
+const teamsInBatch = 20;
 const endsAt = performance.now() + numberFlag("minutes", values.minutes) * 60_000;
 let seed = numberFlag("seed", values.seed);
 const endSeed = seed + numberFlag("batches", values.batches);
@@ -45,6 +48,11 @@ if (Object.keys(violations).length > 0) process.exitCode = 1;
 async function runBatch(differential: Differential): Promise<void> {
   const fault = faults[seed % faults.length] ?? "none";
   console.error(`seed ${seed}: ${fault}`);
+  if (fault !== "none" && seed % faults.length < 3)
+    for (const { code, because } of await differential.runTeams(generateTeams(seed, teamsInBatch), fault)) {
+      violations[code] = (violations[code] ?? 0) + 1;
+      console.log(`seed ${seed}, ${code}: ${because}\n`);
+    }
   for (const result of await differential.run(generateScripts(seed, batchSize), fault)) {
     const { outcome, violation } = result;
     outcomes[fault] = { ...outcomes[fault], [outcome]: (outcomes[fault]?.[outcome] ?? 0) + 1 };

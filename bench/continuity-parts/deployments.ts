@@ -19,8 +19,9 @@ export interface Deployment extends AsyncDisposable {
 }
 
 /** Replication stops shortly before the primary is killed, so that many commits are in doubt. */
-export async function scriptedDeployment(): Promise<Deployment> {
+export async function scriptedDeployment(isBesidePrimary: boolean): Promise<Deployment> {
   const world = new FailoverWorld();
+  world.isBesidePrimary = isBesidePrimary;
   await world.start().catch(async (error) => {
     await world[Symbol.asyncDispose]();
     throw error;

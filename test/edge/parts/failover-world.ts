@@ -54,6 +54,8 @@ export class FailoverWorld implements AsyncDisposable {
   replication: "both" | "no-acknowledgements" | "nothing" = "both";
   /** For the next routing table. */
   replayAfterLocks = false;
+  /** For the next routing table: whether the edge takes the primary to be on its own host, or in another region. */
+  isBesidePrimary = false;
   edge!: EdgeHere;
   /** A superuser at the primary, whose commits do not wait for the standby. */
   observer!: Client;
@@ -287,7 +289,11 @@ export class FailoverWorld implements AsyncDisposable {
 
   #writerOf(epoch: number) {
     const member = memberOf(epoch);
-    return { member, region: "west", gate: this.edge.gates[member] ?? { host, port: 0 } };
+    return {
+      member,
+      region: this.isBesidePrimary ? "west" : "east",
+      gate: this.edge.gates[member] ?? { host, port: 0 },
+    };
   }
 
   #dataOf(epoch: number): string {

@@ -18,16 +18,13 @@ import type { Failover } from "./replay-rules.ts";
 import { RequestQueue } from "./request.ts";
 import type { SequenceUse } from "./sequence-values.ts";
 import { SessionState, type StateToRestore } from "./session-state.ts";
-import { Tracker, type TrackerOutput } from "./tracker.ts";
+import { type TicketPolicy, Tracker, type TrackerOutput } from "./tracker.ts";
 import type { JournalBudget } from "./transaction.ts";
 import { encodeMessage, stringAt, uint32At } from "./wire.ts";
 
-export interface ContinuityOwner {
+export interface ContinuityOwner extends TicketPolicy {
   readonly budget: JournalBudget;
   readonly sequenceUse: SequenceUse;
-  /** Whether the session could continue at another primary. If not, the edge queries no commit tickets (`ticket.ts`). */
-  canFailOver(): boolean;
-  now(): InstantMs;
 }
 
 /**
@@ -245,11 +242,17 @@ export class Continuity {
     return true;
   }
 
-  /** Handles the loss of the session. Returns the state to restore in a new session, or an `Obstacle` if recovery is impossible. */
-  interrupt(): StateToRestore | Unrecoverable {
+  /**
+   * Handles the loss of the session. Returns the state to restore in a new session, or why recovery is impossible. `wasIdleAtGate`: the
+   * gate has confirmed that it forwarded none of the requests in flight.
+   */
+  interrupt(wasIdleAtGate = false): StateToRestore | Unrecoverable {
     this.#exitFastPath();
     if (this.#interruption === null) {
       this.#wasLostMidMessage = this.#tracker.isInServerMessage;
+      const exchange = this.#tracker.autocommitExchange;
+      if (exchange && wasIdleAtGate && this.#tracker.inFlight.first?.purpose === "ticket-setup")
+        exchange.isCommitSent = false;
       const interruption = analyzeInterruption(this.#tracker);
       if ("because" in interruption) return interruption;
       this.#interruption = interruption;
@@ -309,9 +312,12 @@ export class Continuity {
         else this.#recovery.responded(text);
       },
       outOfBand: (text) => this.#outOfBand(text),
-      takesTickets: () => this.#owner.canFailOver(),
     };
-    return new Tracker(new Execution(state, this.#owner.budget, this.#owner.sequenceUse), output);
+    return new Tracker(
+      new Execution(state, this.#owner.budget, this.#owner.sequenceUse),
+      output,
+      this.#owner,
+    );
   }
 
   /**

@@ -8,6 +8,10 @@ export type MessagePurpose =
   /** The statements of a `TicketExchange`: its ticket query, and the commit or rollback after it. */
   | "ticket-query"
   | "commit-or-rollback"
+  /** CONTINUITY-16. A message that precedes a pipelined write. */
+  | "ticket-setup"
+  /** CONTINUITY-17. */
+  | "trigger-check"
   /** Any other message that the edge itself sends. */
   | "internal"
   /** A message that the edge sends to provoke an error. The client receives `error` instead of PostgreSQL's. */

@@ -9,6 +9,7 @@
 import { internalName } from "../protocol/message-splitter.ts";
 import { parseSequenceQuery } from "../text/sequence-query.ts";
 import { tokenize } from "../text/tokens.ts";
+import { anyDeferredTrigger } from "./deferred-triggers.ts";
 import { boundStatement, type ClientMessage, clientMessage, nameAt } from "./request.ts";
 import type { SequenceValues, SessionState } from "./session-state.ts";
 import { isSequenceQuery, type Statement } from "./statement.ts";
@@ -51,9 +52,8 @@ export function preservesSequenceValues(statement: Statement): boolean {
   return kind === "begin" || kind === "commit" || kind === "deallocate" || isSequenceQuery(statement);
 }
 
-/** A deferred trigger runs at the commit, after the values were recorded. Those of foreign keys are internal, and only read. */
-const hasNoDeferredTrigger =
-  "not exists (select from pg_catalog.pg_trigger where tgdeferrable and not tgisinternal)";
+/** A deferred trigger runs at the commit, after the values were recorded. */
+const hasNoDeferredTrigger = `not exists (${anyDeferredTrigger})`;
 
 /** The same query with the same columns. Without a recorded value it fails like the original (SESSION-9). */
 function withValues(sql: string, { values }: SequenceValues): string {

@@ -2,8 +2,10 @@
  * One exchange in which the edge queries a transaction for its commit ticket (`ticket.ts`) and its sequence values. No other
  * request is sent meanwhile.
  *
- * - CONTINUITY-1. The edge wraps an autocommit write in a transaction block. It commits only after the ticket has arrived, and the
- *   client receives the response after the commit.
+ * - CONTINUITY-1. If the primary's host can fail without this edge, the edge wraps an autocommit write in a transaction block, and commits
+ *   only after the ticket has arrived. A write that is sent to a lost host then provably has not committed.
+ * - CONTINUITY-16. Otherwise the write, the ticket query and the commit are pipelined, and a session that is lost before its ticket has
+ *   arrived is closed. Either way, the client receives the response after the commit.
  * - CONTINUITY-2. In a client's transaction block, the ticket query follows the first write. If that returns no ticket that stays valid until
  *   the commit, another ticket query precedes the COMMIT.
  * - CONTINUITY-12. The ticket query runs in a savepoint. If it fails, as for a revoked function, it is rolled back and the transaction
@@ -34,7 +36,10 @@ export class TicketExchange {
   withheld = "";
   /** The CommandComplete at the end of the response so far. */
   commandComplete = "";
-  isCommitSent = false;
+  isCommitSent: boolean;
+  /** CONTINUITY-16. A message before the write has failed, so PostgreSQL skips the write, and it must be sent again. */
+  isSkipped = false;
+  readonly #isPipelined: boolean;
   /** CONTINUITY-13. PostgreSQL has terminated the session because the edge's COMMIT was late. */
   hasCommitTimedOut = false;
   /** The part of the ticket query that the role may not run. */
@@ -48,7 +53,8 @@ export class TicketExchange {
   #needsUndo = false;
   #hasFailed = false;
 
-  constructor(mode: TicketMode, request: Request | null, execution: Execution) {
+  constructor(mode: TicketMode, request: Request | null, execution: Execution, isPipelined = false) {
+    this.isCommitSent = this.#isPipelined = isPipelined;
     this.mode = mode;
     this.request = request;
     this.isSimple = request?.messages[0]?.type === "Q";
@@ -91,7 +97,7 @@ export class TicketExchange {
     else if (text.startsWith("SELECT", 5)) {
       this.#execution.transaction.recordTicket(this.#ticket);
       this.#execution.timeline ??= this.#ticket?.timeline ?? null;
-      this.#running = "sequences";
+      if (!this.#isPipelined) this.#running = "sequences";
     } else if (text.startsWith("DO", 5))
       this.#execution.transaction.sequences = {
         values: this.#sequenceValues ?? new Map(),
@@ -108,6 +114,12 @@ export class TicketExchange {
   /** CONTINUITY-12. Returns true if the client does not get this error, because it can be undone or only follows from an earlier one. */
   suppressesError(error: string, source: MessagePurpose): boolean {
     if (this.#hasFailed) return true;
+    // Class 42: the role lacks a privilege. 26000: a function or a pooler has removed the prepared statement.
+    if (source === "ticket-setup" && /\0C(?:42|26000)/.test(error)) {
+      if (error.includes("\0C42")) this.denied = "ticket";
+      this.isSkipped = true;
+      return true;
+    }
     if (source === "ticket-query" && this.#running !== null) {
       this.#needsUndo = true;
       // Class 42: the role lacks a privilege, or the database lacks PL/pgSQL.
@@ -136,7 +148,7 @@ export class TicketExchange {
 
   /** CONTINUITY-13. Returns true if this fatal error says that PostgreSQL has rolled the edge's block back before it read the commit. */
   detectCommitTimeout(error: string): boolean {
-    if (this.mode !== "autocommit" || !error.includes("\0C25P03\0")) return false;
+    if (this.mode !== "autocommit" || this.#isPipelined || !error.includes("\0C25P03\0")) return false;
     this.hasCommitTimedOut = true;
     this.isCommitSent = false;
     return true;

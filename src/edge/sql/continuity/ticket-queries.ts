@@ -2,9 +2,20 @@
  * The statements that the edge sends around a write to get its commit ticket, which shows after a failover whether it committed
  * (`ticket-exchange.ts`).
  */
+import { internalName } from "../protocol/message-splitter.ts";
+import { clientMessage } from "./request.ts";
 import { sequenceValueQueries } from "./sequence-values.ts";
 import { firstTicketQuery, ticketQuery } from "./ticket.ts";
-import { encodeMessage, internalStatement, sync } from "./wire.ts";
+import {
+  bind,
+  closeStatement,
+  encodeMessage,
+  execute,
+  flush,
+  internalStatement,
+  parse,
+  sync,
+} from "./wire.ts";
 
 /** The same statements in both protocols, each with one ReadyForQuery. A Query is cheaper, but removes the client's unnamed statement. */
 export interface Batch {
@@ -57,4 +68,33 @@ export const closingBatches = {
   rollback: batch("rollback"),
   undo: batch(undo, release),
   undoAndCommit: batch(undo, "commit"),
+};
+
+/** A statement that stays prepared in the session. Its portal has the same name. */
+function prepared(suffix: string, sql: string) {
+  const name = `${internalName}.${suffix}`;
+  return {
+    name,
+    close: clientMessage(closeStatement(name)),
+    parse: clientMessage(parse(name, sql)),
+    bind: clientMessage(bind(name, name)),
+    execute: clientMessage(execute(name)),
+  };
+}
+
+const ticket = prepared("ticket", firstTicketQuery);
+const begin = prepared("begin", "begin");
+const commit = prepared("commit", "commit");
+
+/**
+ * CONTINUITY-16. The messages around a pipelined autocommit write. A Bind checks privileges, so it comes before the write, and its failure
+ * only makes PostgreSQL skip that. The Flush sends the ticket before the commit begins. Outside a block, a simple query would commit first.
+ */
+export const pipelines = {
+  extended: { statements: [ticket], before: [ticket.bind], after: ticket.execute.text + flush + sync },
+  simple: {
+    statements: [ticket, begin, commit],
+    before: [ticket.bind, commit.bind, begin.bind, begin.execute],
+    after: ticket.execute.text + flush + commit.execute.text + sync,
+  },
 };

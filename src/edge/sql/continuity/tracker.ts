@@ -12,13 +12,16 @@
  *   driver may ignore any other error. Meanwhile requests are sent one at a time, so that no COMMIT gets past in a pipeline.
  */
 
+import type { InstantMs } from "../../../core/model/time.ts";
 import { internalName } from "../protocol/message-splitter.ts";
+import { type DeferredTriggers, triggerCheck } from "./deferred-triggers.ts";
 import type { Execution } from "./execution.ts";
 import { InFlightMessages, type MessagePurpose, type SentMessage } from "./in-flight-messages.ts";
 import { type ClientMessage, clientMessage, nameAt, type Request, RequestQueue } from "./request.ts";
 import { preservesSequenceValues, substituteSequenceValues } from "./sequence-values.ts";
 import { opaqueRollback, type Statement } from "./statement.ts";
 import { TicketExchange, type TicketMode } from "./ticket-exchange.ts";
+import { pipelines } from "./ticket-queries.ts";
 import {
   closeStatement,
   encodeMessage,
@@ -36,8 +39,16 @@ export interface TrackerOutput {
   toClient(text: string): void;
   /** Notices, notifications, changed parameters and fatal errors, which are not part of a result. */
   outOfBand(text: string): void;
-  /** Whether commit tickets are taken. */
-  takesTickets(): boolean;
+}
+
+/** What decides whether and how commit tickets are taken. */
+export interface TicketPolicy {
+  readonly deferredTriggers: DeferredTriggers;
+  /** Whether the session could continue at another primary. If not, the edge queries no tickets. */
+  canFailOver(): boolean;
+  /** CONTINUITY-16. Whether this edge runs on the primary's host. */
+  isBesidePrimary(): boolean;
+  now(): InstantMs;
 }
 
 /**
@@ -73,6 +84,7 @@ export class Tracker {
   /** Requests that were sent and have no complete response. */
   readonly pending = new Set<Request>();
   readonly #output: TrackerOutput;
+  readonly #policy: TicketPolicy;
   readonly #framer = new Framer(
     (type, text, fragment) => this.#fromServer(type, text, fragment),
     (type) => type === "D" || type === "d",
@@ -80,6 +92,8 @@ export class Tracker {
   #ticketExchange: TicketExchange | null = null;
   /** A write waits for the response to the BEGIN before it. */
   #awaitsBegin = false;
+  /** CONTINUITY-17. A write waits for the check. */
+  #awaitsTriggerCheck = false;
   /** The handler for the remaining chunks of a long server message. */
   #forwardTail: ((text: string) => void) | null = null;
   /** CONTINUITY-10. The error for the statements of a lost transaction, or null if the transaction is intact. */
@@ -102,7 +116,8 @@ export class Tracker {
   /** CONTINUITY-8. Whether an extra ReadyForQuery may arrive. */
   #extraReadyForQuery: "none" | "possible" | "until-barrier" = "none";
 
-  constructor(execution: Execution, output: TrackerOutput) {
+  constructor(execution: Execution, output: TrackerOutput, policy: TicketPolicy) {
+    this.#policy = policy;
     this.execution = execution;
     this.#output = output;
   }
@@ -112,7 +127,7 @@ export class Tracker {
     if ((this.#awaitsBegin || this.#awaitsPreviousResponse) && this.#isInSync && this.pending.size > 0)
       return true;
     if (this.#isPipelineFull && this.#isInSync && pendingMaxBytes < this.#pendingBytes) return true;
-    return this.#ticketExchange !== null;
+    return this.#ticketExchange !== null || this.#awaitsTriggerCheck;
   }
 
   get isInServerMessage(): boolean {
@@ -129,7 +144,7 @@ export class Tracker {
   }
 
   /** The autocommit write in flight, or null if there is none. */
-  get autocommitExchange(): Readonly<TicketExchange> | null {
+  get autocommitExchange(): TicketExchange | null {
     return this.#ticketExchange?.mode === "autocommit" ? this.#ticketExchange : null;
   }
 
@@ -196,12 +211,15 @@ export class Tracker {
       const statements = isOnlyRequest ? this.#statementsOf(request) : [];
       const takesTicket = statements.length > 0 && this.#abortError === null && this.#wantsTicket(request);
       if (this.#checkBeforeCommit(statements, takesTicket)) return;
+      const method = takesTicket ? this.#ticketMethod(request, statements) : "none";
+      if (method === "unknown") return this.#checkTriggers(true);
       this.queue.take();
       if (this.#dropsTail && request.messages.length === 0) continue;
       this.#dropsTail = false;
       if (this.#abortError !== null) this.#sendAborted(request, statements[0], this.#abortError);
-      else if (!takesTicket || !this.#sendWithTicket(request, statements))
-        this.#sendWithoutTicket(request, statements);
+      else if (method === "none") this.#sendWithoutTicket(request, statements);
+      else if (method === "pipelined") this.#sendPipelined(request);
+      else this.#sendWithTicket(request, method);
       if (request.pendingMessages === 0) continue;
       this.pending.add(request);
       this.#pendingBytes += request.text.length;
@@ -236,7 +254,7 @@ export class Tracker {
     const isComplete = last === "S" || (last === "Q" && messages.length === 1);
     const needsTicket =
       !transaction.hasFinalTicket && !transaction.isAborted && !transaction.hasEnded && state.isKnown;
-    return isComplete && isRepeatable && needsTicket && this.#mayTakeTickets && this.#output.takesTickets();
+    return isComplete && isRepeatable && needsTicket && this.#mayTakeTickets && this.#policy.canFailOver();
   }
 
   /**
@@ -262,23 +280,78 @@ export class Tracker {
     return (this.#mayRecordSequences ? this.execution.sequenceUse.calledFunction : null) ?? "none";
   }
 
-  /** Sends the request followed by the ticket query. Returns false, and sends nothing, unless it is a write that this query can follow. */
-  #sendWithTicket(request: Request, statements: readonly Statement[]): boolean {
+  /** How the next request gets its ticket. `unknown`: that depends on the check for deferred triggers. */
+  #ticketMethod(
+    request: Request,
+    statements: readonly Statement[],
+  ): TicketMode | "pipelined" | "none" | "unknown" {
+    const { transaction } = this.execution;
     const begins = statements[0]?.kind === "begin";
     const isPlain = statements.every(
       ({ kind }, at) => kind === "write" || kind === "read" || kind === "call" || (at === 0 && begins),
     );
-    if (!isPlain || !statements.some(({ kind }) => kind === "write")) return false;
-    const isInBlock = begins || this.execution.transaction.isInBlock;
-    // Requests of a pipeline would have to wait for each other.
-    if (!isInBlock && this.queue.length > 0) return false;
     const isSimple = request.messages[0]?.type === "Q";
-    if (isSimple && begins) return false;
-    if (isInBlock && ticketQueriesInBlockMax <= this.execution.transaction.ticketQueryCount++) return false;
-    if (isSimple && !isInBlock) this.#send(beginMessages, "internal", request);
+    if (!isPlain || !statements.some(({ kind }) => kind === "write") || (isSimple && begins)) return "none";
+    if (begins || transaction.isInBlock)
+      return transaction.ticketQueryCount < ticketQueriesInBlockMax ? "in-block" : "none";
+    // Requests of a pipeline would have to wait for each other.
+    if (this.queue.length > 1) return "none";
+    // A skipped write is sent again, which must undo nothing. CLOSE ALL would remove the edge's portals.
+    const mayPipeline =
+      transaction.hasOnlyPrepared && statements.every(({ identifiers }) => identifiers[0] !== "close");
+    // Recording sequence values can fail, and so needs a savepoint.
+    const isPipelined =
+      mayPipeline && this.#policy.isBesidePrimary() && this.#sequenceValuesToRecord === "none";
+    if (isPipelined && !isSimple) return "pipelined";
+    // CONTINUITY-17.
+    const { exist } = this.#policy.deferredTriggers;
+    if (exist === null && this.isIdle) return "unknown";
+    if (exist) return mayPipeline && !isSimple ? "pipelined" : "none";
+    return isPipelined ? "pipelined" : "autocommit";
+  }
+
+  /** CONTINUITY-17. The session must be idle. */
+  #checkTriggers(isAwaited: boolean): void {
+    if (!this.#policy.deferredTriggers.takeDueCheck(this.#policy.now()) && !isAwaited) return;
+    this.#awaitsTriggerCheck = isAwaited;
+    this.#sendBatch(triggerCheck, "trigger-check", null);
+  }
+
+  #receiveTriggerCheck(type: string, text: string): void {
+    const { deferredTriggers } = this.#policy;
+    if (type === "C") deferredTriggers.exist = text.endsWith(" 1\0");
+    // The cancel request was meant for the waiting write.
+    else if (type === "E" && this.#awaitsTriggerCheck && text.includes("\0C57014\0")) this.abort(text);
+    else if (type === "E") deferredTriggers.exist ??= false;
+    else if (type === "Z") {
+      this.#awaitsTriggerCheck = false;
+      this.inFlight.shift();
+    }
+  }
+
+  /** CONTINUITY-16. */
+  #sendPipelined(request: Request): void {
+    const { state } = this.execution;
+    this.#ticketExchange = new TicketExchange("autocommit", request, this.execution, true);
+    const { isSimple } = this.#ticketExchange;
+    const { statements, before, after } = isSimple ? pipelines.simple : pipelines.extended;
+    for (const { name, close, parse: prepare } of statements) {
+      if (state.prepared(name) !== undefined) continue;
+      this.#send([close, prepare], "ticket-setup", request);
+      state.prepare(name, prepare);
+    }
+    this.#send(before, "ticket-setup", request);
     this.#send(isSimple ? request.messages : request.messages.slice(0, -1), "client", request);
-    this.#startTicketExchange(isInBlock ? "in-block" : "autocommit", request);
-    return true;
+    this.#sendBatch(after, "ticket-query", request);
+  }
+
+  /** CONTINUITY-1, CONTINUITY-2. */
+  #sendWithTicket(request: Request, mode: TicketMode): void {
+    const isSimple = request.messages[0]?.type === "Q";
+    this.execution.transaction.ticketQueryCount++;
+    if (isSimple && mode === "autocommit") this.#send(beginMessages, "internal", request);
+    this.#send(isSimple ? request.messages : request.messages.slice(0, -1), "client", request);
+    this.#startTicketExchange(mode, request);
   }
 
   #startTicketExchange(mode: TicketMode, request: Request | null): void {
@@ -287,7 +360,7 @@ export class Tracker {
   }
 
   /** All responses up to the ReadyForQuery belong to one entry of `inFlight`. */
-  #sendBatch(text: string, purpose: "ticket-query" | "commit-or-rollback", request: Request | null): void {
+  #sendBatch(text: string, purpose: MessagePurpose, request: Request | null): void {
     this.#output.toServer(text);
     this.inFlight.add(syncMessage, purpose, request);
   }
@@ -368,6 +441,7 @@ export class Tracker {
       this.#forwardTail = (rest) => this.#output.outOfBand(rest);
       return this.#output.outOfBand(text);
     }
+    if (sent.purpose === "trigger-check") return this.#receiveTriggerCheck(type, text);
     if (fragment === "head") this.#forwardTail = (rest) => this.#deliver(sent, rest);
     if (type === "E") this.#failed(sent, text);
     else if (type === "Z") this.#ready(sent, text);
@@ -391,6 +465,7 @@ export class Tracker {
       // CONTINUITY-10. Only a ROLLBACK can have completed.
       this.#abortError = null;
       execution.transaction.completed(text);
+      if (text.includes(" TRIGGER")) this.#policy.deferredTriggers.exist = null;
     }
     if (purpose === "client") this.#deliver(sent, text, type === "C");
     if (type === "G") execution.transaction.dropJournal();
@@ -409,7 +484,12 @@ export class Tracker {
   #failed(sent: SentMessage, text: string): void {
     const { purpose, request, message } = sent;
     const exchange = request === this.#ticketExchange?.request ? this.#ticketExchange : null;
-    if (exchange?.suppressesError(text, purpose)) return;
+    if (purpose === "ticket-setup")
+      for (const { name } of pipelines.simple.statements) this.execution.state.prepare(name);
+    if (exchange?.suppressesError(text, purpose)) {
+      if (exchange.isSkipped) this.inFlight.skipToSync();
+      return;
+    }
     if (purpose === "client") this.execution.failed(message);
     else if (purpose !== "internal" || exchange !== null) this.execution.transaction.hasRolledBack = true;
     const hasIgnoredSync = this.inFlight.endCopy();
@@ -442,10 +522,15 @@ export class Tracker {
     this.inFlight.shift();
     if (exchange !== null && !this.#finishTicketExchange(exchange, status)) return;
     if (request === null) return;
+    if (exchange?.isSkipped) return this.#sendUnchanged(request);
     this.#deliver(sent, exchange === null ? text : exchange.withheld + exchange.commandComplete + text);
     this.#hasFailed = false;
     this.#finishIfComplete(request);
+    const wasAutocommitWrite =
+      !this.execution.transaction.isInBlock && this.execution.transaction.hasChangedRows;
     this.execution.ready((exchange && request.messages.at(-1)) ?? message, status);
+    if (wasAutocommitWrite && this.isIdle && this.queue.isEmpty && this.#policy.canFailOver())
+      this.#checkTriggers(false);
   }
 
   /** Returns false while the exchange still awaits responses. */
@@ -459,7 +544,7 @@ export class Tracker {
     if (exchange.denied === "ticket") this.#mayTakeTickets = false;
     if (exchange.denied === "sequences") this.#mayRecordSequences = false;
     // No replay follows, so its response needs no digest.
-    if (exchange.mode === "autocommit") this.execution.transaction.dropJournal();
+    if (exchange.mode === "autocommit" && !exchange.isSkipped) this.execution.transaction.dropJournal();
     this.#ticketExchange = null;
     return true;
   }

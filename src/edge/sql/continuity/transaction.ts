@@ -72,6 +72,17 @@ export class Transaction {
     return this.#hasFinalTicket;
   }
 
+  get hasChangedRows(): boolean {
+    return this.#hasChangedRows;
+  }
+
+  /** Whether the transaction has at most prepared and described statements, which a rollback does not undo. */
+  get hasOnlyPrepared(): boolean {
+    return (
+      this.#journal?.every(({ messages }) => messages.every(({ type }) => "PDCH".includes(type))) === true
+    );
+  }
+
   record(request: Request): void {
     if (this.#journal === null) return;
     const bytes = request.text.length + requestOverheadBytes;

@@ -40,7 +40,9 @@ const tableWords = ["from", "table", "returning"];
 
 export function restoreSteps(state: ExpectedState): readonly RestoreStep[] {
   const { settings, defaults = [], statements, unnamed, commands = "", expected } = state;
-  const expectationOf = (name: string, text: string) => expected?.of(name, text) ?? noExpectation;
+  // No setting affects the edge's own statements.
+  const expectationOf = (name: string, text: string) =>
+    expected === undefined || name.startsWith(internalName) ? noExpectation : expected.of(name, text);
   return [
     // A failure of this step is harmless: the role may not call `set_config`, and the setting then is as in any new session.
     ...unreportedSettings(state).map((name) => ({ messages: defineCustomSetting(name), check: () => done })),

@@ -5,20 +5,19 @@ import type { RestorableState } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { logEvent } from "../../telemetry/process-log.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import type { CatalogCache } from "../catalog/catalog-cache.ts";
 import { Continuity } from "../continuity/continuity.ts";
 import { type CrashRole, crashWarning, type SessionLoss } from "../continuity/crash-evidence.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { StateToRestore } from "../continuity/session-state.ts";
 import { InternalQuery } from "../protocol/internal-query.ts";
 import { backendExited, notExecuted, rolledBack } from "../session-end.ts";
-import type { SessionListener } from "./session-listener.ts";
+import type { SessionListener, SharedDatabase } from "./session-listener.ts";
 
 export interface LinkedSession {
   /** The client's address, for the log. */
   readonly address: string;
   readonly role: string;
-  readonly catalog: CatalogCache;
+  readonly database: SharedDatabase;
   readonly sequenceUse: SequenceUse;
   /** Whether the edge can log in for the client. */
   canRepeatLogin(): boolean;
@@ -73,6 +72,8 @@ export class ContinuityLink {
       budget: listener.journalBudget,
       sequenceUse: session.sequenceUse,
       canFailOver: () => listener.hasContinuity && listener.isSynchronous && session.canRepeatLogin(),
+      deferredTriggers: session.database.deferredTriggers,
+      isBesidePrimary: () => listener.isBesidePrimary,
       now: monotonicNow,
     });
   }
@@ -143,7 +144,7 @@ export class ContinuityLink {
   interrupt(epoch: Epoch, finalMessage: Buffer | null): StateToRestore | null {
     const continuity = this.#continuity;
     this.#endCatalogQuery();
-    const restore = continuity.interrupt();
+    const restore = continuity.interrupt(finalMessage?.equals(notExecuted));
     const crashRole = this.#listener.crashes.record(this.#classifyLoss(finalMessage), monotonicNow());
     if ("because" in restore) {
       this.#logClosed(restore.because);
@@ -184,7 +185,7 @@ export class ContinuityLink {
       queueForClient: (messages) => session.toClient(messages),
     });
     this.#catalogQuery = query;
-    const catalog = await session.catalog.readAfter(startedAt, query, session.role);
+    const catalog = await session.database.catalog.readAfter(startedAt, query, session.role);
     if (query.isClosed) return;
     this.#endCatalogQuery();
     this.#resumeWith(catalog, parameters);

@@ -8,6 +8,7 @@ import type { Address } from "../../../core/model/topology.ts";
 import type { SqlLogins } from "../../telemetry/sql-logins.ts";
 import type { CatalogCache } from "../catalog/catalog-cache.ts";
 import type { CrashEvidence } from "../continuity/crash-evidence.ts";
+import type { DeferredTriggers } from "../continuity/deferred-triggers.ts";
 import type { RecoveryOutcome } from "../continuity/recovery.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { JournalBudget } from "../continuity/transaction.ts";
@@ -32,6 +33,12 @@ export type CancelTarget =
 /** Notifies the session that a cancel request names. Resolves with null if there is no such session. */
 export type CancelSession = (request: Buffer) => Promise<CancelTarget | null>;
 
+/** What the sessions of one database share. */
+export interface SharedDatabase {
+  readonly catalog: CatalogCache;
+  readonly deferredTriggers: DeferredTriggers;
+}
+
 export interface SessionListener<Session> {
   readonly config: {
     readonly region: RegionName;
@@ -54,7 +61,9 @@ export interface SessionListener<Session> {
   readonly logins: SqlLogins;
   /** Shared by the sessions of a role and database that have logged in. */
   sequenceUseOf(role: string, database: string): SequenceUse;
-  catalogOf(database: string): CatalogCache;
+  databaseOf(name: string): SharedDatabase;
+  /** Whether this edge runs the gate of the primary, and no change of primary is announced. */
+  readonly isBesidePrimary: boolean;
   /** The promotions after `epoch` up to the route's, in order, or null if not all are known. */
   forksSince(epoch: Epoch): readonly TimelineFork[] | null;
   recordRecovery(outcome: RecoveryOutcome["kind"]): void;

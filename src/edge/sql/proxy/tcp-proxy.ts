@@ -18,6 +18,7 @@ import type { Metrics } from "../../telemetry/metrics.ts";
 import { SqlLogins } from "../../telemetry/sql-logins.ts";
 import { CatalogCache } from "../catalog/catalog-cache.ts";
 import { CrashEvidence } from "../continuity/crash-evidence.ts";
+import { DeferredTriggers } from "../continuity/deferred-triggers.ts";
 import type { RecoveryOutcome } from "../continuity/recovery.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
 import { journalsMaxBytes } from "../continuity/transaction.ts";
@@ -31,6 +32,7 @@ import {
   type ExpectedPrimary,
   isPrimaryOf,
   type SessionListener,
+  type SharedDatabase,
 } from "./session-listener.ts";
 import { TcpSession } from "./tcp-session.ts";
 
@@ -85,7 +87,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
   readonly journalBudget = { freeBytes: journalsMaxBytes };
   readonly crashes = new CrashEvidence();
   readonly #sequenceUses = new Map<string, SequenceUse>();
-  readonly #catalogs = new Map<string, CatalogCache>();
+  readonly #databases = new Map<string, SharedDatabase>();
   /** The timeline forks of the latest promotions. */
   readonly #forks = new Map<Epoch, TimelineFork>();
   #reconnectTimer: NodeJS.Timeout | null = null;
@@ -220,10 +222,18 @@ export class TcpProxy implements SessionListener<TcpSession> {
     return use;
   }
 
-  catalogOf(database: string): CatalogCache {
-    const catalog = this.#catalogs.get(database) ?? new CatalogCache();
-    if (this.#catalogs.size < sharedEntriesMax) this.#catalogs.set(database, catalog);
-    return catalog;
+  databaseOf(name: string): SharedDatabase {
+    const database = this.#databases.get(name) ?? {
+      catalog: new CatalogCache(),
+      deferredTriggers: new DeferredTriggers(),
+    };
+    if (this.#databases.size < sharedEntriesMax) this.#databases.set(name, database);
+    return database;
+  }
+
+  get isBesidePrimary(): boolean {
+    const { writer: primary, changing } = this.#route ?? {};
+    return primary?.region === this.config.region && !changing && this.config.gates.isInProcess(primary.gate);
   }
 
   /** One session moves first: if the new kind of connection fails, the others keep their working ones. */

@@ -290,7 +290,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     const session: LinkedSession = {
       address: this.origin.address,
       role: user,
-      catalog: this.#listener.catalogOf(database),
+      database: this.#listener.databaseOf(database),
       sequenceUse: this.#listener.sequenceUseOf(user, database),
       canRepeatLogin: () => this.#recorder.canRepeatLogin(this.#listener.storedKeyOf(user) !== null),
       toServer: (bytes, text) => this.#toServer(bytes, text),

@@ -5,12 +5,14 @@ import fc from "fast-check";
 import { CallGraph } from "../../../../src/edge/sql/catalog/call-graph.ts";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
 import { CrashEvidence } from "../../../../src/edge/sql/continuity/crash-evidence.ts";
+import { triggerCheck } from "../../../../src/edge/sql/continuity/deferred-triggers.ts";
 import type { Failover } from "../../../../src/edge/sql/continuity/replay-rules.ts";
 import type { SequenceUse } from "../../../../src/edge/sql/continuity/sequence-values.ts";
 import {
   closingBatches,
   firstTicketBatches,
   laterTicketBatches,
+  pipelines,
 } from "../../../../src/edge/sql/continuity/ticket-queries.ts";
 import {
   bind,
@@ -22,6 +24,7 @@ import {
 } from "../../../../src/edge/sql/continuity/wire.ts";
 import { analyzedMaxBytes } from "../../../../src/edge/sql/protocol/message-splitter.ts";
 import { int32, MessageReader, sized } from "../../../../src/host/postgres-messages.ts";
+import { ticketPolicy } from "./ticket-policy.ts";
 
 const query = (sql: string) => encodeMessage("Q", `${sql}\0`);
 const complete = (tag: string) => encodeMessage("C", `${tag}\0`);
@@ -64,11 +67,12 @@ const failover: Failover = {
 const insert = parse("", "insert into t values (1)") + bind("", "") + execute("") + sync;
 const inserted = encodeMessage("1") + encodeMessage("2") + complete("INSERT 0 1");
 
-function start({ freeBytes = 1_000_000, canFailOver = true } = {}) {
+function start({ freeBytes = 1_000_000, canFailOver = true, isBesidePrimary = false } = {}) {
   const budget = { freeBytes };
   const clock = { now: 0 };
   const sequenceUse: SequenceUse = { calledFunction: null };
   const session = new Continuity({
+    ...ticketPolicy(isBesidePrimary),
     budget,
     sequenceUse,
     canFailOver: () => canFailOver,
@@ -524,4 +528,49 @@ test("a SELECT in flight runs again only once, and not if the catalog shows a wr
   const twice = inFlight();
   assert.equal(recover(twice, {}, noFindings)?.kind, "replayed");
   assert.partialDeepStrictEqual(recover(twice, {}, noFindings), { cause: { code: "second-failover" } });
+});
+
+const ticketPrepared = encodeMessage("3") + encodeMessage("1");
+const ticketed = encodeMessage("2") + inserted + ticketRow + complete("SELECT 1");
+
+test("CONTINUITY-16: beside the primary, an autocommit write takes one round trip, and is acknowledged after its commit", () => {
+  const { session, exchange } = start({ isBesidePrimary: true });
+  exchange(insert, ticketPrepared + ticketed + ready("I"));
+  assert.equal(typesOf(exchange(insert, "")), "BPBEEHS");
+  session.fromServer(ticketed);
+  assert.equal(session.takeForClient(), "");
+  session.fromServer(ready("I"));
+  assert.deepEqual([session.takeForClient(), session.takeForServer()], [inserted + ready("I"), ""]);
+});
+
+test("CONTINUITY-16: a pipelined write is recovered only with its ticket, or if the gate has not forwarded it", () => {
+  const isRecovered = (response: string, wasIdleAtGate = false) => {
+    const { session, exchange } = start({ isBesidePrimary: true });
+    exchange(insert, response);
+    return !("because" in session.interrupt(wasIdleAtGate));
+  };
+  assert.ok(!isRecovered("") && !isRecovered(ticketPrepared + encodeMessage("2") + inserted));
+  assert.ok(isRecovered(ticketPrepared + ticketed) && isRecovered("", true));
+});
+
+test("CONTINUITY-16: a denied ticket fails no write, and a failed commit does", () => {
+  const denied = start({ isBesidePrimary: true });
+  denied.session.fromClient(insert);
+  denied.session.fromServer(ticketPrepared + failure("42501") + ready("I") + inserted + ready("I"));
+  assert.ok(denied.session.takeForServer().endsWith(sync + insert));
+  assert.equal(denied.session.takeForClient(), inserted + ready("I"));
+  const { session } = start({ isBesidePrimary: true });
+  session.fromClient(insert);
+  session.fromServer(ticketPrepared + ticketed + failure("42501") + ready("I"));
+  assert.equal(typesOf(session.takeForClient()), "12CEZ");
+});
+
+test("CONTINUITY-17: with a deferred trigger, no write gets a transaction block", () => {
+  const { exchange } = start();
+  const write = query("delete from t");
+  exchange(query("show x"), complete("CREATE TRIGGER") + ready("I"));
+  assert.equal(exchange(write, ""), triggerCheck);
+  assert.equal(exchange("", complete("SELECT 1") + ready("I")), write);
+  exchange("", complete("DELETE 1") + ready("I"));
+  assert.ok(exchange(insert, "").endsWith(pipelines.extended.after));
 });

@@ -7,6 +7,7 @@ import { clientMessage } from "../../../../src/edge/sql/continuity/request.ts";
 import { classify } from "../../../../src/edge/sql/continuity/statement.ts";
 import { journalsMaxBytes } from "../../../../src/edge/sql/continuity/transaction.ts";
 import { bind, encodeMessage, execute, parse, sync } from "../../../../src/edge/sql/continuity/wire.ts";
+import { ticketPolicy } from "./ticket-policy.ts";
 
 const query = (sql: string) => encodeMessage("Q", `${sql}\0`);
 const end = (tag: string, status = "I") => encodeMessage("C", `${tag}\0`) + encodeMessage("Z", status);
@@ -45,7 +46,7 @@ type Event = readonly ["client" | "server", string];
 function play(events: readonly Event[], onShortcut: (() => void) | null): unknown[] {
   const budget = { freeBytes: journalsMaxBytes };
   const sequenceUse = { calledFunction: null };
-  const session = new Continuity({ budget, sequenceUse, canFailOver: () => true, now: () => 0 });
+  const session = new Continuity({ budget, sequenceUse, ...ticketPolicy() });
   const seen: unknown[] = events.map(([from, text]) => {
     if (from === "client" && onShortcut && session.tryFastPathRequest(text)) {
       onShortcut();

@@ -1,12 +1,14 @@
 /** Runs scripts through a real edge, gate, primary and standby. All scripts of a batch share one fault, each at its own message. */
+import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { until } from "../../parts/edges.ts";
 import { FailoverWorld } from "../../parts/failover-world.ts";
 import { type Fault, judge, type Sandbox } from "./oracle.ts";
 import { Relay } from "./relay.ts";
-import { type Phase, type Script, smallerScripts } from "./script.ts";
+import { type Phase, query, type Script, smallerScripts } from "./script.ts";
 import { Session } from "./session.ts";
 import { dateConstants, rowsQuery, sessionSchema, setters, sharedSchema } from "./statements.ts";
+import { createDependency, judgeTeam, type Team } from "./teams.ts";
 import { describeEntry, type Entry, isComplete, lostError, type Violation } from "./transcript.ts";
 
 export interface Result {
@@ -36,6 +38,7 @@ export class Differential implements AsyncDisposable {
   #queue: Promise<unknown> = Promise.resolve();
 
   async start(major?: number): Promise<void> {
+    this.#world.isBesidePrimary = true;
     await this.#world.start(major, (port) => this.#relay.listen(port));
     await this.#sql(sharedSchema);
   }
@@ -65,6 +68,47 @@ export class Differential implements AsyncDisposable {
     const results = await Promise.all(players.filter((player) => !alone.includes(player)).map(resultOf));
     for (const player of alone) results.splice(players.indexOf(player), 0, await resultOf(player));
     return results;
+  }
+
+  /** Runs sessions that depend on each other through one fault, and returns their violations. */
+  async runTeams(teams: readonly Team[], fault: Exclude<Fault, "none">): Promise<Violation[]> {
+    const world = this.#world;
+    const login = { role: "app", options: "" };
+    const members = await Promise.all(
+      teams.map(async (team) => {
+        const sandbox = await this.#open(world.port, login);
+        const peer = await Session.open(world.port, sandbox.name, login);
+        const migration = await Session.open(world.port, sandbox.name, login);
+        const response = await migration.close(query(team.schema ?? ""));
+        assert.ok(!response.some((line) => line[0] === "E"), team.schema ?? "");
+        return { team, sandbox, peer };
+      }),
+    );
+    const create = (phase: Team["phase"]) =>
+      Promise.all(
+        members
+          .filter(({ team }) => team.phase === phase)
+          .map(({ team, sandbox }) => createDependency(team, sandbox.session)),
+      );
+    await create("early");
+    await sleep(idleMs);
+    await create("before");
+    await world.untilReceived();
+    if (fault !== "switchover") world.replication = "nothing";
+    await create("unreplicated");
+    // The edge requests a report after a response, at most once a second.
+    for (const { team, sandbox } of members) if (team.pings) await sandbox.session.send(query(""));
+    await this.#inject(fault, () => {});
+    const violations = await Promise.all(
+      members.map(async ({ team, sandbox, peer }) => {
+        const direct = await Session.open(world.primaryPort, sandbox.name, login);
+        const violation = await judgeTeam(team, sandbox.session, peer, direct);
+        await Promise.all([sandbox.session, peer, direct].map((session) => session.close()));
+        return violation ?? [];
+      }),
+    );
+    for (const { sandbox } of members) await sandbox.finish();
+    return violations.flat();
   }
 
   /** Returns the smallest script that still has the same violation. Each round costs one fault. */
@@ -122,6 +166,8 @@ export class Differential implements AsyncDisposable {
 
   async #inject(fault: Fault, onStarted: () => void): Promise<void> {
     const world = this.#world;
+    // Both ways to commit an autocommit write take turns.
+    world.isBesidePrimary = !world.isBesidePrimary;
     const start = () => {
       if (fault === "switchover") this.#relay.deliverHeld();
       else this.#relay.dropHeld();
@@ -136,7 +182,7 @@ export class Differential implements AsyncDisposable {
     await world.addStandby();
   }
 
-  async #open(port: number, script: Script): Promise<Sandbox> {
+  async #open(port: number, script: Pick<Script, "role" | "options">): Promise<Sandbox> {
     const name = `session_${++this.#sandboxes}`;
     await this.#sql(sessionSchema(name, script.role));
     return {

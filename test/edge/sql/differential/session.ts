@@ -29,7 +29,11 @@ export class Session {
   #onChange = () => {};
 
   /** `name`: of the session's schema, and its `application_name`. */
-  static async open(port: number, name: string, { role, options }: Script): Promise<Session> {
+  static async open(
+    port: number,
+    name: string,
+    { role, options }: Pick<Script, "role" | "options">,
+  ): Promise<Session> {
     const session = new Session();
     const client = clientOf(port, {
       user: role,

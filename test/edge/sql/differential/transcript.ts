@@ -16,6 +16,7 @@ export interface Violation {
     | "lost-transaction-committed"
     | "lost-transaction-continued"
     | "lock-replayed"
+    | `${"unlogged" | "lock" | "commit" | "state"}-loss-hidden`
     | "error-without-fault"
     | "error-hidden"
     | "values-differ"

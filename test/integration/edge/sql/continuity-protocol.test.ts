@@ -23,6 +23,7 @@ import { Login } from "../../../../src/edge/sql/handover/login.ts";
 import { SessionRestorer } from "../../../../src/edge/sql/handover/session-restorer.ts";
 import { int32, MessageReader } from "../../../../src/host/postgres-messages.ts";
 import { clientOf, type Postgres, startPostgres } from "../../../edge/parts/postgres.ts";
+import { ticketPolicy } from "../../../edge/sql/continuity/ticket-policy.ts";
 import { isThorough } from "../../../thorough.ts";
 
 let postgres: Postgres;
@@ -101,7 +102,7 @@ const ending = [
   [
     encodeMessage(
       "Q",
-      "show app.a; select name from pg_prepared_statements where name <> 'holdfast.own' order by 1\0",
+      "show app.a; select name from pg_prepared_statements where name not like 'holdfast.own%' order by 1\0",
     ),
   ],
 ];
@@ -191,21 +192,22 @@ async function play(
 }
 
 const budget = { freeBytes: 1_000_000 };
-const continuity = (calledFunction: "currval" | null = null) =>
-  new Continuity({ budget, sequenceUse: { calledFunction }, canFailOver: () => true, now: () => 0 });
+const continuity = (calledFunction: "currval" | null = null, isBesidePrimary = false) =>
+  new Continuity({ budget, sequenceUse: { calledFunction }, ...ticketPolicy(isBesidePrimary) });
 
 test("a conversation is the same through Continuity, with and without the loss of its connection", async () => {
   let survived = 0;
   const property = fc.asyncProperty(
     conversation,
     fc.array(fc.nat(80), { minLength: 3, maxLength: 3 }),
-    fc.constantFrom(null, "currval" as const),
-    async (turns, losses, asks) => {
+    fc.constantFrom(null, null, "currval" as const),
+    fc.boolean(),
+    async (turns, losses, asks, isBesidePrimary) => {
       const whole = [...turns, ...ending];
       const direct = await play(whole, null);
-      assert.deepEqual(await play(whole, continuity(asks)), direct);
+      assert.deepEqual(await play(whole, continuity(asks, isBesidePrimary)), direct);
       for (const losesAt of losses) {
-        const outcome = await play(whole, continuity(asks), losesAt);
+        const outcome = await play(whole, continuity(asks, isBesidePrimary), losesAt);
         if (outcome.heard === null || outcome.heard.some((text) => text.includes("\0C40001\0"))) continue;
         assert.deepEqual(outcome, direct);
         survived++;
