@@ -201,12 +201,21 @@ function movesNoRequests({ regions }: StatusView, region: string): boolean {
   return isHostScope(region) || regions.some((one) => one.name === region && one.isWitness === true);
 }
 
-type Move = Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "toMember">;
+type Move = Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "toMember" | "sessions">;
 
 /** Empty: it is done. */
 export async function move(connection: Connection, wish: Move, why: string): Promise<string> {
-  const { kind, dataStore, toRegion, toMember } = wish;
-  const body = { kind, dataStore, toRegion, ...(toMember && { toMember }), ifEpoch: 0, by: userName(), why };
+  const { kind, dataStore, toRegion, toMember, sessions } = wish;
+  const body = {
+    kind,
+    dataStore,
+    toRegion,
+    ...(toMember && { toMember }),
+    ...(sessions && { sessions }),
+    ifEpoch: 0,
+    by: userName(),
+    why,
+  };
   const key = randomUUID();
   const asked = await connection.ask((client) => client.submit(body, key));
   const { status, detail } = await follow(connection, asked);

@@ -13,6 +13,12 @@ import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet }
 import { exit, fail, reportError } from "./exit.ts";
 import { reasonOption } from "./input/reason.ts";
 import { progress } from "./output/print.ts";
+import {
+  addSessionOptions,
+  listSessionsAtRisk,
+  type SessionOptions,
+  sessionPolicyOf,
+} from "./session-options.ts";
 
 export interface RequestOptions extends ConnectOptions {
   readonly reason?: string;
@@ -35,12 +41,20 @@ export function registerRequestCommand(program: Command, wish: WishCommand): voi
     .argument("[data-store]", "data store; may be omitted if there is only one");
   if (wish.without !== null)
     command.option("--to <region>", `region, host or member of the new primary; default: ${wish.without}`);
+  if (wish.kind !== "approve") addSessionOptions(command);
   withRequestOptions(command, 'reason, shown by "holdfast incident review" of the incident').action(
-    async (named: string | undefined, options: RequestOptions & { readonly to?: string }) => {
+    async (
+      named: string | undefined,
+      options: RequestOptions & SessionOptions & { readonly to?: string },
+    ) => {
       const connection = connect(options);
       const dataStore = await onlyStore(named, connection);
       if (wish.kind !== "approve") await warnOfLoss(dataStore, connection);
-      await submitAndFollow({ kind: wish.kind, dataStore, toRegion: options.to ?? null }, options);
+      if (options.dryRun) return listSessionsAtRisk(dataStore, connection, options);
+      await submitAndFollow(
+        { kind: wish.kind, dataStore, toRegion: options.to ?? null, ...sessionPolicyOf(options) },
+        options,
+      );
     },
   );
 }
@@ -67,7 +81,7 @@ const restartWaitMaxMs = 1_800_000;
 const restoreWaitMaxMs = 24 * 3_600_000;
 
 export async function submitAndFollow(
-  wish: Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "restore">,
+  wish: Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "restore" | "sessions">,
   options: RequestOptions,
 ): Promise<void> {
   const connection = connect(options);
@@ -142,9 +156,9 @@ export async function follow(connection: Connection, asked: RequestRecord): Prom
 }
 
 /** What a request waits for, and how far a long one is. */
-function isShown({ kind, status }: RequestRecord): boolean {
+function isShown({ kind, status, detail }: RequestRecord): boolean {
   if (kind === "restart") return process.stderr.isTTY;
-  return kind === "restore" || status === "pending";
+  return kind === "restore" || status === "pending" || detail.startsWith("waits");
 }
 
 function waitOf({ kind, status }: RequestRecord): number {
@@ -162,7 +176,12 @@ function tell(record: RequestRecord, options: RequestOptions): void {
   };
   switch (record.status) {
     case "succeeded":
-      return say(`${what} is done: ${record.detail}`);
+      say(`${what} is done: ${record.detail}`);
+      if (record.interrupted)
+        say(
+          `These SQL sessions could not move, and may have got an error:\n  ${record.interrupted.replaceAll("; ", "\n  ")}`,
+        );
+      return;
     case "pending":
     case "running":
       if (!options.wait) return say(`${what} was sent; follow it with "holdfast status"`);

@@ -326,6 +326,7 @@ function isSameRequest(record: RequestRecord, body: RequestBody): boolean {
     record.dataStore === body.dataStore &&
     record.toRegion === body.toRegion &&
     record.toMember === body.toMember &&
+    record.sessions?.keep === body.sessions?.keep &&
     record.restore?.to === body.restore?.to &&
     record.restore?.acceptsVersionChange === body.restore?.acceptsVersionChange &&
     (body.ifEpoch === 0 ||

@@ -127,6 +127,10 @@ function whyRefused(state: AgentState, body: RequestBody) {
     return conflict(
       'an agent does not respond, or its version cannot restart members: "holdfast status" shows which',
     );
+  if (body.sessions?.keep && !allAgentsSupport(state, "session-risks"))
+    return conflict(
+      'an agent or edge does not respond, or is too old to check SQL sessions: "holdfast status" shows which',
+    );
   const epoch = dataStores[store.name]?.lease?.record.epoch ?? 0;
   if (body.ifEpoch !== 0 && body.ifEpoch !== epoch)
     return conflict(

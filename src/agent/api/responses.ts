@@ -33,6 +33,8 @@ export const requestResponse = z.looseObject({
   dataStore: text.nullable(),
   toRegion: text.nullable(),
   toMember: text.optional(),
+  sessions: z.looseObject({ waitMs: millis.optional(), keep: z.boolean().optional() }).optional(),
+  interrupted: text.optional().describe("the SQL sessions that could not move in a switchover"),
   ifEpoch: wholeNumber,
   by: text,
   why: text,
@@ -135,6 +137,11 @@ export const sessionsResponse = z.array(
             .describe("as in pg_stat_activity.pid; null: not authenticated yet"),
           busy: z.boolean().describe("inside a transaction, or a statement is in progress"),
           forMs: millis,
+          application: text.optional().describe("application_name at the login"),
+          atRisk: z
+            .looseObject({ because: text, isWork: z.boolean().describe("a switchover waits for it") })
+            .optional()
+            .describe("a switchover would close the session, or may fail its transaction"),
           isEarly: z.boolean().optional().describe("the session has turned synchronous commit off"),
         }),
       )

@@ -1,6 +1,7 @@
 /** What the API takes, checked: the shapes of its bodies. */
 
 import { z } from "zod";
+import { sessionWaitMaxMs } from "../../core/model/session.ts";
 import { by, why } from "../../runtime/routes.ts";
 import { memberReport } from "../store/decode.ts";
 
@@ -26,6 +27,18 @@ export const requestBodySchema = z
       .min(0)
       .default(0)
       .describe("the request is refused unless this is the current epoch; 0: any epoch"),
+    sessions: z
+      .strictObject({
+        waitMs: z
+          .int()
+          .min(0)
+          .max(sessionWaitMaxMs)
+          .optional()
+          .describe("how long to wait for their work before holding traffic; default: 30 s"),
+        keep: z.boolean().optional().describe("refuse the request if any of them remains"),
+      })
+      .optional()
+      .describe("switchover, failback: how to treat the SQL sessions that it would break"),
     restore: z
       .strictObject({
         to: z

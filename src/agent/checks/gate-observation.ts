@@ -3,6 +3,7 @@
 import type { MemberName } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
 import { gateKey } from "../../core/model/member-diagnostic.ts";
+import { describeRisks, hasWork } from "../../core/model/session.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Gate } from "../../ports/router.ts";
 
@@ -19,14 +20,17 @@ export function withGateObservation(
   clock: Clock,
 ): (seen: MemberInspection) => MemberInspection {
   let count = 0;
+  let sessionWork = "";
   let unanswered = 0;
   let nextAt = 0;
   const look = async () => {
     try {
       const sessions = await gate?.sessions(member, clock.timeout(answerWithinMs));
       count = (sessions ?? []).filter(({ isEarly }) => isEarly).length;
+      sessionWork = describeRisks(sessions?.filter(hasWork) ?? []);
       unanswered = 0;
     } catch (error) {
+      sessionWork = "";
       const { code, name } = ((error as Error | undefined)?.cause ?? {}) as {
         code?: unknown;
         name?: unknown;
@@ -37,7 +41,8 @@ export function withGateObservation(
       else unanswered = 0;
     }
   };
-  return (seen) => {
+  return (inspection) => {
+    const seen = sessionWork === "" ? inspection : { ...inspection, sessionWork };
     if (seen.state !== "primary" && seen.state !== "standby") return seen;
     const isMissed = missedAfter <= unanswered;
     if (nextAt <= clock.now()) {

@@ -4,6 +4,7 @@ import type { MemberOp } from "../../core/machine/command.ts";
 import type { MemberOutcome } from "../../core/machine/event.ts";
 import { messageOf } from "../../core/model/error-code.ts";
 import type { MemberName } from "../../core/model/id.ts";
+import { describeRisks, hasWork } from "../../core/model/session.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Checkpoints, Outcome } from "../../ports/database.ts";
 import type { ReadWalTail } from "../../ports/wal-tail.ts";
@@ -16,6 +17,8 @@ const progressEveryMs = 1000;
 const extensionMaxMs = 3_600_000;
 /** These operations write all dirty buffers, so their time limit counts from the last progress. */
 const checkpointing: readonly MemberOp["kind"][] = ["prepare-stop", "stop-in-order", "restart"];
+/** Clients wait while the gate lists the sessions that a drain has left. */
+const listInPauseWithinMs = 250;
 
 interface Limits {
   readonly timeoutMs: number;
@@ -87,7 +90,7 @@ function onStall(
 
 /** Runs one operation on the member, and translates the outcome for the machine. */
 export async function runOp(
-  { peers }: Pick<AgentParts, "peers">,
+  { peers, clock }: Pick<AgentParts, "peers" | "clock">,
   unit: MemberParts,
   name: MemberName,
   op: MemberOp,
@@ -172,11 +175,32 @@ export async function runOp(
     case "drain": {
       if (!unit.gate) return { kind: "succeeded", op: op.kind };
       const open = await unit.gate.drain(name, signal);
+      const left = await unit.gate.sessions(name, clock.timeout(listInPauseWithinMs)).catch(() => []);
+      const sessions = describeRisks(left);
+      const result = { op: op.kind, ...(sessions !== "" && { sessions }) };
       return open === 0
-        ? { kind: "succeeded", op: op.kind }
-        : { kind: "failed", op: op.kind, because: `${open} session(s) still have a transaction open` };
+        ? { kind: "succeeded", ...result }
+        : { kind: "failed", ...result, because: `${open} session(s) still have a transaction open` };
     }
     default:
       return op satisfies never;
+  }
+}
+
+/**
+ * Names the sessions that keep a planned change waiting. A gate that does not respond serves no work that is worth a wait, but it
+ * cannot show that no session would break.
+ */
+export async function blockingSessions(
+  { gate }: MemberParts,
+  name: MemberName,
+  which: "work" | "any",
+  signal: AbortSignal,
+): Promise<string> {
+  try {
+    const sessions = (await gate?.sessions(name, signal)) ?? [];
+    return describeRisks(which === "work" ? sessions.filter(hasWork) : sessions);
+  } catch (error) {
+    return which === "work" ? "" : `the gate did not list them: ${messageOf(error)}`;
   }
 }

@@ -8,8 +8,10 @@ import type { Supervisor } from "../../features/singletons/supervisor.ts";
 import { recoveryProblems } from "../checks/recovery.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
 import type { Readers } from "../readers.ts";
-import { runOp, withDeadline } from "./member-op.ts";
+import { blockingSessions, runOp, withDeadline } from "./member-op.ts";
 import { createStoreWrites } from "./store-writes.ts";
+
+const listSessionsWithinMs = 2000;
 
 export interface Performer {
   perform(command: Command): void;
@@ -72,6 +74,15 @@ export function createPerformer(options: PerformerOptions): Performer {
     signal: AbortSignal,
   ): Promise<MemberOutcome> => {
     const supervisor = singletons.get(name);
+    if (op.kind === "prepare-stop" && op.unlessSessions) {
+      const sessions = await blockingSessions(
+        unit,
+        name,
+        op.unlessSessions,
+        within(listSessionsWithinMs, signal),
+      );
+      if (sessions !== "") return { kind: "succeeded", op: op.kind, sessions };
+    }
     if (op.kind === "prepare-stop" && unit.database.checkpoints) {
       const flushed = await unit.database.checkpoints.flush();
       if (flushed.kind !== "succeeded") return { ...flushed, op: op.kind };

@@ -250,6 +250,8 @@ const requestRecord = z.looseObject({
   dataStore: z.string().nullable().default(null),
   toRegion: z.string().nullable().default(null),
   toMember: z.string().optional(),
+  sessions: z.looseObject({ waitMs: whole.optional(), keep: z.boolean().optional() }).optional(),
+  interrupted: z.string().optional(),
   ifEpoch: whole,
   by: z.string(),
   why: z.string().default(""),

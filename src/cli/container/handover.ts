@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import { hostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
+import { sessionWaitMs } from "../../core/model/session.ts";
 import { maintenanceOf, notReadyReason } from "../../core/model/shutdown-blockers.ts";
 import type { DataStoreView, StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -125,7 +126,10 @@ async function leave(
           await pause(Math.random() * 2 * retryMs);
           break;
         case "switchover": {
-          const refusal = await move(connection, { ...step, toRegion: null }, restartMarker);
+          // Long SQL must not use up the time before this host is stopped.
+          const waitMs = Math.max(0, Math.round((urgentAt - performance.now()) / 2));
+          const sessions = waitMs < sessionWaitMs ? { waitMs } : undefined;
+          const refusal = await move(connection, { ...step, toRegion: null, sessions }, restartMarker);
           log(refusal || `switched ${step.dataStore} over`);
           if (refusal) await pause(retryMs);
           break;

@@ -172,7 +172,12 @@ export type MemberOp =
   /** Waits until no session of the gate has an open transaction. */
   | { readonly kind: "drain" }
   /** Runs a checkpoint, to shorten the clean shutdown that follows. Sessions may log in to `next` before that shutdown. */
-  | { readonly kind: "prepare-stop"; readonly next?: NextPrimary }
+  | {
+      readonly kind: "prepare-stop";
+      readonly next?: NextPrimary;
+      /** If sessions have `work`, or `any` would break, the operation only names them. */
+      readonly unlessSessions?: "work" | "any";
+    }
   /** Shuts the primary down cleanly, and reports its final WAL position. */
   | { readonly kind: "stop-in-order" }
   /** Restarts the member in the same role, with its current settings. `request` is the ID of the rolling restart. */

@@ -139,6 +139,8 @@ export type MemberOutcome =
       readonly detail?: string;
       /** `prepare-stop`: a checkpoint is still running, so the operation must be repeated. */
       readonly isPartial?: true;
+      /** `prepare-stop`: the sessions because of which it did nothing. `drain`: those that could not move. */
+      readonly sessions?: string;
     }
   | {
       readonly kind: "failed";
@@ -146,5 +148,7 @@ export type MemberOutcome =
       readonly because: string;
       /** The standby cannot follow that upstream without a rewind or a reseed. */
       readonly mustRejoin?: true;
+      /** `drain`: the sessions that could not move. */
+      readonly sessions?: string;
     }
   | { readonly kind: "unknown"; readonly op: MemberOp["kind"]; readonly because: string };

@@ -27,7 +27,12 @@ import { recordRestartOutcome } from "./restart.ts";
 import { failRestore } from "./restore.ts";
 import { invalidateRouting } from "./routing.ts";
 import type { LocalMemberState } from "./state.ts";
-import { handlePrimaryRestart, handleStepOutcome, repeatPreparation } from "./switchover.ts";
+import {
+  handleDrainOutcome,
+  handlePrimaryRestart,
+  handleStepOutcome,
+  repeatPreparation,
+} from "./switchover.ts";
 
 export function handleInspection(
   context: TransitionContext,
@@ -250,10 +255,11 @@ function applyOperation(
     case "thaw":
       return patchInspection({ frozen: !ok });
     case "prepare-stop":
-      if (ok && outcome.isPartial) return repeatPreparation(context, draft);
+      if (ok && (outcome.isPartial || outcome.sessions))
+        return repeatPreparation(context, draft, outcome.sessions);
       return handleStepOutcome(context, draft, "prepare", outcome.kind, because);
     case "drain":
-      return handleStepOutcome(context, draft, "drain", outcome.kind, because);
+      return handleDrainOutcome(context, draft, outcome);
     case "restart":
       if (op.as === "standby") {
         // The next inspection shows whether it streams again.

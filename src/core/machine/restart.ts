@@ -27,6 +27,7 @@ import {
   stepSince,
   waitFor,
 } from "./restart-request.ts";
+import { defersToWork } from "./session-wait.ts";
 import type { ObservedRequest } from "./state.ts";
 
 /**
@@ -69,6 +70,7 @@ export function advanceRestart(
   // The member was killed during its restart and is primary again, so another restart would only pause writes.
   else if (request.ifEpoch !== 0 && request.ifEpoch < lease.epoch)
     finishMemberRestart(context, cached, progress, current.member);
+  else if (isUpdateRestart(request) && defersToWork(draft, "restart after a package update")) return null;
   else if (current.how === "in-place") return request.id;
   else handOver(context, draft, cached, lease, progress);
   return null;

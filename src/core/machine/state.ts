@@ -339,6 +339,14 @@ export interface PlannedChange {
   readonly log: readonly SagaEntry[];
   /** Set if the same member remains primary after the change. */
   readonly inPlace?: "restart" | "restore" | "cutover";
+  /** Set while the change waits for SQL sessions: since when, when it checks again, and their names. */
+  readonly sessionWait?: {
+    readonly since: InstantMs;
+    readonly checkAt: InstantMs;
+    readonly sessions: string;
+  };
+  /** Set if the primary is to move because it is unhealthy, so that it waits for no session. */
+  readonly isUrgent?: true;
 }
 
 /** The local member: its last inspection (`sight`) and the operations running on it. */

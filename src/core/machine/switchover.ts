@@ -39,6 +39,13 @@ import { refuseStaleApprovals, writeRequest } from "./requests.ts";
 import { advanceRestart, recordRestartOutcome } from "./restart.ts";
 import { completeCommittedRestores, isRestored, stagedRestoreRequest } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
+import {
+  awaitSessions,
+  defersToWork,
+  isBetweenChecks,
+  recordInterrupted,
+  sessionCheck,
+} from "./session-wait.ts";
 import type { PlannedChange } from "./state.ts";
 
 const steps: readonly SagaStep[] = [
@@ -57,7 +64,9 @@ export function advanceChange(context: TransitionContext, draft: DataStoreDraft,
   if (awaitsCheckpoint(holderState.change))
     setWaitReason(
       draft,
-      `${draft.member} writes its dirty buffers before it stops, and serves clients meanwhile`,
+      holderState.change.sessionWait
+        ? `the planned change waits for SQL sessions: ${holderState.change.sessionWait.sessions}`
+        : `${draft.member} writes its dirty buffers before it stops, and serves clients meanwhile`,
     );
   const next = nextSagaStep(steps, holderState.change.log);
   switch (next.kind) {
@@ -132,7 +141,7 @@ function startNextChange(context: TransitionContext, draft: DataStoreDraft, reco
   const due =
     dueSwitchover(context, draft, record, decideOnStorage(context, draft, record)) ??
     dueFailback(context, draft, record);
-  if (due === null) return;
+  if (due === null || (due.kind === "failback" && defersToWork(draft, "failback"))) return;
   const request: RequestRecord = { ...due, id: `${context.state.boot}-${nextId(context)}` };
   const decision = evaluateSwitchover(context, draft, record, request);
   if (decision.kind !== "hand-over") {
@@ -150,9 +159,11 @@ function handOver(
   revision: number,
   { to, because }: Extract<SwitchoverDecision, { kind: "hand-over" }>,
 ): void {
+  // The holder requests a switchover itself only if its member is unhealthy.
+  const isUrgent = revision === 0 && request.kind === "switchover";
   writeRequest(context, request, revision, "running", because);
   note(context, "info", draft.dataStore.name, `handing over to ${to}: ${because}`);
-  beginChange(context, draft, { request: request.id, to });
+  beginChange(context, draft, { request: request.id, to, ...(isUrgent && { isUrgent }) });
 }
 
 function withdrawHandover(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
@@ -205,7 +216,7 @@ export function completeRequest(
 function beginChange(
   context: TransitionContext,
   draft: DataStoreDraft,
-  change: Pick<PlannedChange, "request" | "to" | "inPlace">,
+  change: Pick<PlannedChange, "request" | "to" | "inPlace" | "isUrgent">,
 ): void {
   patchHolderState(draft, { change: { ...change, log: [] } });
   scheduleWakeUp(draft, context.at);
@@ -224,14 +235,20 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
   const { timing } = context.state;
   switch (step) {
     case "prepare":
-      if (draft.local.op) return;
+      if (draft.local.op || isBetweenChecks(context, draft, change)) return;
       logStep(context, draft, step, "started");
       // A change that resumes after an agent crash is already announced. Edges hold writes, and logins at the next primary would prolong
       // that.
       return runOp(
         context,
         draft,
-        { kind: "prepare-stop", ...(record.handover === null && nextPrimaryOf(draft, change)) },
+        {
+          kind: "prepare-stop",
+          ...(record.handover === null && {
+            ...nextPrimaryOf(draft, change),
+            ...sessionCheck(context, draft, change),
+          }),
+        },
         30_000,
       );
     case "announce":
@@ -340,12 +357,17 @@ function undoStep(
   }
 }
 
-/** A long checkpoint is awaited in short operations, so that the commit quorum can change in between. */
-export function repeatPreparation(context: TransitionContext, draft: DataStoreDraft): void {
+/** A long checkpoint and busy `sessions` are awaited in short operations, so that the commit quorum can change in between. */
+export function repeatPreparation(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  sessions?: string,
+): void {
   const change = holderStateOf(draft)?.change;
   if (!change || !isPreparing(change)) return;
   patchHolderState(draft, { change: { ...change, log: [] } });
   logStep(context, draft, "prepare", "unknown");
+  if (sessions !== undefined) awaitSessions(context, draft, sessions);
   scheduleWakeUp(draft, context.at);
 }
 
@@ -365,6 +387,25 @@ export function handleStepOutcome(
   } else if (last?.event === "undo-started")
     logStep(context, draft, step, event === "succeeded" ? "undo-succeeded" : "undo-failed", because);
   scheduleWakeUp(draft, context.at);
+}
+
+export function handleDrainOutcome(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  outcome: MemberOutcome,
+): void {
+  handleStepOutcome(
+    context,
+    draft,
+    "drain",
+    outcome.kind,
+    outcome.kind === "succeeded" ? "" : outcome.because,
+  );
+  const refusal =
+    outcome.kind !== "unknown" && outcome.sessions
+      ? recordInterrupted(context, draft, outcome.sessions)
+      : null;
+  if (refusal !== null) logStep(context, draft, "stop", "failed", refusal);
 }
 
 /** Handles the result of an in-place restart. If the member may have stopped, the agent gives up the lease. */

@@ -40,6 +40,7 @@ export const formats = {
   "promotion-wal": "0.5.0",
   routes: "0.5.0",
   "service-checks": "0.6.0",
+  "session-risks": "0.6.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */
@@ -53,6 +54,7 @@ const edgeFormats: ReadonlySet<string> = new Set<FormatName>([
   "routes",
   "hosts",
   "member-targets",
+  "session-risks",
   "singletons",
 ]);
 

@@ -27,6 +27,7 @@ import type {
 } from "./id.ts";
 import type { MemberDiagnostic } from "./member-diagnostic.ts";
 import type { PendingDecision } from "./pending-decision.ts";
+import type { SessionPolicy } from "./session.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 
 /**
@@ -407,6 +408,10 @@ export interface RequestRecord {
   readonly restart?: RestartProgress | undefined;
   /** `restore` only. */
   readonly restore?: RestoreTarget | undefined;
+  /** `switchover` and `failback` only. */
+  readonly sessions?: SessionPolicy | undefined;
+  /** Names the SQL sessions that could not move, once the old primary has drained. */
+  readonly interrupted?: string | undefined;
 }
 
 /** The target of an in-place restore. */

@@ -15,6 +15,46 @@ export interface SessionInfo {
   readonly forMs: SpanMs;
   /** Set if the session has turned off synchronous commits. Absent from older gates. */
   readonly isEarly?: true;
+  /** The client's `application_name` at its login. Absent if it set none, and from older gates. */
+  readonly application?: string;
+  /** Set if a switchover now would close the session, or may fail its transaction. Absent from older gates. */
+  readonly atRisk?: SessionRisk;
+}
+
+export interface SessionRisk {
+  readonly because: string;
+  /** Whether the cause is work that should end by itself, such as a migration. A switchover waits for that. */
+  readonly isWork: boolean;
+}
+
+/** How a switchover treats the sessions that it would break. */
+export interface SessionPolicy {
+  /** How long it waits for their work before it holds traffic. The default is `sessionWaitMs`. */
+  readonly waitMs?: SpanMs | undefined;
+  /** Whether it is refused if any of them remains. */
+  readonly keep?: boolean | undefined;
+}
+
+/** Clients are served during this wait. With a longer one, more reports finish, but an evacuation begins later. */
+export const sessionWaitMs: SpanMs = 30_000;
+export const sessionWaitMaxMs: SpanMs = 600_000;
+/** Keeps a request record below about 20 KB. */
+const namedMax = 50;
+
+/** Names the sessions that are at risk, with their reasons. Returns an empty string if there is none. */
+export function describeRisks(sessions: readonly SessionInfo[]): string {
+  const all = sessions.flatMap(({ backendPid, application, address, atRisk }) =>
+    atRisk
+      ? `PID ${backendPid} (${application ? `${application} at ` : ""}${address}): ${atRisk.because}`
+      : [],
+  );
+  return (
+    all.slice(0, namedMax).join("; ") + (namedMax < all.length ? `; and ${all.length - namedMax} more` : "")
+  );
+}
+
+export function hasWork({ atRisk }: SessionInfo): boolean {
+  return atRisk?.isWork === true;
 }
 
 export interface MemberSessions {

@@ -449,6 +449,7 @@ export interface RequestBody {
   readonly why: string;
   /** `restore` only. */
   readonly restore?: RestoreTarget | undefined;
+  readonly sessions?: RequestRecord["sessions"];
 }
 
 /** An operator's degradation order. The agent adds the number and time. */

@@ -38,9 +38,14 @@ export interface PreparedStatement {
   readonly parameterTypes?: readonly number[];
 }
 
-export type MoveDecision =
-  | { readonly kind: "moves"; readonly remake: RestorableState }
-  | { readonly kind: "stays"; readonly because: string };
+export type MoveDecision = { readonly kind: "moves"; readonly remake: RestorableState } | Stay;
+
+export interface Stay {
+  readonly kind: "stays";
+  readonly because: string;
+  /** The kind of `StateItem` that keeps the session, if one does. */
+  readonly what?: string;
+}
 
 /** A session with more state than this would take too long to restore. Drivers keep up to 1000 prepared statements, at 0.2 ms each. */
 const statementsMax = 1000;
@@ -90,8 +95,7 @@ export function decideMove(items: readonly StateItem[], user: string): MoveDecis
     } else if (what === "user") {
       isComplete = true;
       if (name !== user) return stays("it has changed its session user");
-    } else if (what !== "asynchronous")
-      return stays(Object.hasOwn(pins, what) ? `${pins[what]}: ${name}` : `it has a ${what}`);
+    } else if (what !== "asynchronous") return pinnedBy(what, name);
   }
   if (!isComplete) return stays("its state report is incomplete");
   if (statementsMax < statements.length || bytesMax < bytes) return stays("it has too much state to restore");
@@ -113,6 +117,14 @@ function rankOf(name: string): number {
   return firstSettings.includes(name) ? 0 : lastSettings.includes(name) ? 2 : 1;
 }
 
-function stays(because: string): MoveDecision {
+export function pinnedBy(what: string, name: string): Stay {
+  return {
+    kind: "stays",
+    what,
+    because: Object.hasOwn(pins, what) ? `${pins[what]}: ${name}` : `it has a ${what}`,
+  };
+}
+
+function stays(because: string): Stay {
   return { kind: "stays", because };
 }

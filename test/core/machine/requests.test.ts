@@ -47,7 +47,7 @@ function leadingAgent(agent: ToldAgent, answer: (key: string) => WriteOutcome["k
       for (let n = 0; n < times; n++) settle(agent.look(member, seen));
     },
     /** Completes the last member operation. */
-    done: (more: { readonly isPartial?: true } = {}) => {
+    done: (more: { readonly isPartial?: true; readonly sessions?: string } = {}) => {
       const last = ordered.findLast(({ command }) => command.kind === "member")?.command;
       if (last?.kind !== "member") throw new Error("nothing was ordered");
       const outcome = { kind: "succeeded", op: last.op.kind, ...more } as const;
@@ -55,6 +55,7 @@ function leadingAgent(agent: ToldAgent, answer: (key: string) => WriteOutcome["k
     },
     ops: () => ordered.flatMap(({ command }) => (command.kind === "member" ? [command.op] : [])),
     answers: () => recordsOf("request/").map((record) => (record as RequestRecord).status),
+    request: () => recordsOf("request/").at(-1) as RequestRecord,
     leases: () => recordsOf("lease/") as LeaseRecord[],
   };
 }
@@ -207,4 +208,57 @@ test("a data store with a dead primary does not block routing to another data st
   while (told.at < 4 * leaseMs) agent.look(1, "pg-east-2");
   const published = agent.ordered.find(({ command }) => command.kind === "publish");
   assert.ok(published && leaseMs < published.at, "its table is published once the first lease has expired");
+});
+
+/** Runs a switchover until the primary stops, while the gate names a session to the operations in `namedTo`. */
+function switchOverWith(sessions: RequestRecord["sessions"], namedTo: readonly string[]) {
+  const agent = leadingAgent(startAgent("west"));
+  const request = requestFor("switchover", "east", { sessions });
+  agent.tell(key, committedLease);
+  agent.begin();
+  agent.look(5);
+  let completed = 0;
+  let checks = 0;
+  for (let round = 0; round < 100 && agent.ops().at(-1)?.kind !== "stop-in-order"; round++) {
+    agent.tell(
+      recordKeys.agent("east"),
+      agentRecord("east", { beat: round, members: { "pg-east": reportOn("e#1") } }),
+    );
+    if (round === 1) agent.tell(recordKeys.request(request.id), request);
+    agent.look(1);
+    const op = agent.ops()[completed];
+    if (op === undefined || op.kind === "stop-in-order") continue;
+    completed++;
+    const isCheck = op.kind === "prepare-stop" && op.unlessSessions !== undefined;
+    if (isCheck) {
+      checks++;
+      assert.ok(
+        agent.leases().every(({ handover }) => handover === null),
+        "traffic is not held yet",
+      );
+    }
+    agent.done(namedTo.includes(isCheck ? "check" : op.kind) ? { sessions: "PID 7" } : {});
+  }
+  const { status, interrupted } = agent.request();
+  return { waited: 1 < checks, status, interrupted, lastOp: agent.ops().at(-1)?.kind };
+}
+
+test("SESSIONWAIT-1: a switchover waits a bounded time for work, and then names the sessions that it interrupts", () => {
+  assert.deepEqual(switchOverWith({ waitMs: 1500 }, ["check", "drain"]), {
+    waited: true,
+    status: "running",
+    interrupted: "PID 7",
+    lastOp: "stop-in-order",
+  });
+});
+
+test("a switchover that must keep its sessions never stops the primary while one is at risk", () => {
+  const policy = { waitMs: 1500, keep: true };
+  assert.partialDeepStrictEqual(switchOverWith(policy, ["check"]), {
+    waited: true,
+    status: "refused",
+    lastOp: "prepare-stop",
+  });
+  assert.partialDeepStrictEqual(switchOverWith(policy, ["drain"]), { status: "failed", lastOp: "drain" });
+  assert.partialDeepStrictEqual(switchOverWith(policy, []), { waited: false, lastOp: "stop-in-order" });
 });

@@ -82,8 +82,8 @@ export const gateMutants: readonly EdgeMutant[] = [
   },
   {
     name: "proof: functions are taken to hide no warnings",
-    file: "catalog/catalog.ts",
-    from: "this.#transitiveCallersOf(marker.hidesWarnings)",
+    file: "catalog/call-graph.ts",
+    from: "this.#reaching(anyWriteFires, [marker.hidesWarnings])",
     to: "new Set([marker.hidesWarnings])",
     tests: "integration/edge/sql/commit-proof.test.ts",
     title: "that another one calls",

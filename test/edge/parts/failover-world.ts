@@ -121,15 +121,16 @@ export class FailoverWorld implements AsyncDisposable {
     await this.#open();
   }
 
-  /** A planned change of the primary, in an agent's order. Commits then wait for `addStandby`. */
-  async switchOver(onDraining = () => {}): Promise<void> {
+  /** A planned change of the primary, in an agent's order. A short `drainMs` interrupts transactions. Commits then wait for `addStandby`. */
+  async switchOver(onDraining = () => {}, drainMs = patienceMs): Promise<void> {
     const within = AbortSignal.timeout(patienceMs);
     await this.#gate.prepareMoves(memberOf(this.#epoch), this.#writerOf(this.#epoch + 1), within);
     await this.publish(true, true);
-    const drain = () => this.#gate.drain(memberOf(this.#epoch), within).catch(() => null);
+    const drain = () =>
+      this.#gate.drain(memberOf(this.#epoch), AbortSignal.timeout(drainMs)).catch(() => null);
     const first = drain();
     onDraining();
-    if ((await first) !== 0)
+    if ((await first) !== 0 && drainMs === patienceMs)
       await until(async () => (await drain()) === 0, "the gate is drained", patienceMs);
     await this.#order("closed");
     await this.untilReceived();

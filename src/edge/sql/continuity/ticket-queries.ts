@@ -87,7 +87,7 @@ const begin = prepared("begin", "begin");
 const commit = prepared("commit", "commit");
 
 /**
- * CONTINUITY-16. The messages around a pipelined autocommit write. A Bind checks privileges, so it comes before the write, and its failure
+ * The messages around a pipelined write (CONTINUITY-16). A Bind checks privileges, so it comes before the write, and its failure
  * only makes PostgreSQL skip that. The Flush sends the ticket before the commit begins. Outside a block, a simple query would commit first.
  */
 export const pipelines = {

@@ -20,7 +20,7 @@
  */
 
 import type { Socket } from "node:net";
-import type { SessionInfo } from "../../../core/model/session.ts";
+import type { SessionInfo, SessionRisk } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
@@ -60,6 +60,7 @@ import {
 import { type RespondingSession, ResponseQueue } from "./response-queue.ts";
 import { SessionIdentity } from "./session-identity.ts";
 import type { SessionOwner } from "./session-owner.ts";
+import { longCommands, riskOf } from "./session-risk.ts";
 import { type ReportedSession, StateReporter } from "./state-reporter.ts";
 import { StatementHistory } from "./statement-history.ts";
 
@@ -88,6 +89,8 @@ export class GateSession implements ReportedSession, RespondingSession {
   #reporter: StateReporter | null = null;
   /** This connection carries a cancel request, which waits until its session is found. */
   #isRoutingCancel = false;
+  /** When the current or last transaction began. */
+  #startedAt: InstantMs = monotonicNow();
   /** SESSION-10. The identifiers that reached unlogged relations when the session moved here, once they are known. */
   #emptied: ReadonlySet<string> | undefined;
 
@@ -152,7 +155,24 @@ export class GateSession implements ReportedSession, RespondingSession {
   get summary(): SessionInfo {
     // `isEarly` is the released JSON name for a session with asynchronous commits.
     const asynchronous = this.#reporter?.isAsynchronous === true && { isEarly: true as const };
-    return { ...this.identity.summary(this.isBusy), ...asynchronous };
+    const atRisk = this.isActive && !this.#owner.isForReaders ? this.#risk : null;
+    return { ...this.identity.summary(this.isBusy), ...asynchronous, ...(atRisk && { atRisk }) };
+  }
+
+  get #risk(): SessionRisk | null {
+    const { isSuperuser, isReplication } = this.identity;
+    const noLogin =
+      isSuperuser || this.#reporter === null
+        ? { because: "no edge can log in for its client", forMs: 0 }
+        : null;
+    return riskOf({
+      isBusy: this.#protocol.isBusy,
+      sinceStartMs: monotonicNow() - this.#startedAt,
+      hasLongCommand: this.history.isRunning(longCommands),
+      isDraining: this.#owner.isDraining,
+      pinned: this.#reporter?.pinned ?? noLogin,
+      isReplication,
+    });
   }
 
   /** SESSION-7. Closes the session, and sends nothing after `deadline`. */
@@ -375,7 +395,8 @@ export class GateSession implements ReportedSession, RespondingSession {
         this.#client.socket.pause();
         return;
       }
-      const { hasAllResponses } = this.#protocol;
+      const { hasAllResponses, isIdle } = this.#protocol;
+      if (isIdle) this.#startedAt = monotonicNow();
       const chunk = this.#requests.take(this.#mustWait);
       const refusal = this.#refusal();
       if (refusal !== null) return this.close(hasAllResponses ? refusal : null);
@@ -465,6 +486,8 @@ export class GateSession implements ReportedSession, RespondingSession {
     if (this.#owner.isForReaders && !startup.onlyReads) return this.destroy();
     this.identity.clientCancelKey = startup.clientCancelKey;
     this.#database = startup.database;
+    this.identity.application = startup.application;
+    this.identity.isReplication = startup.isReplication;
     if (!this.#owner.isForReaders) this.proof = new CommitProof(this, startup);
     if (startup.canMove) this.#reporter = new StateReporter(this, this.#owner, startup);
     if (this.identity.hostName !== null) this.#owner.edgeConnected(this.identity.hostName);
@@ -509,6 +532,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   #advanceLogin(response: Buffer): void {
     const before = this.#phase;
     this.#phase = phaseAfterResponse(before, this.#protocol);
+    this.identity.isSuperuser ||= response.includes("is_superuser\0on\0");
     this.identity.backendKey ??= backendKeyIn(response);
     if (this.#phase === "active") this.#owner.releaseLoginPermit(this);
     else if (!isLoggedIn(before)) this.#owner.awaitsClient(this);

@@ -12,6 +12,9 @@ export class SessionIdentity {
   backendKey: Buffer | null = null;
   /** The cancel key that the client has, in hexadecimal, if this session replaces another one; otherwise null. */
   clientCancelKey: string | null = null;
+  application = "";
+  isReplication = false;
+  isSuperuser = false;
 
   constructor(client: Socket) {
     this.origin = { address: addressOf(client), region: null };
@@ -25,7 +28,9 @@ export class SessionIdentity {
   summary(busy: boolean): SessionInfo {
     const forMs = Math.round(monotonicNow() - this.#connectedAt);
     const backendPid = this.backendKey?.readUInt32BE(0) ?? null;
-    return { ...this.origin, backendPid, busy, forMs };
+    // PostgreSQL also keeps only printable ASCII, and 63 bytes.
+    const application = this.application.slice(0, 63).replace(/[^ -~]/g, "?");
+    return { ...this.origin, backendPid, busy, forMs, ...(application !== "" && { application }) };
   }
 
   /** Returns the CancelRequest with the current backend's key, or null if its hexadecimal `requestedKey` names another session. */

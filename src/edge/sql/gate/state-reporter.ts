@@ -11,7 +11,13 @@
  */
 import type { NextPrimary } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
-import { decideMove, type MoveDecision, type StateItem } from "../../../core/sql/move.ts";
+import {
+  decideMove,
+  type MoveDecision,
+  pinnedBy,
+  type StateItem,
+  type Stay,
+} from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogCache } from "../catalog/catalog-cache.ts";
@@ -27,6 +33,7 @@ import {
 } from "../state-query.ts";
 import { encodeStateReport } from "../state-report.ts";
 import { tokenize } from "../text/tokens.ts";
+import type { SessionFacts } from "./session-risk.ts";
 import type { StatementHistory } from "./statement-history.ts";
 
 /** The polling interval for the replay position. A streaming standby replays within milliseconds. */
@@ -89,6 +96,8 @@ export class StateReporter {
   /** PRELOGIN-1. The next primary to announce with the next state report, or null if no switchover is being prepared. */
   #nextPrimary: NextPrimary | null = null;
   #isWarm = false;
+  /** Why the last state query found that the session cannot move, and since when it could not. */
+  #pinned: (Stay & { readonly since: InstantMs }) | null = null;
 
   constructor(
     session: ReportedSession,
@@ -112,6 +121,27 @@ export class StateReporter {
   /** The session's commits do not wait for a standby. */
   get isAsynchronous(): boolean {
     return this.#session.history.isAsynchronous ?? this.#startup.isAsynchronous;
+  }
+
+  /** Why the session cannot move, as far as that is known without a query, or null. */
+  get pinned(): SessionFacts["pinned"] {
+    const { catalog } = this.#session;
+    const known = this.#pinned ?? this.#stayWithoutQuery(catalog.latest);
+    return known && { ...known, forMs: monotonicNow() - (this.#pinned?.since ?? this.#startedAt) };
+  }
+
+  #stayWithoutQuery(latest: Catalog | null): Stay | null {
+    const { history, catalog } = this.#session;
+    if (history.mayHaveHiddenState)
+      return { kind: "stays", because: "one of its statements may have set state that cannot be read" };
+    if (latest === null) return null;
+    const setter = history.firstEverUsed(catalog.hiddenStateSettersSince(this.#startedAt));
+    if (setter !== undefined) return pinnedBy("function", setter);
+    // SESSION-10. A standby cannot read unlogged tables.
+    const unlogged = history.firstEverUsed(
+      this.#owner.isForReaders ? [] : latest.identifiersByEffect.usesUnlogged,
+    );
+    return unlogged === undefined ? null : pinnedBy("unlogged", unlogged);
   }
 
   get waitsForCatalog(): boolean {
@@ -205,12 +235,9 @@ export class StateReporter {
     this.#waitsForCatalog = false;
     if (!this.#session.isIdle) return;
     if (this.#lastResult !== null && this.isReportCurrent) return this.#sendReport(this.#lastResult.decision);
-    const { history, catalog } = this.#session;
-    if (history.mayHaveHiddenState)
-      return this.#decide({
-        kind: "stays",
-        because: "one of its statements may have set state that cannot be read",
-      });
+    const { catalog } = this.#session;
+    const stay = this.#stayWithoutQuery(null);
+    if (stay !== null) return this.#decide(stay);
     const fresh = catalog.fresh(monotonicNow());
     if (fresh !== null) return this.#queryState(fresh);
     void (catalog.pendingRead === null ? this.#readCatalog() : this.#awaitCatalog());
@@ -235,17 +262,11 @@ export class StateReporter {
     this.#resumeIfDone();
   }
 
-  #queryState({ settingNames, defaults, identifiersByEffect }: Catalog): void {
-    const { history, catalog } = this.#session;
-    const hiddenStateSetter = history.firstEverUsed(catalog.hiddenStateSettersSince(this.#startedAt));
-    if (hiddenStateSetter !== undefined)
-      return this.#evaluate([], [{ what: "function", name: hiddenStateSetter, value: null, types: [] }]);
-    // SESSION-10. A standby cannot read unlogged tables.
-    const unlogged = this.#owner.isForReaders
-      ? undefined
-      : history.firstEverUsed(identifiersByEffect.usesUnlogged);
-    if (unlogged !== undefined)
-      return this.#evaluate([], [{ what: "unlogged", name: unlogged, value: null, types: [] }]);
+  #queryState(catalog: Catalog): void {
+    const stay = this.#stayWithoutQuery(catalog);
+    if (stay !== null) return this.#decide(stay);
+    const { settingNames, defaults, identifiersByEffect } = catalog;
+    const { history } = this.#session;
     const unlisted = [...history.unnamed];
     const asynchronous = history.firstEverUsed(identifiersByEffect.commitsAsynchronously);
     if (asynchronous !== undefined)
@@ -315,6 +336,8 @@ export class StateReporter {
   #decide(decision: MoveDecision): void {
     if (this.#session.isClosed) return;
     this.#lastResult = { atBytes: this.#session.forwardedBytes, decision };
+    this.#pinned =
+      decision.kind === "moves" ? null : { ...decision, since: this.#pinned?.since ?? monotonicNow() };
     this.#owner.recordDecision(decision);
     this.#sendReport(decision);
   }

@@ -104,6 +104,11 @@ export class StatementHistory implements MessageObserver {
     return false;
   }
 
+  /** Like `uses`, but only for identifiers that no prepared statement has. */
+  isRunning(identifiers: Iterable<string>): boolean {
+    return [...identifiers].some((identifier) => this.#lastUsedIn.get(identifier) === this.#busyPeriod);
+  }
+
   /** The session is idle, and its last response is safe to forward. */
   endBusyPeriod(): void {
     this.#isBusyPeriodOver = true;

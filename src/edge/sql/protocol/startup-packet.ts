@@ -96,6 +96,7 @@ export function withOrigin(
 export interface StartupInfo {
   readonly user: string;
   readonly database: string;
+  readonly application: string;
   /** The client's edge accepts state reports (STATEREPORT-1). */
   readonly canMove: boolean;
   readonly clientCancelKey: string | null;
@@ -116,6 +117,7 @@ export function parseStartup(packet: Buffer): StartupInfo {
   return {
     user,
     database: parameters?.get("database") ?? user,
+    application: parameters?.get("application_name") ?? "",
     canMove,
     clientCancelKey: parameters?.get(clientCancelKeyParameter) ?? null,
     isAsynchronous: isAsynchronousLevel(synchronousCommitIn(parameters)),

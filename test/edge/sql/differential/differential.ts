@@ -98,7 +98,7 @@ export class Differential implements AsyncDisposable {
     await create("unreplicated");
     // The edge requests a report after a response, at most once a second.
     for (const { team, sandbox } of members) if (team.pings) await sandbox.session.send(query(""));
-    await this.#inject(fault, () => {});
+    await this.#inject(fault, () => {}, 2000);
     const violations = await Promise.all(
       members.map(async ({ team, sandbox, peer }) => {
         const direct = await Session.open(world.primaryPort, sandbox.name, login);
@@ -164,7 +164,7 @@ export class Differential implements AsyncDisposable {
     return running;
   }
 
-  async #inject(fault: Fault, onStarted: () => void): Promise<void> {
+  async #inject(fault: Fault, onStarted: () => void, drainMs?: number): Promise<void> {
     const world = this.#world;
     // Both ways to commit an autocommit write take turns.
     world.isBesidePrimary = !world.isBesidePrimary;
@@ -173,7 +173,7 @@ export class Differential implements AsyncDisposable {
       else this.#relay.dropHeld();
       onStarted();
     };
-    await (fault === "switchover" ? world.switchOver(start) : world.failOver({ onKilled: start }));
+    await (fault === "switchover" ? world.switchOver(start, drainMs) : world.failOver({ onKilled: start }));
     if (fault === "two-failovers") {
       await world.freezeCommits();
       await world.addStandby();

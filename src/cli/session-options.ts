@@ -1,0 +1,75 @@
+/** The options with which `switchover` and `failback` look at the SQL sessions that they would break. */
+import { type Command, InvalidArgumentError } from "commander";
+import { parseDuration } from "../core/config/decoding/units.ts";
+import { hasWork, sessionWaitMaxMs, sessionWaitMs } from "../core/model/session.ts";
+import type { RequestBody } from "../core/model/status.ts";
+import type { SpanMs } from "../core/model/time.ts";
+import type { Connection } from "./connect.ts";
+import { exit, exitWith, fail } from "./exit.ts";
+import { columns } from "./output/columns.ts";
+
+export interface SessionOptions {
+  readonly dryRun?: boolean;
+  readonly sessionWait?: SpanMs;
+  readonly keepSessions?: boolean;
+}
+
+export function addSessionOptions(command: Command): void {
+  command
+    .option("--dry-run", "only list the SQL sessions that it would break")
+    .option(
+      "--session-wait <duration>",
+      `how long to wait for their work first; default: ${sessionWaitMs / 1000}s`,
+      parseWait,
+    )
+    .option("--keep-sessions", "refuse instead of breaking a session");
+}
+
+function parseWait(text: string): SpanMs {
+  const waitMs = text === "0" ? 0 : parseDuration(text);
+  if (waitMs === null || sessionWaitMaxMs < waitMs)
+    throw new InvalidArgumentError(`must be a duration from 0s to ${sessionWaitMaxMs / 60_000}m`);
+  return Math.round(waitMs);
+}
+
+/** Older agents reject the field, so it is sent only if an option needs it. */
+export function sessionPolicyOf({
+  sessionWait: waitMs,
+  keepSessions: keep,
+}: SessionOptions): Pick<RequestBody, "sessions"> {
+  return waitMs === undefined && !keep ? {} : { sessions: { waitMs, keep } };
+}
+
+export async function listSessionsAtRisk(
+  dataStore: string,
+  connection: Connection,
+  options: SessionOptions & { readonly json?: boolean | undefined },
+): Promise<void> {
+  const view = await connection.ask((client) => client.status());
+  const store = view.dataStores.find(({ name }) => name === dataStore);
+  if (!store) fail(`the topology has no data store ${dataStore}`, exit.usage);
+  const member = store.primary?.member;
+  if (member === undefined) fail(`${dataStore} has no primary`, exit.refused);
+  const responses = await connection.askEach((client) => client.sessions());
+  const list = responses.flatMap(({ answer }) => answer ?? []).find((one) => one.member === member);
+  if (!list?.sessions)
+    fail(
+      `the sessions of ${member} are unknown: ${list?.because ?? "its agent was not reached"}`,
+      exit.unreachable,
+    );
+  const sessions = list.sessions.filter(({ atRisk }) => atRisk !== undefined);
+  const rows = sessions.map((one) => [
+    String(one.backendPid),
+    one.address,
+    one.application ?? "-",
+    hasWork(one) ? "yes" : "no",
+    one.atRisk?.because ?? "",
+  ]);
+  const table =
+    rows.length > 0 ? columns([["PID", "CLIENT", "APPLICATION", "AWAITED", "REASON"], ...rows]) : "";
+  const summary = `${sessions.length} of ${list.sessions.length} SQL sessions of ${member} could not move now. Nothing was changed.`;
+  process.stdout.write(
+    `${options.json ? JSON.stringify({ dataStore, member, sessions }, null, 2) : table + summary}\n`,
+  );
+  exitWith(options.keepSessions && sessions.length > 0 ? exit.refused : exit.ok);
+}
