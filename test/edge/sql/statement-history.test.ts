@@ -190,7 +190,7 @@ test("each execution of a prepared statement that sets holdfast.after is noticed
 
 test("STATEQUERY-2: a read that follows an unchecked holdfast.after is noticed, and a commit is no read", () => {
   const set = "set holdfast.after = '0/1'";
-  const isRefused = (...steps: Parameters<typeof read>) => read(...steps).hasUncheckedRead;
+  const isRefused = (...steps: (string | Buffer)[]) => read(...steps).hasUncheckedRead;
   assert.ok(isRefused("begin", set, "table t"));
   assert.ok(isRefused(`${set}; select f()`));
   assert.ok(isRefused(parse("s", "table t"), parse("", set), bind(""), bind("s")));

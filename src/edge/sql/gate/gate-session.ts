@@ -396,6 +396,15 @@ export class GateSession implements ReportedSession, RespondingSession {
         return;
       }
       const { hasAllResponses, isIdle } = this.#protocol;
+      // SESSION-10. After a pre-promotion login, no response was checked yet. The check reads the catalog, and then resumes forwarding.
+      if (
+        isIdle &&
+        this.hasMoved &&
+        this.isActive &&
+        this.proof?.hasCheckedCatalog === false &&
+        !this.proof.mayForward(false)
+      )
+        return void this.#client.socket.pause();
       if (isIdle) this.#startedAt = monotonicNow();
       const chunk = this.#requests.take(this.#mustWait);
       const refusal = this.#refusal();

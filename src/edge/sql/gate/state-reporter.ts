@@ -200,7 +200,12 @@ export class StateReporter {
   warmUp(): void {
     if (this.holdsRequests) return;
     this.#isWarm = true;
-    this.#query(sessionStateQuery({ names: [], defaults: [] }), () => undefined);
+    this.#query(sessionStateQuery({ names: [], defaults: [] }), () => {
+      // The promoted member then needs only the catalog's version while clients wait.
+      const { catalog } = this.#session;
+      if (catalog.pendingRead === null && catalog.fresh(monotonicNow()) === null)
+        void this.#readCatalog(() => undefined);
+    });
   }
 
   /** PRELOGIN-1. Announces the next primary to the edge as soon as the session is idle. */
@@ -240,16 +245,16 @@ export class StateReporter {
     if (stay !== null) return this.#decide(stay);
     const fresh = catalog.fresh(monotonicNow());
     if (fresh !== null) return this.#queryState(fresh);
-    void (catalog.pendingRead === null ? this.#readCatalog() : this.#awaitCatalog());
+    if (catalog.pendingRead !== null) return void this.#awaitCatalog();
+    void this.#readCatalog((read) => (read === null ? this.#decide(queryFailed) : this.#queryState(read)));
   }
 
-  async #readCatalog(): Promise<void> {
+  async #readCatalog(onRead: (catalog: Catalog | null) => void): Promise<void> {
     const { catalog, query } = this.#session;
     this.#isReadingCatalog = true;
     const read = await catalog.read(query, this.#startup.user);
     this.#isReadingCatalog = false;
-    if (read === null) this.#decide(queryFailed);
-    else this.#queryState(read);
+    onRead(read);
     this.#resumeIfDone();
   }
 

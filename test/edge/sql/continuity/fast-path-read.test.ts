@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { identifiersWithoutCatalog } from "../../../../src/edge/sql/catalog/catalog.ts";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
 import { clientMessage } from "../../../../src/edge/sql/continuity/request.ts";
 import { classify } from "../../../../src/edge/sql/continuity/statement.ts";
@@ -61,7 +62,10 @@ function play(events: readonly Event[], onShortcut: (() => void) | null): unknow
     return [session.takeForServer(), (passed ?? "") + session.takeForClient()];
   });
   seen.push(session.interrupt(), session.mayHaveCommitted);
-  session.resume({ forks: [], replayAfterLocks: false, crash: "none" }, new Map());
+  session.resume(
+    { effects: identifiersWithoutCatalog, forks: [], replayAfterLocks: false, crash: "none" },
+    new Map(),
+  );
   seen.push(session.takeForServer(), session.takeRecoveryOutcome());
   session.close();
   assert.equal(budget.freeBytes, journalsMaxBytes);
