@@ -11,7 +11,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { regionNames } from "../src/lab/layout.ts";
-import { faults } from "./lasting-parts/faults.ts";
+import { faults, roundTripMs } from "./lasting-parts/faults.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
 import { holdfast } from "./peers-parts/holdfast.ts";
@@ -25,7 +25,7 @@ const published = {
   "members/standby": "cut-off flapping edge-frozen",
   "witness/primary": "cut-off flapping gate-blocked replication-blocked edge-frozen",
   "witness/standby": "flapping",
-  "witness/witness": "cut-off flapping",
+  "witness/witness": "flapping slow-etcd-leader",
   "patroni/primary": "cut-off flapping replication-blocked edge-frozen postgres-frozen",
 };
 const defaults = { profile: "fitted", replication: "synchronous", withDefaults: true } as const;
@@ -118,7 +118,7 @@ async function measure(system: RunningSystem, { name, place, fault }: (typeof ca
   const urls = healthy.map(({ httpUrl }) => httpUrl);
   await readFromPrimary(system);
   await load(urls, warmUpSeconds);
-  const end = fault({ system, region, forMs: 1000 * seconds + patienceMs });
+  const end = await fault({ system, region, forMs: 1000 * seconds + patienceMs });
   const requests = await load(urls, seconds).finally(() => typeof end === "function" && end());
   const query = `SELECT (${primaryQuery}) AS member, array_agg(item) AS items FROM orders`;
   const after = await untilRow(healthy[0]?.writerUrl ?? "", query, AbortSignal.timeout(patienceMs)).catch(
@@ -146,7 +146,7 @@ async function measure(system: RunningSystem, { name, place, fault }: (typeof ca
 
 const results = [];
 for (const one of cases) {
-  const system = await one.system.start({ roundTripMs: 70, say: () => undefined, signal });
+  const system = await one.system.start({ roundTripMs, say: () => undefined, signal });
   try {
     results.push(await measure(system, one));
     console.log(JSON.stringify(results.at(-1)));

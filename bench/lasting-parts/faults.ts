@@ -1,9 +1,13 @@
 /** The faults of `lasting-faults`. None is undone, because each gets a deployment of its own. */
+
 import { findTree } from "../../src/adapters/adapters.ts";
 import { signalTo } from "../../src/host/signal.ts";
 import type { Role } from "../../src/lab/process.ts";
 import { cut, flap } from "../../src/lab/scenarios/cut.ts";
+import { etcdLeader, moveEtcdLeader } from "../../src/lab/scenarios/etcd-leader.ts";
 import type { RunningSystem } from "../peers-parts/system.ts";
+
+export const roundTripMs = 70;
 
 interface Target {
   readonly system: RunningSystem;
@@ -51,6 +55,14 @@ export const faults: Readonly<Record<string, Fault>> = {
   "loss-8": lossy(8),
   "loss-30": lossy(30),
   flapping: ({ system, region, forMs }) => flap(system.network, region, { down: 2500, up: 3500, for: forMs }),
+  async "slow-etcd-leader"({ system: { lab, network }, region }) {
+    if (!lab) throw new Error("only the links of Holdfast's lab can be slowed");
+    if ((await etcdLeader(lab.world.layout)) !== region) await moveEtcdLeader(lab.world.layout, region);
+    const names = network.regions.map(({ name }) => name);
+    lab.setRoundTrips(
+      names.map((from) => names.map((to) => ([from, to].includes(region) ? 900 : roundTripMs))),
+    );
+  },
   "gate-blocked": (target) => block(target, memberIn(target).gatePort ?? postgresPortOf(target)),
   "replication-blocked": (target) => block(target, postgresPortOf(target)),
   "edge-frozen": frozen("edge"),

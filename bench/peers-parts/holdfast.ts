@@ -55,6 +55,7 @@ async function start(
   const closing = new AbortController();
   return {
     network,
+    lab,
     folder: world.layout.root,
     regions: regionsOf(lab),
     processes: (region) => world.of(region),

@@ -1,6 +1,8 @@
 /** What is compared: something that keeps three copies of PostgreSQL in three regions, and clients' ways to its writer. */
+
 import type { Network } from "../../src/lab/net/network.ts";
 import type { LabProcess } from "../../src/lab/process.ts";
+import type { Lab } from "../../src/lab/scenarios/lab.ts";
 
 export interface System {
   readonly name: string;
@@ -25,6 +27,8 @@ export interface Surroundings {
 
 export interface RunningSystem {
   readonly network: Network;
+  /** Only Holdfast runs in its own lab. */
+  readonly lab?: Lab;
   /** For files of whoever measures; goes with the system. */
   readonly folder: string;
   readonly regions: readonly SystemRegion[];

@@ -1,16 +1,32 @@
-/** Tells whether this host has far more work than CPUs, so that a healthy process may get no time for seconds. */
+/** Tells whether this process waits for a CPU so much that its host's other processes may get none for seconds. */
 import { readFileSync } from "node:fs";
-import { cpus } from "node:os";
+import { monotonicNow } from "./monotonic.ts";
 
-/** At this many runnable threads for each CPU, a process gets a fifth of one at most. */
-const threadsPerCpuMax = 5;
+/** An agent needs a few percent of a CPU, so this share means that its work takes ten times as long. */
+const waitingShareMax = 0.3;
+/** Calls within one round of probes share a measurement. */
+const measureEveryMs = 250;
 
-/** Uses the current number of runnable threads, because the load average lags by a minute. It is false without `/proc`. */
-export function isCpuOverloaded(): boolean {
+/**
+ * Returns a function that judges the time since its previous call. The load average would not do: a busy PostgreSQL raises it,
+ * but does not starve Holdfast's processes where they have their higher priority.
+ */
+export function watchCpuOverload(): () => boolean {
+  let last = { at: monotonicNow(), waitedMs: waitedForCpuMs(), isOverloaded: false };
+  return () => {
+    const at = monotonicNow();
+    if (at < last.at + measureEveryMs) return last.isOverloaded;
+    const waitedMs = waitedForCpuMs();
+    last = { at, waitedMs, isOverloaded: waitingShareMax * (at - last.at) < waitedMs - last.waitedMs };
+    return last.isOverloaded;
+  };
+}
+
+/** The time that the main thread has spent on a run queue, or 0 if the kernel does not report it. */
+function waitedForCpuMs(): number {
   try {
-    const runnable = Number(/(\d+)\//.exec(readFileSync("/proc/loadavg", "latin1"))?.[1]);
-    return threadsPerCpuMax * Math.max(1, cpus().length) <= runnable;
+    return Number(readFileSync("/proc/self/schedstat", "latin1").split(" ")[1]) / 1e6;
   } catch {
-    return false;
+    return 0;
   }
 }

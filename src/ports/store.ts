@@ -68,6 +68,11 @@ export interface Store {
    * set if the store is not a cluster.
    */
   silentMembers?(): readonly string[];
+  /**
+   * Moves the leadership of a cluster away from a member with slow links. Resolves with the new leader's address, or with null if
+   * the leader is not slow. Rejects if the transfer fails. Not set if the store is not a cluster.
+   */
+  replaceSlowLeader?(signal: AbortSignal): Promise<string | null>;
   close(): Promise<void>;
 }
 

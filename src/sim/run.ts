@@ -8,6 +8,7 @@ import { forever } from "./fault.ts";
 import { FaultInjector } from "./fault-injector.ts";
 import { type Micros, millis, type StoryLine, seconds, type Violation } from "./kernel.ts";
 import { expectService } from "./liveness/oracle.ts";
+import { replaceSlowLeaders } from "./liveness/store-leader.ts";
 import type { Plan } from "./plan.ts";
 import type { Postgres } from "./postgres.ts";
 import { storeName } from "./shapes.ts";
@@ -39,6 +40,7 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
   const { kernel, oracle } = world;
   const inflictor = new FaultInjector(world);
   inflictor.plan(plan.faults);
+  if (plan.minority) for (const site of world.siteList) replaceSlowLeaders(world, site);
   if (plan.world.shape.mode === "approve") approveSoon(world, inflictor);
   if (plan.resumesWithin !== null) expectWrites(world, plan.resumesWithin.after, plan.resumesWithin.span);
   try {

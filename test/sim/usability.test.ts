@@ -138,6 +138,11 @@ test("the liveness mode finds a hung and a blocked gate if agents do not probe",
     assert.equal(run({ ...plan, world, faults, minority: [0] }).violation?.invariant, "LIVE-1");
 });
 
+test("a slow region does not stop the others by leading etcd", () => {
+  const { violation, sometimes } = run(livenessPlan(714));
+  assert.deepEqual([violation, sometimes.get("a slow leader of the store was replaced")], [null, 1]);
+});
+
 test("a majority is served while random faults last", () => {
   for (let seed = 1; seed <= (isThorough ? 500 : 10); seed++)
     assert.equal(run(livenessPlan(seed)).violation, null, `seed ${seed}`);

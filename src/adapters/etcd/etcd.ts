@@ -1,4 +1,5 @@
 /** The control store for several sites: the port `store`, implemented by an etcd cluster, 3.4 or later. */
+
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Revision } from "../../core/model/id.ts";
 import {
@@ -20,6 +21,7 @@ import {
   TxnRequestSchema,
 } from "./generated/etcd_pb.js";
 import { decode, encode, type Keys, keysOf, toRecord } from "./keys.ts";
+import { replaceSlowLeader } from "./leader.ts";
 import { watchPrefix } from "./watch.ts";
 
 const SCHEMA = "1";
@@ -83,6 +85,10 @@ class EtcdStore implements Store {
 
   silentMembers(): readonly string[] {
     return this.#endpoints.absent;
+  }
+
+  replaceSlowLeader(signal: AbortSignal): Promise<string | null> {
+    return replaceSlowLeader(this.#options, signal);
   }
 
   async get(key: string, signal: AbortSignal): Promise<StoredRecord | null> {

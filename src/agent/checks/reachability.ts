@@ -1,6 +1,7 @@
-/** Measures whether this host reaches the members and the other regions, and passes changes to the machine (USABLE-1). */
+/** Measures whether this host reaches the members, the other regions and etcd's leader. The machine gets the changes (USABLE-1). */
 
 import type { AgentEventBody } from "../../core/machine/event.ts";
+import { hasSlowWrites } from "../../core/machine/heartbeat.ts";
 import { probeFacts } from "../../core/machine/reachability.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { DataStore } from "../../core/model/topology.ts";
@@ -11,7 +12,7 @@ import {
   type ReachabilityWatch,
   type WatchedPort,
 } from "../../core/observe/reachability.ts";
-import { isCpuOverloaded } from "../../host/cpu-overload.ts";
+import { watchCpuOverload } from "../../host/cpu-overload.ts";
 import type { OpenPortProbe } from "../../ports/port-probe.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { AgentParts } from "../parts.ts";
@@ -29,12 +30,29 @@ export function startReachability(
   const { topology, self } = machine.state();
   if (openPortProbe)
     for (const dataStore of topology.dataStores) probeMembers(runtime, machine, dataStore, openPortProbe);
+  if (topology.store.kind === "etcd") watchStoreLeader(runtime, machine);
   if (!links) return;
   let loss = noLoss;
   runtime.every("evaluating the links between regions", 1000, () => {
     const before = loss.verdict;
     loss = observeLoss(loss, topology, self, links());
     if (loss.verdict !== before) machine.tell({ kind: "links-judged", lossy: loss.verdict });
+  });
+}
+
+/** One slow write is usually an election, in which the agent has more urgent work. */
+const slowSecondsMin = 3;
+const replaceWithinMs = 20_000;
+
+function watchStoreLeader(runtime: Runtime, machine: Machine): void {
+  const { clock, signal, log } = runtime;
+  let slowSeconds = 0;
+  runtime.every("replacing a slow leader of etcd", 1000, async () => {
+    slowSeconds = hasSlowWrites(machine.state(), clock.now()) ? slowSeconds + 1 : 0;
+    if (slowSeconds < slowSecondsMin) return;
+    slowSeconds = 0;
+    const successor = await runtime.store.replaceSlowLeader?.(clock.timeout(replaceWithinMs, signal));
+    if (successor) log("warning", `the leader of etcd had slow links, and has handed over to ${successor}`);
   });
 }
 
@@ -51,6 +69,7 @@ function probeMembers(
     ]),
   );
   const probeOf = ({ member, port }: WatchedPort) => probes.get(member)?.[port];
+  const isHostOverloaded = watchCpuOverload();
   let watch: ReachabilityWatch | undefined;
   let lastRoundAt = runtime.clock.now();
   runtime.signal.addEventListener("abort", () => {
@@ -64,7 +83,7 @@ function probeMembers(
     watch = observeReachability(before, facts, {
       elapsedMs: now - lastRoundAt,
       resultOf: (port) => probeOf(port)?.result ?? "silent",
-      isHostOverloaded: isCpuOverloaded,
+      isHostOverloaded,
     });
     lastRoundAt = now;
     for (const port of watch.ports) {

@@ -16,6 +16,7 @@ import type { WriteOutcome } from "./event.ts";
 import { reportedObservations } from "./observations.ts";
 import { localReport } from "./reports.ts";
 import { invalidateOnLatencyChange } from "./routing.ts";
+import type { AgentState } from "./state.ts";
 
 export function advanceHeartbeat(context: TransitionContext): void {
   const { timing } = context.state;
@@ -140,6 +141,13 @@ export function handleHeartbeatOutcome(context: TransitionContext, outcome: Writ
     ...(outcome.kind === "unknown" && { slowAt: context.at }),
     nextBeatAt: Math.min(heartbeat.nextBeatAt, context.at + context.state.timing.retryMs),
   });
+}
+
+/** Whether a heartbeat has just timed out, or took most of its time limit. */
+export function hasSlowWrites(state: AgentState, at: InstantMs): boolean {
+  const { slowAt = Number.NEGATIVE_INFINITY, took } = heartbeatOf(state);
+  const { storeTimeoutMs } = state.timing;
+  return at - slowAt <= 2 * storeTimeoutMs || 0.75 * storeTimeoutMs < (took.at(-1) ?? 0);
 }
 
 /** How many write latencies are stored. Their minimum estimates the distance to the store, without delays from a busy host. */

@@ -84,6 +84,8 @@ export interface Lab {
   readonly topology: Topology;
   /** File that describes the running lab. */
   readonly stateFile: string;
+  /** Sets the round trip between each two hosts, in the order of the layout. It needs a lab with distance. */
+  setRoundTrips(roundTripsMs: readonly (readonly number[])[]): void;
   /** Ends and removes everything. */
   close(): Promise<void>;
 }
@@ -102,6 +104,8 @@ export async function startLab(options: LabOptions): Promise<Lab> {
   let world: World | null = null;
   let observer: Observer | null = null;
   let hub: ChildProcess | null = null;
+  const setRoundTrips: Lab["setRoundTrips"] = (matrix) =>
+    void hub?.stdin?.write(`${JSON.stringify(matrix)}\n`);
   const close = async () => {
     await observer?.close();
     await world?.close();
@@ -137,7 +141,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       ...(hub ? { seedMegabytesPerSecondMax: seedThroughHubMegabytesPerSecond } : {}),
       networks: Object.fromEntries(places.map((place) => [place.name, place])),
     });
-    if (installed.withZones) hub?.stdin?.write(`${JSON.stringify(roundTripsOf(layout, options.links))}\n`);
+    if (installed.withZones) setRoundTrips(roundTripsOf(layout, options.links));
     prepareDirectories(layout);
     if (options.topology.delays !== undefined) await giveDelays(layout, options.topology.delays);
     const { disks: wanted } = options;
@@ -169,7 +173,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
     await untilRedundant(observer, topology, 300_000, signal);
     await untilBackedUp(topology, AbortSignal.any([signal, AbortSignal.timeout(300_000)]));
     world.publish();
-    return { network, world, observer, topology, stateFile, close };
+    return { network, world, observer, topology, stateFile, setRoundTrips, close };
   } catch (error) {
     const failure = signal.aborted || !world ? error : world.withLogs(error);
     await close();
