@@ -143,6 +143,10 @@ test("a slow region does not stop the others by leading etcd", () => {
   assert.deepEqual([violation, sometimes.get("a slow leader of the store was replaced")], [null, 1]);
 });
 
+test("a flapping only standby, and one that needs the WAL copy, do not keep a majority from committing", () => {
+  for (const seed of [1740, 2616]) assert.equal(run(livenessPlan(seed)).violation, null, `seed ${seed}`);
+});
+
 test("a majority is served while random faults last", () => {
   for (let seed = 1; seed <= (isThorough ? 500 : 10); seed++)
     assert.equal(run(livenessPlan(seed)).violation, null, `seed ${seed}`);

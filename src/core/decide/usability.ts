@@ -94,11 +94,9 @@ export function decideUsability(
 ): MoveDecision {
   const { dataStore, lease, mode, policy } = facts;
   const finding = describeSymptom(symptom, lease.holder);
-  const successors = successorsOf(facts).filter(
-    ({ member, report }) =>
-      (report.streaming || lease.durable.position <= report.position) &&
-      !isUnreachable(reachability, member.name) &&
-      isFreeOf(symptom, member, reachability, facts),
+  const successors = successorsOf(facts, canHaveProof).filter(
+    ({ member }) =>
+      !isUnreachable(reachability, member.name) && isFreeOf(symptom, member, reachability, facts),
   );
   const [best] = successors;
   if (!best) return hold("no-better-target", finding, "no standby that could take over would do better");
@@ -123,6 +121,20 @@ export function decideUsability(
   if (lease.abandoned)
     return awaitApproval("did-not-help", "the previous primary was unusable too, so a move did not help");
   return { kind: "fail-over", because: finding };
+}
+
+/** A WAL copy certainly still has this much, which is one segment. */
+const fetchableBytes = 16 * 1024 * 1024;
+
+/** Whether the member keeps up with the primary, or can fetch what it lacks from the WAL copy (PROOF-8). */
+function canHaveProof(facts: MoveFacts, name: MemberName): boolean {
+  const { lease, reports, dataStore } = facts;
+  const report = reports.get(name);
+  if (report?.state !== "standby" || report.full || report.storage?.waitingMs !== undefined) return false;
+  const behindBytes = lease.durable.position - report.position;
+  if (isSealable(facts, name) && (report.streaming || behindBytes <= 0)) return true;
+  const hasWalCopy = dataStore.walCopy !== undefined && isSealable(facts, dataStore.walCopy.name);
+  return hasWalCopy && report.epoch === lease.epoch && behindBytes <= fetchableBytes;
 }
 
 /** Whether there is evidence that the symptom would not follow the primary to this member (USABLE-3). */

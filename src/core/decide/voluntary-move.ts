@@ -64,11 +64,11 @@ export interface Successor {
 }
 
 /** The standbys that could take over, best first. */
-export function successorsOf(facts: MoveFacts): readonly Successor[] {
+export function successorsOf(facts: MoveFacts, canHaveProof = isSealable): readonly Successor[] {
   const { dataStore, regions, reports } = facts;
   return rankSuccessors(facts, dataStore.members).flatMap((member) => {
     const report = reports.get(member.name);
-    if (!report || !isSealable(facts, member.name)) return [];
+    if (!report || !canHaveProof(facts, member.name)) return [];
     // A stall that all regions share does not end everywhere at the same moment.
     if (report.storage?.isRecovering) return [];
     const canServe =

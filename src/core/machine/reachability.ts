@@ -64,6 +64,17 @@ export function unreachableMembers(state: AgentState, { name, members }: DataSto
   );
 }
 
+/** Whether a standby's links flap: it keeps losing the primary, and a majority keeps losing the standby. */
+export function hasFlappingLinks(
+  state: AgentState,
+  dataStore: DataStore,
+  primary: MemberName,
+  standby: MemberName,
+): boolean {
+  const report = state.agents[hostOfMember(dataStore, standby) ?? ""]?.record.reachability?.[dataStore.name];
+  return report?.gate[primary] === "unstable" && unreachableMembers(state, dataStore).has(standby);
+}
+
 /** Whether fewer published standbys stream than commits need. An asynchronous primary needs one to keep its RPO. */
 export function lacksStandbys(
   { acknowledgements, standbys }: DurableSet,

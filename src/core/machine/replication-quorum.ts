@@ -42,7 +42,7 @@ import { suspendsQuorum } from "./fencing.ts";
 import { advanceRemoteRpo, withFollowers } from "./followers.ts";
 import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
 import { isOutdated, nextPublication } from "./publication.ts";
-import { recentReports } from "./reachability.ts";
+import { hasFlappingLinks, recentReports } from "./reachability.ts";
 import { isReseedRequested } from "./reseed.ts";
 import { enforceRpo } from "./rpo.ts";
 
@@ -157,8 +157,8 @@ function configure(context: TransitionContext, draft: DataStoreDraft, set: Quoru
  *   corrupt, in maintenance, not permitted to be primary, or without a live agent to seal them. The writes that they flush
  *   are still durable.
  * - A corrupt standby is removed when an operator requests its reseed.
- * - A standby with stalled or slow storage is removed immediately, as is one that an operator has excluded for maintenance. A
- *   strict data store treats both as spares instead.
+ * - A standby with stalled or slow storage or flapping links is removed immediately, as is one that an operator has excluded
+ *   for maintenance. A strict data store treats them as spares instead.
  *
  * QUORUM-3. The WAL copy counts only while the loss of one more member would block commits. Otherwise a failover would have
  *   to wait for its seal too.
@@ -192,7 +192,9 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     if (isInAnyScope(excluded, member) && !dataStore.strict) continue;
     const hasBadStorage =
       isAlive(context, hostOf(member)) && delaysCommits(report?.storage, local.storage?.report, policy);
-    if (hasBadStorage && !dataStore.strict) continue;
+    const isFlapping =
+      policy.onSlow && hasFlappingLinks(context.state, dataStore, record.holder, member.name);
+    if ((hasBadStorage || isFlapping) && !dataStore.strict) continue;
     const isAttached =
       streaming && report !== undefined && report.epoch === holderState?.epoch && report.seal === null;
     const isManaged = isAttached && (isAlive(context, hostOf(member)) || !isStoreAvailable);
@@ -202,7 +204,8 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     if (!isManaged) detachedSince[member.name] = since;
     const isPastGrace = !isManaged && until <= context.at;
     const usualTier = isWalCopy ? wal : intact;
-    const healthTier = isPastGrace || hasBadStorage || isSpare(context, draft, member) ? spare : usualTier;
+    const healthTier =
+      isPastGrace || hasBadStorage || isFlapping || isSpare(context, draft, member) ? spare : usualTier;
     if (role === "fallback" && healthTier === spare) continue;
     const tier = role === "fallback" ? fallback : healthTier;
     const published = record.durable.standbys.find((standby) => standby.member === member.name);
