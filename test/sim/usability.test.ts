@@ -62,6 +62,12 @@ const moves: readonly (readonly [string, Fault[], number, Partial<Shape>?])[] = 
   ["blocked replication", onLinks("replication-blocked"), 22],
   ["blocked replication beside a witness", onLinks("replication-blocked"), 22, witness],
   ["blocked replication with a short lease", onLinks("replication-blocked"), 22, { profile: "fast" }],
+  [
+    "a blocked gate whose standby needs the WAL copy",
+    [...onLinks("replication-blocked", 0, 10).slice(0, 1), ...onLinks("gate-blocked")],
+    24,
+    witness,
+  ],
   ["a flapping gate port", flapping(), 23],
   ["a dead gate with asynchronous replication", inRegion("kill-gate"), 20, asynchronous],
   ["a blocked gate with asynchronous replication", onLinks("gate-blocked"), 22, asynchronous],
@@ -125,10 +131,26 @@ test("a move that helped does not prevent the next one", () => {
   assert.equal(leaseAt(58).epoch, 3);
 });
 
-test("neither a failover nor a failback chooses a member whose gate is blocked", () => {
-  const crash = start([...onLinks("gate-blocked", 1), ...inRegion("kill-postgres", 0, 25)]);
-  assert.equal(crash.leaseAt(29).holder, "pg-east");
-  assert.equal(start(onLinks("gate-blocked"), { failsBack: true }).leaseAt(45).epoch, 2);
+test("a failover passes over a member whose gate is blocked", () => {
+  for (const loss of [
+    inRegion("kill-postgres", 0, 25),
+    inRegion("kill-region", 0, 25),
+    onLinks("gate-blocked"),
+  ])
+    assert.equal(start([...onLinks("gate-blocked", 1), ...loss]).leaseAt(35).holder, "pg-east");
+});
+
+test("a failover leaves a region whose zones are all blocked", () => {
+  const faults = [0, 1].flatMap((a) =>
+    [2, 3].map((b) => fault("gate-blocked", seconds(12), { a, b, lasts: forever })),
+  );
+  assert.match(start(faults, { layout: ["ab", "a", "a"], members: 4 }).leaseAt(22).holder, /central|east/);
+});
+
+test("neither a switchover nor a failback goes to a blocked gate, also after agents restart", () => {
+  const restarts = [1, 2].flatMap((a) => inRegion("crash-agent", a, 25, seconds(1)));
+  const faults = [...onLinks("gate-blocked"), ...restarts, fault("switchover", seconds(40))];
+  assert.equal(start(faults, { failsBack: true }).leaseAt(45).epoch, 2);
 });
 
 test("the liveness mode finds a hung and a blocked gate if agents do not probe", () => {
@@ -139,12 +161,22 @@ test("the liveness mode finds a hung and a blocked gate if agents do not probe",
 });
 
 test("a slow region does not stop the others by leading etcd", () => {
-  const { violation, sometimes } = run(livenessPlan(714));
+  const plan = livenessPlan(1);
+  const world = { ...plan.world, clients: 3, shape: { ...plainShape, edges: 3, probesPorts: true } };
+  const { siteList, store } = new World(world);
+  const leader = siteList.findIndex(({ region }) => region === store.leader);
+  const faults = onLinks("delay", leader).map((one) => ({ ...one, size: 1200 }));
+  const { violation, sometimes } = run({ ...plan, world, faults, minority: [leader] });
   assert.deepEqual([violation, sometimes.get("a slow leader of the store was replaced")], [null, 1]);
 });
 
-test("a flapping only standby, and one that needs the WAL copy, do not keep a majority from committing", () => {
-  for (const seed of [1740, 2616]) assert.equal(run(livenessPlan(seed)).violation, null, `seed ${seed}`);
+test("commits stop waiting for an only standby whose links flap, unless the data store is strict", () => {
+  const faults = repeated((from) => inRegion("isolate", 1, from, seconds(3)));
+  for (const strict of [false, true])
+    assert.equal(
+      start(faults, { members: 2, witnesses: 1, strict }).leaseAt(30).durable.acknowledgements,
+      Number(strict),
+    );
 });
 
 test("a majority is served while random faults last", () => {

@@ -89,7 +89,7 @@ const leaseRecord = z.looseObject({
     .optional(),
   restored: z.looseObject({ at: whole, request: z.string() }).optional(),
   leaseMs: z.number().positive().max(600_000).optional(),
-  abandoned: z.looseObject({ epoch: whole, unusableMs: whole }).optional(),
+  abandoned: z.looseObject({ epoch: whole, unusableMs: whole, successors: z.array(z.string()) }).optional(),
   storageMoves: z
     .array(
       z.looseObject({

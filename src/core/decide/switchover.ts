@@ -16,6 +16,8 @@ import { isTargetOf, standbysAndFollowers, targetName } from "../model/survival.
 import type { Member, Region } from "../model/topology.ts";
 
 export interface SwitchoverFacts extends RankingFacts {
+  /** Whether a majority of regions cannot reach a member's gate now. */
+  readonly isGateBlocked?: (member: MemberName) => boolean;
   readonly request: RequestRecord;
   readonly lease: LeaseRecord;
   readonly regions: readonly Region[];
@@ -89,6 +91,8 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
     else if (report === undefined)
       refusals.push(`${member.name} is out of reach, because the agent of ${host} is silent`);
     else if (facts.silent.has(host)) waitReasons.push(`the agent of ${host} is silent`);
+    else if (facts.isGateBlocked?.(member.name))
+      waitReasons.push(`most regions cannot reach the gate of ${member.name}`);
     else if (report.state === "hung") waitReasons.push(`the PostgreSQL of ${member.name} does not answer`);
     else if (report.storage?.condition === "stalled")
       waitReasons.push(`the storage of ${member.name} is stalled`);

@@ -82,8 +82,24 @@ export function findSymptom(facts: PrimaryFacts): Symptom | null {
 
 /** Whether a member would be unusable as the primary, as far as its ports were probed. */
 export function isUnreachable(reachability: Reachability, member: MemberName): boolean {
-  return memberPorts.some((port) =>
-    isMajority(reachability, hostsThatSee(reachability, member, port, ["down", "unstable"])),
+  return memberPorts.some((port) => majoritySees(reachability, member, port, ["down", "unstable"]));
+}
+
+export function majoritySees(
+  reachability: Reachability,
+  member: MemberName,
+  port: MemberPort,
+  states: readonly PortState[],
+): boolean {
+  return isMajority(reachability, hostsThatSee(reachability, member, port, states));
+}
+
+/** Whether some region fails to reach a member, and no majority reaches it. After the loss of a region, the complaints alone may be no majority. */
+export function isDoubtful(reachability: Reachability, member: MemberName): boolean {
+  return memberPorts.some(
+    (port) =>
+      hostsThatSee(reachability, member, port, ["down", "unstable"]).length > 0 &&
+      !majoritySees(reachability, member, port, ["up", "recovered"]),
   );
 }
 
@@ -108,19 +124,27 @@ export function decideUsability(
 
   const unproven = blockWithoutProof(facts, finding);
   if (unproven) return unproven;
-  if (facts.isApproved) return { kind: "fail-over", because: finding };
+  const failOver = {
+    kind: "fail-over",
+    because: finding,
+    successors: successors.map(({ member }) => member.name),
+  } as const;
+  if (facts.isApproved) return failOver;
   const awaitApproval = (code: MoveBlocker, why: string): MoveDecision => ({
     ...hold(code, finding, `${why}; to fail over, run: holdfast approve ${dataStore.name}`),
     awaitsApproval: true,
   });
-  if (isAsynchronous && successors.every(({ report }) => report.position < facts.position))
+  // A working gate may acknowledge a write until the last moment.
+  const hasAllWrites =
+    symptom.kind === "gate-dead" && successors.some(({ report }) => facts.position <= report.position);
+  if (isAsynchronous && !hasAllWrites)
     return awaitApproval("would-lose-writes", "a failover would lose the writes that no standby has");
   if (mode !== "auto") return awaitApproval("mode", `the mode is ${mode}`);
   if (symptom.kind === "unstable" && !policy.onSlow)
     return awaitApproval("off", "storageFailover.onSlow is off");
   if (lease.abandoned)
     return awaitApproval("did-not-help", "the previous primary was unusable too, so a move did not help");
-  return { kind: "fail-over", because: finding };
+  return failOver;
 }
 
 /** A WAL copy certainly still has this much, which is one segment. */

@@ -27,7 +27,8 @@ export interface MoveFacts extends RankingFacts {
 }
 
 export type MoveDecision =
-  | { readonly kind: "fail-over"; readonly because: string }
+  /** `successors` are the members that justify the failover, if not all do. */
+  | { readonly kind: "fail-over"; readonly because: string; readonly successors?: readonly MemberName[] }
   | {
       readonly kind: "switch-over";
       readonly to: RegionName;

@@ -10,6 +10,7 @@
  *   finds in the store at startup count from that moment.
  */
 
+import { majoritySees } from "../decide/usability.ts";
 import { allAgentsSupport } from "../model/formats.ts";
 import { hostOf } from "../model/hosts.ts";
 import { hasUnresponsiveGate, unresponsiveGateText } from "../model/member-diagnostic.ts";
@@ -24,7 +25,7 @@ import { votersOf } from "../model/voters.ts";
 import { healthySinceOf, holderStateOf, setHealthySince, setWaitReason } from "./accessors.ts";
 import { type DataStoreDraft, isAlive, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
-import { unreachableMembers } from "./reachability.ts";
+import { reachabilityOf, unreachableMembers } from "./reachability.ts";
 import { reportsOf } from "./reports.ts";
 import type { DataStoreState } from "./state.ts";
 
@@ -112,8 +113,10 @@ function whyDegraded(
   const silent = votersOf(topology).find((region) => !isAlive(context, region));
   if (silent !== undefined) return `the agent of ${silent} is silent`;
   if (holderStateOf(draft)?.frozen !== "") return "writes are held";
-  const [unreachable] = unreachableMembers(context.state, draft.dataStore);
+  const [unreachable] = unreachableMembers(context.state, draft.dataStore, record);
   if (unreachable !== undefined) return `most regions cannot reach ${unreachable} reliably`;
+  if (majoritySees(reachabilityOf(context.state, draft.dataStore.name), preferred.name, "gate", ["failing"]))
+    return `most regions cannot reach ${preferred.name}`;
   const reports = reportsOf(context, draft);
   for (const { name } of draft.dataStore.members) {
     if (name === draft.member) continue;

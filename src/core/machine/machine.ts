@@ -55,7 +55,7 @@ import { confirmTimedOutWrite, handleLeaseOutcome } from "./lease-write.ts";
 import { handleInspection, handleMemberOutcome } from "./local-member.ts";
 import { observationsDiffer, recordObservations } from "./observations.ts";
 import { savePublication } from "./publication.ts";
-import { handleReachability } from "./reachability.ts";
+import { handleReachability, inheritReachability } from "./reachability.ts";
 import { handleDirectReport, handleStopReport, reportOf } from "./reports.ts";
 import { handleRequestOutcome, nextRequestRetryAt, retryRequestUpdates } from "./requests.ts";
 import {
@@ -104,7 +104,7 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
     case "store-loaded":
       context.state.storeLoaded = true;
       markStoreAvailable(context);
-      return forAll(context, () => {});
+      return forAll(context, (draft) => inheritReachability(context, draft));
     case "store-heard": {
       const wasStoreLost = context.at - lastStoreResponseAt(context.state) > context.state.timing.storeLostMs;
       context.state.storeHeardAt = context.at;

@@ -1,6 +1,7 @@
 /** Evaluates a switchover request against the current state, and lets it wait a limited time for a standby to become ready. */
 
 import { decideSwitchover, type SwitchoverDecision } from "../decide/switchover.ts";
+import { majoritySees } from "../decide/usability.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { RegionName } from "../model/id.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
@@ -8,6 +9,7 @@ import type { SpanMs } from "../model/time.ts";
 import { holderStateOf, inspectionOf, patchHolderState, setWaitReason } from "./accessors.ts";
 import { type DataStoreDraft, isAlive, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import { regionsInMaintenance } from "./drains.ts";
+import { reachabilityOf } from "./reachability.ts";
 import { confirmedReports, rankingFacts, reachableReports } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
 import type { ObservedRequest } from "./state.ts";
@@ -32,6 +34,8 @@ export function evaluateSwitchover(
     ...rankingFacts(context.state, draft.dataStore, lease, reports),
     request: { ...request, toRegion: wantedRegion(draft, request) },
     regions: context.state.topology.regions,
+    isGateBlocked: (member) =>
+      majoritySees(reachabilityOf(context.state, draft.dataStore.name), member, "gate", ["down"]),
     inMaintenance: regionsInMaintenance(context.state),
     silent: new Set(draft.dataStore.members.map(hostOf).filter((host) => !isAlive(context, host))),
     position: inspection?.position ?? 0,

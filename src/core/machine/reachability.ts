@@ -1,16 +1,17 @@
 /** Stores this agent's reports on the members' ports, reads those of other agents, and tells the probes what to look at. */
 
-import { isUnreachable, type Reachability } from "../decide/usability.ts";
+import { isDoubtful, isUnreachable, type Reachability } from "../decide/usability.ts";
 import { memberPorts, type ReachabilityReport } from "../model/database/reachability.ts";
 import { hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName, StoreName } from "../model/id.ts";
+import type { RankingFacts } from "../model/promotion.ts";
 import type { DurableSet } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import type { DataStore } from "../model/topology.ts";
 import { votersOn } from "../model/voters.ts";
 import type { ProbeFacts } from "../observe/reachability.ts";
 import { heartbeatOf, setHeartbeat } from "./accessors.ts";
-import type { TransitionContext } from "./context.ts";
+import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import type { AgentState } from "./state.ts";
 
 /** A verdict on the primary brings the next heartbeat forward. It stays a routine one, so that it cannot delay a vote. */
@@ -53,15 +54,34 @@ export function recentReports(state: AgentState, at: InstantMs, name: StoreName)
   return reports;
 }
 
-/** The members that a majority of regions could not use as the primary, according to the latest heartbeats. */
-export function unreachableMembers(state: AgentState, { name, members }: DataStore): ReadonlySet<MemberName> {
-  const reachability = {
+/** The reports as of the latest heartbeats. */
+export function reachabilityOf(state: AgentState, name: StoreName): Reachability {
+  return {
     voters: votersOn(state.dataStores[name]?.lease?.record ?? {}, state.topology),
     reports: recentReports(state, state.storeSeenAt, name),
   };
+}
+
+/** The members that should not become primary if another one can, because most regions might not reach them. */
+export function unreachableMembers(
+  state: AgentState,
+  { name, members }: DataStore,
+  lease: RankingFacts["lease"],
+): ReadonlySet<MemberName> {
+  const reachability = reachabilityOf(state, name);
+  const successors =
+    lease.abandoned?.epoch === lease.primary?.epoch ? lease.abandoned?.successors : undefined;
+  const names = members.map((member) => member.name);
   return new Set(
-    members.map((member) => member.name).filter((member) => isUnreachable(reachability, member)),
+    names.filter((member) => (successors ? !successors.includes(member) : isDoubtful(reachability, member))),
   );
+}
+
+/** Keeps the report of this agent's previous process, which shows the gates that have been open (REACH-1). */
+export function inheritReachability({ state }: TransitionContext, draft: DataStoreDraft): void {
+  const gates = state.agents[state.self]?.record.reachability?.[draft.dataStore.name]?.gate;
+  // The local edge may still be starting.
+  if (gates) draft.knownGates = Object.keys(gates).filter((member) => member !== draft.member);
 }
 
 /** Whether a standby's links flap: it keeps losing the primary, and a majority keeps losing the standby. */
@@ -72,7 +92,9 @@ export function hasFlappingLinks(
   standby: MemberName,
 ): boolean {
   const report = state.agents[hostOfMember(dataStore, standby) ?? ""]?.record.reachability?.[dataStore.name];
-  return report?.gate[primary] === "unstable" && unreachableMembers(state, dataStore).has(standby);
+  return (
+    report?.gate[primary] === "unstable" && isUnreachable(reachabilityOf(state, dataStore.name), standby)
+  );
 }
 
 /** Whether fewer published standbys stream than commits need. An asynchronous primary needs one to keep its RPO. */
@@ -103,6 +125,7 @@ export function probeFacts(state: AgentState, at: InstantMs, name: StoreName): P
     // An active-active part serves its own region, also while that is cut off (VOTER-4).
     members: dataStore.members.map((one) => one.name).filter((one) => !dataStore.shared || one === member),
     localMember: member,
+    knownGates: current.knownGates ?? [],
     primary: isSettled ? holder : null,
     isGateSuspected: isSettled && gateStates.some((gate) => gate !== "up"),
     isReplicationSuspected: isSettled && isWaiting,

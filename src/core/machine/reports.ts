@@ -218,7 +218,7 @@ export function rankingFacts<Lease extends RankingFacts["lease"]>(
     reports,
     drained: drainedRegions(state),
     unsuited: unsuitedRegions(state, dataStore, regionOf(dataStore, lease.primary?.member ?? "")),
-    unreachable: unreachableMembers(state, dataStore),
+    unreachable: unreachableMembers(state, dataStore, lease),
     storeMs: new Map(Object.entries(state.agents).map(([host, { record }]) => [host, record.storeMs ?? 0])),
   };
 }

@@ -211,6 +211,8 @@ export interface DataStoreState {
   readonly local: LocalMemberState;
   /** The results of this agent's probes of the members' ports. */
   readonly reachability?: ReachabilityReport;
+  /** The members whose gates this agent had reached before it restarted. */
+  readonly knownGates?: readonly MemberName[];
   /** Why the agent is waiting instead of acting, for the status. Empty if there is nothing to do. */
   readonly holding: string;
   /** The operator action that would end the wait. Valid only while `holding` equals `because`. */

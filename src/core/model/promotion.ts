@@ -1,7 +1,8 @@
 /** Rules of promotion, and the one ranking of candidates that failovers, switchovers and the status share. */
 
+import type { AbandonedPrimary } from "./database/reachability.ts";
 import { hostOfMember } from "./hosts.ts";
-import type { HostName, MemberName, RegionName } from "./id.ts";
+import type { Epoch, HostName, MemberName, RegionName } from "./id.ts";
 import { hasUnresponsiveGate } from "./member-diagnostic.ts";
 import { type MemberReport, replayLeftMaxBytes } from "./record.ts";
 import { isInAnyScope } from "./scope.ts";
@@ -21,7 +22,10 @@ export function hasLargeReplayBacklog(behindBytes = 0): boolean {
 
 export interface RankingFacts {
   readonly dataStore: DataStore;
-  readonly lease: { readonly primary: { readonly member: MemberName } | null };
+  readonly lease: {
+    readonly primary: { readonly member: MemberName; readonly epoch?: Epoch } | null;
+    readonly abandoned?: AbandonedPrimary | undefined;
+  };
   readonly reports: ReadonlyMap<MemberName, MemberReport>;
   /** Drained regions, zones and hosts. */
   readonly drained: ReadonlySet<RegionName>;

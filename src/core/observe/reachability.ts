@@ -23,7 +23,7 @@ import type { LeaseProfile } from "../model/profile.ts";
 import type { SpanMs } from "../model/time.ts";
 
 export const probeRoundMs: SpanMs = 500;
-/** Standbys, and the ports that are known to be down there, are probed every 5 s. */
+/** Standbys' gates, and their replication ports that are known to be down, are probed every 5 s. */
 const routineRounds = 10;
 /** One silent round is a retransmission or a garbage collection. */
 const interruptionRounds = 2;
@@ -37,6 +37,8 @@ export interface ProbeFacts {
   readonly epoch: Epoch;
   readonly members: readonly MemberName[];
   readonly localMember: MemberName | null;
+  /** The members whose gates responded before this agent restarted. */
+  readonly knownGates: readonly MemberName[];
   /** The member that should admit writers now. It is null during a change of primary. */
   readonly primary: MemberName | null;
   /** Whether some agent reports a problem with the primary's gate. */
@@ -97,7 +99,7 @@ export function observeReachability(
     if (member === facts.primary)
       return port === "gate" || facts.isReplicationSuspected || hasFailed ? "probe" : "none";
     if (isSuspicious) return before?.isSuspicious ? "probe" : "reconnect";
-    if (hasFailed && stateOf(watched) !== "down") return "probe";
+    if (hasFailed && (port === "gate" || stateOf(watched) !== "down")) return "probe";
     return (port === "gate" || hasFailed) && round % routineRounds === 0 ? "probe" : "none";
   };
   const statesOf = (port: MemberPort) =>
@@ -124,12 +126,13 @@ function portsOf(members: readonly MemberName[]): readonly WatchedPort[] {
 function withResult(
   watched: WatchedPort,
   results: RoundResults,
-  { primary, localMember }: ProbeFacts,
+  { primary, localMember, knownGates }: ProbeFacts,
   roundsMax: number,
 ): WatchedPort {
   const { member, port, hasResponded } = watched;
   const result = results.resultOf(watched);
-  const wasNeverOpen = port === "gate" && result === "silent" && !hasResponded;
+  const wasNeverOpen =
+    port === "gate" && result === "silent" && !hasResponded && !knownGates.includes(member);
   if (result === "rejected" || wasNeverOpen) return { ...watched, rounds: [] }; // REACH-1
   const isSuccess = result === "open" || (result === "closed" && member !== primary);
   // Other agents see a starved host as interrupted. Its own agent records that too, which tells overload from the network.

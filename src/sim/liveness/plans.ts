@@ -45,10 +45,7 @@ const linkFaults: readonly FaultKind[] = [
   "resend",
   "flap",
 ];
-/** A restarted agent treats a port that is already blocked as never open (REACH-1), so agents of the majority only pause. */
-const passingFaults = [...processFaults, ...linkFaults, "kill-postgres" as const].filter(
-  (kind) => kind !== "kill-region" && kind !== "crash-agent",
-);
+const passingFaults: readonly FaultKind[] = [...processFaults, ...linkFaults, "kill-postgres"];
 
 /** By then all standbys are published. */
 const faultsFrom = seconds(10);

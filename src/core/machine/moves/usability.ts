@@ -80,6 +80,7 @@ export function abandonment(
     abandoned: {
       epoch,
       unusableMs: Math.round(unusableAfterMs(state.topology.profile) + at - unusable.since),
+      successors: unusable.decision.successors ?? [],
     },
   };
 }

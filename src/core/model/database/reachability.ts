@@ -28,6 +28,8 @@ export interface AbandonedPrimary {
   readonly epoch: Epoch;
   /** For about how long that primary had been unusable. */
   readonly unusableMs: SpanMs;
+  /** The standbys that do not share its fault. The others rank last. */
+  readonly successors: readonly MemberName[];
 }
 
 /** `closed`: the gate runs, and admits no writers. `rejected`: the connection was accepted, and closed without a response. */
