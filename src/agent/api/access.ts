@@ -1,10 +1,10 @@
 /**
- * The door of the API: finds out who asks, judges the act by the table of rules, and writes it down. Handlers run behind it, and need no
- * check of their own.
+ * The API's access middleware. It authenticates, authorizes and audits each request, so handlers need no
+ * checks of their own.
  *
- * - DOOR-1. A route names the acts that it may be. One that names none is open to everybody.
- * - DOOR-2. What a body says of its sender counts only with the shared token, and is marked as said.
- * - What people do is in the audit before they have the answer, and what they were refused as well.
+ * - DOOR-1. A route names the actions that its requests can perform. A route that names none is public.
+ * - DOOR-2. The sender named in a body is used only with the shared token, and is marked as unverified.
+ * - Users' actions, including refused ones, are audited before the response is sent.
  */
 
 import type { Context } from "hono";
@@ -44,9 +44,13 @@ export const openAccess: Access = {
   propose: async () => "there is no record of users",
 };
 
-/** Agents speak all the time. What was confirmed is written as what it is. */
+/**
+ * Calls between agents are too frequent to audit. A confirmation is audited as the action that it confirms.
+ */
 const isWritten = (act: Action) => !("reads" in rules[act]) && act !== "process" && act !== "confirm";
-/** Refusals of one kind to one person: a script that repeats itself must not fill the chain. */
+/**
+ * Rate-limits audit entries for refusals per user and action, so that a looping script cannot flood the log.
+ */
 const refusedEveryMs = 60_000;
 const refusalsMax = 1000;
 
@@ -54,30 +58,30 @@ const unlimited = { services: [], regions: [] };
 
 const shared: Actor = { name: "shared token", how: "shared-token", grant: { role: "admin", ...unlimited } };
 
-/** What a handler gets of a request behind the door. */
+/** The authorized request that a handler receives. */
 export interface RequestContext<B> {
-  /** By the schema of the route. Its `by` is the sender (DOOR-2). */
+  /** The body, validated against the route's schema. Its `by` field is the sender (DOOR-2). */
   readonly body: B;
   readonly actor: Actor;
-  /** What the body itself says of its sender. */
+  /** The unverified sender from the original body. */
   readonly said: string;
 }
 
-/** A request that a second person has confirmed. It comes from the API itself, and so with its actor. */
+/** Carries the actor of a request that the API replays internally after a second user confirmed it. */
 export interface ConfirmedRequest {
   readonly confirmed?: Actor;
 }
 
-/** Answers a route, behind the door. */
+/** Registers a route's handler behind the access middleware. */
 export type ServeRoute = <N extends RouteName>(
   name: N,
   answer: (c: Context, asking: RequestContext<BodyOf<N>>) => Response | Promise<Response>,
 ) => void;
 
 export interface AccessMiddleware {
-  /** Whether the token of a request still counts: for answers that do not end. */
+  /** Whether the request's token is still valid. Streaming responses check this periodically. */
   knows(c: Context): boolean;
-  /** Runs `answer` if the sender may. */
+  /** Runs `handler` if the sender is authorized. */
   pass<N extends RouteName>(
     c: Context,
     name: N,
@@ -86,9 +90,9 @@ export interface AccessMiddleware {
 }
 
 export interface Guard {
-  /** What a request does: its own act, or those of the steps of a plan. */
+  /** Returns the request's own action, or the actions of its plan's steps. */
   does(asked: RequestedAction, body: unknown): readonly PlannedAction[];
-  /** The first guardrail against them; null: none is. */
+  /** Returns the guardrails' objection to these actions, if any. */
   against(acts: readonly PlannedAction[]): GuardrailResult | null;
 }
 
@@ -218,7 +222,7 @@ export function createAccessMiddleware(
       const { actor } = found;
       const read = await parseBody(c, takes);
       if (read.kind === "refused") {
-        // Only a sender who may do one of the acts learns what is wrong with the body.
+        // Only a sender who is authorized for one of the route's actions sees validation errors.
         const each = needs.map((act) =>
           judge({ ...actor, grant: { ...actor.grant, ...unlimited } }, { act, on: {} }),
         );
@@ -243,7 +247,8 @@ export function createAccessMiddleware(
         if (found.kind === "refused") return await refuse(actor, asked, body, found.because);
       }
       const guarded = guard.against(acts);
-      // Each order of a maintenance needs its own confirmation, and its end none (GUARD-2). Clients then send the orders.
+      // Each step of a maintenance needs its own confirmation, except its end (GUARD-2). After this refusal,
+      // clients request the steps individually.
       if (guarded && asked.isMaintenancePlan)
         return await refuse(actor, asked, body, `${guarded.because}. Its steps must be requested one by one`);
       // GUARD-3
@@ -259,7 +264,8 @@ export function createAccessMiddleware(
       const response = await answer(askingOf(body, actor));
       if (!isWritten(asked.act)) return response;
       const outcome = response.ok ? "done" : response.status === 504 ? "unknown" : null;
-      // Only there the same key is the same request. Elsewhere it would keep a second act out of the chain.
+      // Only this route deduplicates by the key. On other routes, a reused key would hide a second action
+      // from the audit log.
       const key = name === "submit" ? c.req.header("idempotency-key") : undefined;
       if (outcome !== null)
         await note(actor, asked, body, {
@@ -272,7 +278,7 @@ export function createAccessMiddleware(
   };
 }
 
-/** `said`: what the body says. */
+/** Returns the sender's name for stored records. */
 function nameFor(said: string, actor: Actor, people: UsersRecord): string {
   if (actor.how === "shared-token") {
     // Without accounts, the name cannot be mistaken for that of an account.

@@ -1,4 +1,4 @@
-/** Which act a request is, and on what, from its route and body. */
+/** Derives a request's action and subject from its route and body. */
 
 import { type Action, actionOfChange } from "../../core/auth/rules.ts";
 import type { Subject, UsersChange, UsersRecord } from "../../core/model/access/users.ts";
@@ -16,14 +16,14 @@ import type { RouteName } from "./routes.ts";
 export interface RequestedAction {
   readonly act: Action;
   readonly on: Subject;
-  /** What the audit says of it, such as `switchover` or `add on-call as operator`. */
+  /** The description for the audit log, such as `switchover` or `add on-call as operator`. */
   readonly did: string;
-  /** The run of a plan that is answered. */
+  /** The plan run that the request responds to. */
   readonly run?: string;
   readonly isMaintenancePlan?: true;
 }
 
-/** Bodies name what they are about in these fields. */
+/** The body fields that identify a request's subject. */
 interface Body {
   readonly kind?: string;
   readonly dataStore?: string | null;
@@ -33,7 +33,7 @@ interface Body {
   readonly level?: number;
 }
 
-/** `needs`: of the route. `id`: of the path; empty: it has none. `body` was checked before. */
+/** `needs` lists the route's actions, and `id` is the path parameter or "". `body` is already validated. */
 export function actionOf(
   name: RouteName,
   needs: readonly Action[],

@@ -1,4 +1,4 @@
-/** Answers the routes for people. Who may ask is judged at the door (`access.ts`). */
+/** Handlers for the authentication and user routes. `access.ts` authorizes their requests. */
 
 import { type Action, authorizeAction, confirmationRefusal, rules } from "../../core/auth/rules.ts";
 import type { Actor } from "../../core/model/access/users.ts";
@@ -17,7 +17,7 @@ import {
 
 const linesMax = 1000;
 
-/** `perform`: a request of the API to itself, in the name of `actor`. */
+/** `perform` dispatches an internal request on behalf of `actor`. */
 export function serveAuthRoutes(
   serve: ServeRoute,
   access: Access & AuthHandlers,
@@ -123,7 +123,7 @@ export function serveAuthRoutes(
     });
   });
   serve("breakGlass", async (c, { body: { why, forMs }, said }) => {
-    // The shared token does not tell who has it. Their word has to do, and is marked.
+    // The shared token identifies no user, so the claimed name is recorded with a marker.
     const opened = await access.breakGlass(`${said} (emergency access)`, why, forMs);
     return c.json(opened === null ? {} : tellSession(opened));
   });

@@ -1,4 +1,4 @@
-/** Reads the body of a request by the schema of its route. */
+/** Parses a request body and validates it against the route's schema. */
 
 import type { Context } from "hono";
 import type { z } from "zod";

@@ -1,8 +1,8 @@
 /**
- * Serves the console: a page, its style and one script, which asks the API for everything else.
+ * Serves the console's page, stylesheet and script.
  *
- * An installed package has the script, a checkout makes it when somebody first asks. Its name has a digest of its content, so that browsers
- * keep it until it changes.
+ * An installed package includes the script; a checkout bundles it on the first request. Asset names contain a
+ * content hash, so browsers can cache them indefinitely.
  */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -16,16 +16,16 @@ interface Served {
   readonly packed: Buffer;
 }
 
-/** Answers what is no route of the API. null: it is none of the console's either. */
+/** Serves a console file, or returns null if the path is not the console's. */
 export type ConsoleFiles = (request: Request) => Promise<Response | null>;
 
-/** The folder `src`, or what was compiled from it. */
+/** The `src` directory, or its compiled equivalent. */
 const sourceDir = fileURLToPath(new URL("../..", import.meta.url));
 
 const isCompiled = import.meta.url.endsWith(".js");
 let site: Promise<Site> | null = null;
 
-/** Shared by all lives of an agent in this process. If it fails, the next request tries again. */
+/** Cached for the lifetime of the process. After a failure, the next request retries. */
 function loadSite(): Promise<Site> {
   site ??= readSite().catch((error: unknown) => {
     site = null;
@@ -35,7 +35,8 @@ function loadSite(): Promise<Site> {
 }
 
 export function createConsole(): ConsoleFiles {
-  // An upgrade replaces the files of a running agent: the page of another version would not know its answers.
+  // Load eagerly: an upgrade replaces a running agent's files, and another version's console may not match
+  // its API.
   if (isCompiled) loadSite().catch(() => undefined);
   return async ({ method, url, headers }) => {
     const { pathname, search } = new URL(url);

@@ -1,4 +1,7 @@
-/** What a request does, as limits of people and guardrails see it: the act itself, or what the steps of a plan do. */
+/**
+ * Expands a request into the actions that user scopes and guardrails check: its own, or those of a plan's
+ * steps.
+ */
 
 import { checkGuardrails, type PlannedAction } from "../../core/auth/guardrails.ts";
 import type { PlanStep, StepAction } from "../../core/model/plan.ts";
@@ -44,13 +47,13 @@ export function createGuard({ topology, view, clock, expand, runs }: Options): G
   };
 }
 
-/** Those that the run would have: nobody hands over for a region that is lost. */
+/** Returns the steps that would run now. For example, a lost region gets no switchover. */
 function stepsOf({ plan, now, maintenance }: RunBody, expand: Expand, view: StatusView): readonly PlanStep[] {
   const found = expand(plan, maintenance);
   return found === null ? [] : inCase(found.steps, now ?? caseOf(view, found.region));
 }
 
-/** Steps that an answer begins: the one that is tried again, or those that take everything back. */
+/** Returns the steps that an operator's response starts: the retried step, or the rollback steps. */
 function begunBy(run: Run, { answer, step }: RunResponseBody): readonly PlanStep[] {
   if (answer === "again") {
     const asking = run.steps.filter(({ id }) => run.progress[id]?.state === "asks");

@@ -1,4 +1,7 @@
-/** Takes what people ask for, and what plans do in their name: checked against what is, and written to the control store. */
+/**
+ * Validates requests from operators and their plans against the current state, and writes them to the control
+ * store.
+ */
 
 import type { AgentState } from "../../core/machine/state.ts";
 import { allAgentsSupport } from "../../core/model/formats.ts";
@@ -23,12 +26,13 @@ export function createOperatorOrders(
   const { clock } = parts;
 
   const submit = async (id: string, body: RequestBody, signal: AbortSignal): Promise<SubmitOutcome> => {
-    // The client repeats its request. Its own success may have raised the epoch, which is no reason to refuse it.
+    // This is a retry. The first attempt may have raised the epoch, which is no reason to refuse it.
     const known = state().requests[id]?.record;
     if (known) return { kind: "accepted", record: known, repeated: true };
     const refused = whyRefused(state(), body);
     if (refused) return refused;
-    // An approval is for the loss of this primary. It stays open until the change is declared, and the next one may be lost before.
+    // Bind an approval to the current primary. It stays open until the failover is declared, and must not
+    // also cover the loss of the next primary.
     const { epoch = 0 } = state().dataStores[body.dataStore ?? ""]?.lease?.record ?? {};
     const ifEpoch = body.kind === "approve" && body.ifEpoch === 0 ? epoch : body.ifEpoch;
     const record: RequestRecord = {
@@ -63,7 +67,7 @@ export function createOperatorOrders(
   return { submit, degrade, drain };
 }
 
-/** `what`: the order, for people. */
+/** `description` names the order in error messages. */
 function answered<R>(outcome: Update<R>, what: string) {
   if (outcome.kind === "succeeded") return { kind: "ordered" as const, record: outcome.record };
   if (outcome.kind === "unknown") return inDoubt(what, outcome);
@@ -104,7 +108,7 @@ function whyRefused(state: AgentState, body: RequestBody) {
     return invalid(
       `no data store ${body.dataStore} in topology ${topology.name}; known data stores: ${names(topology.dataStores)}`,
     );
-  // Roles and guardrails have judged the region, so the member must be in it.
+  // Roles and guardrails have checked the region, so the member must be in it.
   const there = store.members.filter(({ region }) => region === body.toRegion);
   if (
     body.toMember === undefined

@@ -1,6 +1,6 @@
 /**
- * What the API answers, as `/v1/openapi.json` describes it; the status has a file of its own, `status-response.ts`. Later versions add fields
- * and words: a reader of answers passes over what it does not know. A field that is described as required stays.
+ * Response schemas for `/v1/openapi.json`. The status schema is in `status-response.ts`. Later versions add
+ * fields and enum values, so clients must ignore unknown ones. A required field is never removed.
  */
 
 import { z } from "zod";

@@ -1,4 +1,4 @@
-/** What the API takes, checked: the shapes of its bodies. */
+/** Schemas of the API's request bodies. */
 
 import { z } from "zod";
 import { sessionWaitMaxMs } from "../../core/model/session.ts";
@@ -64,7 +64,7 @@ export const requestBodySchema = z
       context.addIssue({ code: "custom", path: [path], message });
     if (body.kind === "reseed" && body.toRegion === null)
       missing("toRegion", "specify the region whose standby is to be rebuilt");
-    // An audited act: it says which epoch it is about, and why.
+    // For the audit log, accepting data loss requires an epoch and a reason.
     if (body.kind === "allow-data-loss" && body.why === "")
       missing("why", "give a reason for accepting data loss");
     if (body.kind === "restore" && body.restore === undefined)
@@ -92,7 +92,7 @@ export const requestBodySchema = z
     ],
   });
 
-/** At most a year: longer is not "for now" any more, but part of the topology. */
+/** At most a year. A permanent change belongs in the topology. */
 const forMs = z
   .number()
   .min(0)
@@ -232,7 +232,10 @@ export const drillBodySchema = z.strictObject({
   by,
 });
 
-/** Of other agents, which may be of a newer version: what is not known is passed over. People hear of each typing error. */
+/**
+ * Ignores unknown fields, because a peer may run a newer version. Schemas for users are strict, to catch
+ * typos.
+ */
 export const peerRequestSchema = z.object({
   from: name,
   dataStore: name,

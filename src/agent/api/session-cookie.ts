@@ -1,27 +1,27 @@
 /**
- * The session of a person who has logged in through the console: in a cookie that scripts cannot read.
+ * Stores a console user's session in an HttpOnly cookie.
  *
- * - COOKIE-1. Only sessions of people come in a cookie, never the regions' shared token.
- * - A request that changes something counts only from a page of this agent: another program on the same host is the same site to
- *   a browser.
+ * - COOKIE-1. A cookie can carry only a user's session, never the shared token.
+ * - A mutating request must come from this agent's origin. SameSite is not enough, because browsers treat all
+ *   ports of a host as one site.
  */
 import type { Context } from "hono";
 import { deleteCookie, getCookie, setCookie } from "hono/cookie";
 import type { LoginSecrets } from "../../features/auth/browser-login.ts";
 import { sessionPrefix } from "../../features/auth/sessions.ts";
 
-/** A person finds the phone, and types a password and a second factor. */
+/** Leaves time to enter a password and a second factor. */
 const loginForS = 600;
 const loginPath = "/v1/login";
 
-/** Where the page of the console is that sent this request; null: it came from elsewhere. */
+/** Returns the console's URL if the request is same-origin, and otherwise null. */
 export function consoleOf(c: Context): string | null {
   const origin = c.req.header("origin") ?? "";
   const isOurs = URL.canParse(origin) && new URL(origin).host === c.req.header("host");
   return isOurs ? `${origin}/console/` : null;
 }
 
-/** undefined: there is none, or it does not count. */
+/** Returns the session token, unless it is missing or the request fails the origin check. */
 export function sessionOf(c: Context): string | undefined {
   const token = getCookie(c, nameOf(c, "session"));
   if (!token?.startsWith(sessionPrefix)) return undefined;
@@ -37,13 +37,13 @@ export function clearSessionCookie(c: Context): void {
   deleteCookie(c, nameOf(c, "session"), { ...rules(c), path: "/" });
 }
 
-/** The browser that begins a login is the only one that can end it. */
+/** Binds a login to the browser that started it. */
 export function setLoginCookie(c: Context, secrets: LoginSecrets): void {
   const value = Buffer.from(JSON.stringify(secrets)).toString("base64url");
   setCookie(c, nameOf(c, "login"), value, { ...rules(c), path: loginPath, maxAge: loginForS });
 }
 
-/** Once; null: this browser has not begun one, or too long ago. */
+/** Reads and deletes the login cookie. Returns null if it is missing or has expired. */
 export function consumeLoginCookie(c: Context): LoginSecrets | null {
   const value = getCookie(c, nameOf(c, "login"));
   deleteCookie(c, nameOf(c, "login"), { ...rules(c), path: loginPath });

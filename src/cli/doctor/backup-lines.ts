@@ -20,7 +20,7 @@ export async function backupLines(
   for (const { name, backups: policy } of dataStores) {
     if (!policy) continue;
     const folder = join(policy.folder, name);
-    // Without a folder here, an unknown host is not the one that keeps them.
+    // If this host's name is unknown, assume that it stores backups only if the directory exists.
     if (!(regions?.has(hostOf(policy)) ?? existsSync(folder))) continue;
     const what = `backups: ${name}`;
     try {

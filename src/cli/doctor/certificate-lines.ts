@@ -1,4 +1,4 @@
-/** Doctor's results for certificates of agents and edges, and for lists of revoked ones: what has ended, will soon, or is missing. */
+/** Doctor's checks for expired, expiring or missing certificates and revocation lists. */
 
 import { checkCertificates, readTrust, trustDirectoryOf } from "../../adapters/adapters.ts";
 import { revocationListsIn } from "../../agent/process/revocation-lists.ts";
@@ -9,7 +9,7 @@ import { describeRevocationList, revocationListAdvice } from "../../core/review/
 import { measurement } from "../output/measurement.ts";
 import { certificateEndpoints, describeCertificate, isCertificateHealthy } from "../process-certificates.ts";
 
-/** Empty where no process speaks TLS: that is for a person to begin. */
+/** Returns no results if no process uses TLS, because enabling it is the operator's choice. */
 export async function certificateLines(topology: Topology): Promise<readonly Diagnostic[]> {
   const found = (await checkCertificates(certificateEndpoints(topology))).filter(
     ({ state }) => state !== "silent",
@@ -33,7 +33,7 @@ export async function certificateLines(topology: Topology): Promise<readonly Dia
   ];
 }
 
-/** Of this host. Empty where there is no list that ends. */
+/** Checks this host's revocation lists. Returns no results if none has an expiry date. */
 export function revocationLines(secretsDir: string, now: number): readonly Diagnostic[] {
   const what = "revoked certificates";
   const fits = "each CA's next revocation list is installed well before the current one expires";
@@ -58,7 +58,7 @@ export function revocationLines(secretsDir: string, now: number): readonly Diagn
       ),
     ];
   } catch (error) {
-    // A person may run this who may not read the folder: agents say the same in their status.
+    // The user may lack permission to read the directory. Agents report the same findings in their status.
     if (/EACCES|EPERM|permission/.test(String(error))) return [];
     const measured = (error as Error).message;
     return [

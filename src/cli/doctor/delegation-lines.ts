@@ -1,4 +1,4 @@
-/** What the parent zone says of a domain: which servers, at which addresses, with which keys. */
+/** Doctor's checks of a domain's delegation: the NS, glue and DS records in the parent zone. */
 
 import { type DnsRecord, queryDnsServer, queryZoneKeys } from "../../adapters/adapters.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
@@ -9,7 +9,7 @@ import { isSameIp } from "../../core/model/traffic/network.ts";
 import { measurement } from "../output/measurement.ts";
 import { signingLine } from "./signing-line.ts";
 
-/** `source`: one of our servers that answers; null: none does. */
+/** `source` is a responding Holdfast DNS server, or null if none responds. */
 export async function delegationLines(
   zone: DnsZone,
   parent: Address,
@@ -50,7 +50,7 @@ export async function delegationLines(
 
 export interface Delegation {
   readonly zone: Pick<DnsZone, "domain" | "servers" | "secondaries">;
-  /** Name servers that the parent zone has, and those that the zone itself has. */
+  /** `found` lists the NS records in the parent zone, and `own` those in the zone itself. */
   readonly found: readonly string[];
   readonly own: readonly string[];
   readonly ttlSeconds: number;

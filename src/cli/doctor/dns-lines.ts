@@ -1,4 +1,7 @@
-/** What the doctor finds of domains: who answers and by which table, copies at others, the delegation, and what resolvers keep. */
+/**
+ * Doctor's DNS checks: authoritative servers and their serials, secondaries, the delegation, and resolver
+ * caches.
+ */
 
 import { type DnsResult, findParentServer, queryDnsServer } from "../../adapters/adapters.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
@@ -15,9 +18,9 @@ import { updateLines } from "./update-lines.ts";
 
 export interface DnsCheckOptions {
   readonly topology: Topology;
-  /** Whose memory is looked at. */
+  /** The resolvers whose caches are checked. */
   readonly resolvers: readonly Address[];
-  /** A name server of the domain above; null: the one that the first resolver finds. */
+  /** A DNS server of the parent zone. If null, it is looked up through the first resolver. */
   readonly parent: Address | null;
 }
 
@@ -55,12 +58,12 @@ export async function dnsLines({
 interface Ours {
   readonly name: string;
   readonly edge: string;
-  /** Where it answers, or else where it listens. */
+  /** The first address that responded, or else the listen address. */
   readonly at: Address;
   readonly serial: number | null;
   readonly told: DnsResult;
   readonly overTcp: DnsResult;
-  /** Addresses at which resolvers ask it in vain. */
+  /** Published addresses at which the server does not respond. */
   readonly closed: readonly Address[];
 }
 
@@ -106,7 +109,7 @@ function whyNoSerial(told: DnsResult): string {
     : `the server responded with ${codeName(told.code)}`;
 }
 
-/** Serial numbers go in a circle: a half of it ahead is later (RFC 1982). */
+/** Uses serial number arithmetic (RFC 1982), because serials wrap around. */
 function newestOf(serials: readonly (number | null)[]): number | null {
   return serials.reduce<number | null>(
     (newest, serial) => (serial !== null && (newest === null || isLater(serial, newest)) ? serial : newest),
@@ -166,7 +169,7 @@ function serverLine(
   );
 }
 
-/** `source`: one of our servers that has the newest table; null: none answers. */
+/** `source` is a Holdfast DNS server with the newest routing table, or null if none responds. */
 async function secondaryLine(
   { domain }: DnsZone,
   { name, address }: NonNullable<DnsZone["secondaries"]>[number],
@@ -182,12 +185,12 @@ async function secondaryLine(
     } as const;
     return measurement("dns-secondary", what, `${formatAddress(address)}: ${told.because}`, verdict);
   }
-  // Asked after it, since a table may have come in between.
+  // Query the source last, because a new routing table may arrive between the two queries.
   const own = source && (await queryDnsServer({ server: source, name: domain, type: "SOA" }));
   return secondarySerialLine(what, domain, serialIn(told) ?? whyNoSerial(told), own && serialIn(own));
 }
 
-/** `serial`: of the copy, or why there is none. */
+/** `serial` is the secondary's serial number, or an error message. */
 export function secondarySerialLine(
   what: string,
   domain: string,

@@ -1,4 +1,6 @@
-/** A dry run for names at DNS providers: what edges would change there while all regions serve. */
+/**
+ * A dry run against DNS providers. It shows which records edges would change while all regions are healthy.
+ */
 
 import { surveyProvider } from "../../adapters/adapters.ts";
 import { servedNames } from "../../agent/units.ts";

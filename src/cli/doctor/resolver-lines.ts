@@ -1,4 +1,4 @@
-/** What resolvers still answer for the names of services, and for how long. */
+/** Doctor's checks of the service addresses that resolvers have cached, and their remaining TTLs. */
 
 import { type DnsRecord, type DnsResult, queryDnsServer } from "../../adapters/adapters.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
@@ -8,7 +8,7 @@ import { isSameIp } from "../../core/model/traffic/network.ts";
 import { measurement } from "../output/measurement.ts";
 import { codeName } from "./response-code.ts";
 
-/** `source`: a server that has the names as they are to be; null: none answers. */
+/** `source` is an authoritative server with the current records, or null if none responds. */
 export async function resolverLines(
   { services }: Topology,
   zone: DnsZone,
@@ -58,7 +58,7 @@ async function addressesAt(
   return first.kind === "silent" ? first : { kind: "code", code: first.code };
 }
 
-/** What to do when a resolver answers with one of these codes. */
+/** Advice by DNS response code. */
 const codeAdvice: ReadonlyMap<number, string> = new Map([
   [
     2,
@@ -74,9 +74,9 @@ const codeAdvice: ReadonlyMap<number, string> = new Map([
 type Kept = Pick<DnsRecord, "type" | "text" | "ttlSeconds">;
 
 export interface Expected {
-  /** As our servers answer this host; empty: none does. */
+  /** The records that the authoritative servers return to this host. Empty if none responds. */
   readonly now: readonly Kept[];
-  /** What clients in other networks may get. */
+  /** Addresses that clients in other networks may receive. */
   readonly elsewhere: readonly string[];
   /** The longest TTL that our servers give. */
   readonly ttlSeconds: number;

@@ -1,4 +1,4 @@
-/** Codes of DNS answers, by the names that `dig` and logs give them (RFC 1035 section 4.1.1). */
+/** DNS response codes, by the names that `dig` and logs give them (RFC 1035 section 4.1.1). */
 const names: ReadonlyMap<number, string> = new Map([
   [0, "NOERROR"],
   [1, "FORMERR"],

@@ -1,4 +1,4 @@
-/** Whether resolvers that validate accept the zone: its keys against the DS records of the parent zone. */
+/** Doctor's DNSSEC check, which compares the zone's keys with the DS records in the parent zone. */
 
 import type { ZoneKey } from "../../adapters/adapters.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
@@ -7,7 +7,7 @@ import { measurement } from "../output/measurement.ts";
 
 export interface Signing {
   readonly domain: string;
-  /** Whether the topology wants signatures. */
+  /** Whether the topology enables DNSSEC. */
   readonly isWanted: boolean;
   /** Keys that the zone publishes. */
   readonly keys: readonly ZoneKey[];
@@ -15,7 +15,7 @@ export interface Signing {
   readonly parents: readonly { readonly text: string; readonly ttlSeconds: number }[];
 }
 
-/** null: the zone is not signed, and its parent says so too. */
+/** Returns null if DNSSEC is off in both the zone and its parent. */
 export function signingLine({ domain, isWanted, keys, parents }: Signing): Diagnostic | null {
   const what = `${domain}: DS`;
   const problem = (measured: string, fits: string, advice: string) =>

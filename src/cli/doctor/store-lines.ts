@@ -31,7 +31,7 @@ export interface StoreCheckOptions {
   readonly electionMs: number;
 }
 
-/** Longer than any profile waits, so that a slow answer is still measured. */
+/** Longer than any profile waits, so that a slow response is still measured. */
 const timeoutMs = 4000;
 const everyMs = 50;
 /** Size at which etcd refuses writes by default (--quota-backend-bytes). */

@@ -1,4 +1,4 @@
-/** Servers of others whose names edges change by dynamic updates: whether they have them, and what keeps edges from it. */
+/** Doctor's checks of external DNS servers that edges maintain through dynamic updates. */
 
 import { queryDnsServer, queryTableMark } from "../../adapters/adapters.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
@@ -31,7 +31,7 @@ async function updateLine(
     }),
   );
   const { mark } = told;
-  // Before an edge has written a name, a wildcard may answer for it.
+  // Until an edge has written the record, a wildcard CNAME may match the name.
   if (mark && aliases.flat().length > 0)
     return problem(
       `${aliases.flat().join(", ")} has a CNAME record`,

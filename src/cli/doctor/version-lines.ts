@@ -14,7 +14,7 @@ import { describePartialUpgrade, whereVersionsRun } from "../upgrade/versions.ts
 
 const timeoutMs = 4000;
 
-/** Empty if no agent has written yet or the store does not answer: other results report that. */
+/** Empty if no agent has written yet or the store does not respond: other results report that. */
 export async function versionLines(topology: Topology, secretsDir: string): Promise<readonly Diagnostic[]> {
   if (topology.store.kind === "embedded" && !existsSync(topology.store.path)) return [];
   const regions = await readVersions(topology, secretsDir).catch(() => []);

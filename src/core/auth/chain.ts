@@ -1,9 +1,10 @@
 /**
- * The chain of the audit trail: lines of JSON, each with a number, the hash of the line before, and its own.
+ * The audit log's hash chain. Each JSON line has a number, the previous line's hash and its own hash.
  *
- * - AUDIT-1. An entry is a line of text, and its hash covers every byte. It is never parsed and written again.
- * - AUDIT-2. The control store takes each number once, so that of two agents that write at the same moment one comes second.
- * - AUDIT-3. Each region has its own copy. If somebody changes one and recalculates its hashes, it still differs from the others.
+ * - AUDIT-1. An entry is a line of text, and its hash covers every byte. It is never re-serialized.
+ * - AUDIT-2. The control store accepts each number once, which orders concurrent writers.
+ * - AUDIT-3. Each region has its own copy. A modified copy differs from the others even if its hashes are
+ *   recomputed.
  */
 import { type AuditDraft, type AuditEntry, auditBytesMax } from "../model/access/audit.ts";
 import type { RegionName } from "../model/id.ts";
@@ -23,7 +24,7 @@ export function lineAfter(last: Link, draft: AuditDraft, digest: Digest): string
   return `${text.slice(0, -1)},"hash":"${digest(text)}"}`;
 }
 
-/** null: no entry, or not a whole one. Whether its hash is right: `isIntact`. */
+/** Returns null for a malformed or truncated line. `isIntact` checks the hash. */
 export function entryIn(line: string): AuditEntry | null {
   try {
     const entry = JSON.parse(line) as AuditEntry;
@@ -44,22 +45,22 @@ export function isIntact(line: string, digest: Digest): boolean {
 
 export interface Copy {
   readonly region: RegionName;
-  /** The oldest first, as they are in its file. */
+  /** The lines exactly as stored, oldest first. */
   readonly lines: readonly string[];
-  /** Number of the newest entry that its agent has written to that file. Absent: an older agent does not say. */
+  /** The number of the newest entry that the agent has written. Older agents omit it. */
   readonly end?: number | undefined;
 }
 
-/** One thing that is wrong with a copy. */
+/** An integrity violation in one region's copy. */
 export interface Flaw {
   readonly region: RegionName;
-  /** Of the entry; 0: none in particular. */
+  /** The entry's number, or 0 if no specific entry is affected. */
   readonly n: number;
   readonly kind: "edited" | "gap" | "cut" | "differs";
   readonly because: string;
 }
 
-/** Compares the copies of all regions with themselves and with one another. Empty: all is as it was written. */
+/** Verifies each region's copy, and compares the copies. Returns an empty list if all are intact. */
 export function flawsOf(copies: readonly Copy[], digest: Digest): readonly Flaw[] {
   const own = copies.flatMap((copy) => flawsWithin(copy, digest));
   const indexed = copies.map(({ region, lines }) => ({
@@ -91,7 +92,7 @@ export function flawsOf(copies: readonly Copy[], digest: Digest): readonly Flaw[
   return [...own, ...late, ...cut, ...differences(indexed, edited)];
 }
 
-/** Regions that have not received the newest entries yet, or were away: nothing was changed there. */
+/** Finds regions that have not received the newest entries yet. This is lag, not tampering. */
 export function lateIn(copies: readonly Copy[]): readonly Pick<Flaw, "region" | "because">[] {
   return shortOf(copies).flatMap(({ region, last, end, longer, hadMore }) =>
     hadMore ? [] : [{ region, because: `lacks entries ${last + 1} to ${end}, which ${haveThem(longer)}` }],
@@ -101,7 +102,10 @@ export function lateIn(copies: readonly Copy[]): readonly Pick<Flaw, "region" | 
 const haveThem = (regions: readonly string[]) =>
   `${regions.join(", ")} ${regions.length === 1 ? "has" : "have"}`;
 
-/** Copies that end earlier than others. `hadMore`: its agent says so, or a missing entry is the region's own. */
+/**
+ * Finds copies that end earlier than others. `hadMore` indicates truncation: the agent reports a later entry,
+ * or created one of the missing entries.
+ */
 function shortOf(copies: readonly Copy[]) {
   const ends = copies.map(({ lines }) => Math.max(0, ...lines.map((line) => entryIn(line)?.n ?? 0)));
   const end = Math.max(0, ...ends);
@@ -115,7 +119,9 @@ function shortOf(copies: readonly Copy[]) {
   });
 }
 
-/** AUDIT-3. The first difference of each region from what most others have; of two that differ, both are named. */
+/**
+ * AUDIT-3. Reports the first entry at which each region differs from the majority. A tie reports both sides.
+ */
 function differences(
   copies: readonly { readonly region: RegionName; readonly lines: ReadonlyMap<number, string> }[],
   edited: ReadonlySet<string>,

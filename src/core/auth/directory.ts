@@ -1,8 +1,9 @@
 /**
- * The record of people: one change in, the next record out, or why not.
+ * Applies a change to the users record, and returns the next record or a refusal.
  *
- * - DIRECTORY-1. Every token has an end, a year away at most. The record holds its hash alone.
- * - DIRECTORY-2. A record has bounds, since each region keeps it and the control store takes no large values.
+ * - DIRECTORY-1. Every token expires within a year. The record stores only its hash.
+ * - DIRECTORY-2. The record's size is bounded, because every region caches it and the control store limits
+ *   values.
  */
 import type {
   Account,
@@ -22,7 +23,7 @@ const proposalsMax = 20;
 /** DIRECTORY-1 */
 export const tokenForMaxMs = 366 * 86_400_000;
 
-/** A token that was just made. `hash` goes into the record. */
+/** A newly generated token. The record stores its `hash`. */
 export interface NewToken {
   readonly id: string;
   readonly hash: string;
@@ -32,7 +33,7 @@ export type ChangeResult =
   | { readonly kind: "changed"; readonly record: UsersRecord; readonly madeToken: boolean }
   | { readonly kind: "refused"; readonly because: string };
 
-/** `token`: is used if the change makes one. */
+/** `token` is used only if the change creates a token. */
 export function changeUsers(
   record: UsersRecord,
   change: UsersChange,
@@ -104,7 +105,10 @@ export function changeUsers(
   }
 }
 
-/** Somebody else may take the last admin away, such as through an emergency access after a stolen token. */
+/**
+ * Whether the last admin would remove their own access. Another actor may remove it, for example through
+ * break-glass access after a token was stolen.
+ */
 function locksOut(
   { accounts, provider, sharedToken }: UsersRecord,
   change: UsersChange,

@@ -1,11 +1,11 @@
 /**
- * Whether a planned change may be made now.
+ * Evaluates guardrails, which decide whether a planned change may run now.
  *
- * - GUARD-1. Guardrails are judged where roles are, for everything that a request does: a plan is judged by its steps before it begins, and
- *     before they are taken back or tried again.
- * - GUARD-2. They never delay an approval of a failover, the end of a drain, or what agents do by themselves, except a drill
- *     and a restart after a package update.
- * - GUARD-3. A refusal names the guardrail, what is against the act, and who may lift it.
+ * - GUARD-1. Guardrails are checked together with roles, for every action of a request. A plan's steps are
+ *   checked before it starts, and before they are rolled back or retried.
+ * - GUARD-2. Guardrails never delay a failover approval, the end of a drain, or an automatic action other
+ *   than a drill or a restart after a package update.
+ * - GUARD-3. A refusal names the guardrail, its objection, and who may override it.
  */
 import { type GuardedAction, type Guardrail, guardedActions } from "../model/access/guardrail.ts";
 import type { Actor, Role, Subject } from "../model/access/users.ts";
@@ -16,14 +16,14 @@ import type { Action } from "./rules.ts";
 export interface PlannedAction {
   readonly act: Action;
   readonly on: Subject;
-  /** It only ends what another one has begun (GUARD-2). */
+  /** The action only reverts an earlier one, such as a drain (GUARD-2). */
   readonly isEnd?: boolean;
 }
 
 export interface GuardFacts {
   readonly topology: Pick<Topology, "regions" | "services" | "dataStores" | "guardrails">;
   readonly view: StatusView;
-  /** ISO 8601 in UTC, as far as milliseconds. */
+  /** ISO 8601 in UTC, with milliseconds. */
   readonly now: string;
 }
 
@@ -33,8 +33,9 @@ export interface GuardrailResult {
 }
 
 /**
- * Judges every act by every guardrail; null if none objects. The result names all objections, and carries the guardrail that is
- * hardest to lift: a user who may lift that one may lift the others too.
+ * Checks every action against every guardrail, and returns null if none objects. The result lists all
+ * objections and carries the strictest guardrail: a user who may override that one may override the others
+ * too.
  */
 export function checkGuardrails(acts: readonly PlannedAction[], facts: GuardFacts): GuardrailResult | null {
   const objections = (facts.topology.guardrails ?? [])
@@ -52,12 +53,12 @@ export function checkGuardrails(acts: readonly PlannedAction[], facts: GuardFact
   return strictest ? { ...strictest, because: objections.map(({ because }) => because).join("; ") } : null;
 }
 
-/** Roles that may lift it; empty: nobody may. */
+/** Returns the roles that may override the guardrail, if any. */
 export function overridersOf({ liftedBy }: Guardrail): readonly Role[] {
   return liftedBy === "approver" ? ["approver", "admin"] : liftedBy === "admin" ? ["admin"] : [];
 }
 
-/** An emergency access is for the day on which nobody can be asked. */
+/** Break-glass access needs no confirmation, because it is for times when no approver is reachable. */
 export function isOverridden({ guardrail }: GuardrailResult, { how, confirmedAs }: Actor): boolean {
   const lifters = overridersOf(guardrail);
   return (
@@ -82,7 +83,7 @@ function isAbout(
       : topology.services.flatMap((one) =>
           one.dataStores.includes(on.dataStore as string) ? [one.name] : [],
         );
-  // Who names the region that a primary goes to changes the one that it leaves as well.
+  // Moving a primary also affects the region that it leaves.
   const left =
     act === "switchover" || act === "failback"
       ? view.dataStores.find(({ name }) => name === on.dataStore)?.primary?.region
@@ -96,7 +97,7 @@ function isAbout(
   );
 }
 
-/** Empty: it passes. */
+/** Returns the guardrail's objection, or "" if the action passes. */
 function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAction, facts: GuardFacts): string {
   const { topology, view, now } = facts;
   switch (refuse.kind) {
@@ -110,7 +111,8 @@ function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAction, facts: Gu
       return from <= now && now < until ? `changes are frozen from ${refuse.from} until ${refuse.until}` : "";
     }
     case "fewerRegions": {
-      // Who hands over stays as a standby; who is drained, restarted or copied does not count meanwhile.
+      // After a switchover, the old primary remains a standby. A region that is drained, restarted or
+      // reseeded is temporarily no candidate.
       const away = act === "switchover" || act === "failback" ? undefined : on.region;
       for (const store of view.dataStores) {
         if (on.dataStore !== undefined && store.name !== on.dataStore) continue;

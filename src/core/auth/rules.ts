@@ -1,12 +1,15 @@
 /**
- * Who may do what: one table of acts, and the judgement of one request.
+ * Role-based authorization: the table of actions, and the check of one request.
  *
- * - PEOPLE-1. Every act has a rule in the table, and every route names its rules. An act without a rule is refused.
- * - PEOPLE-2. An act that may lose data, or that changes who is trusted, needs a second person with the role `approver` or `admin`. The
- *     regions' shared token and an emergency access need none.
- * - PEOPLE-3. A person with limits can act only on services and regions that the request names and that lie within the limits. Reading is
- *     not limited, and neither are acts that move nothing, such as to look after an alarm. A plan is limited by each of its steps.
- * - PEOPLE-4. When the shared token is for processes, people can use it only to read and to open an emergency access.
+ * - PEOPLE-1. Every action has a rule in the table, and every route names its rules. An action without a rule
+ *   is refused.
+ * - PEOPLE-2. An action that may lose data or change who is trusted needs a second user with the role
+ *   `approver` or `admin`. The shared token and break-glass access are exempt.
+ * - PEOPLE-3. A scoped user can act only on services and regions that the request names and the scope
+ *   includes. Scopes do not apply to reads, or to actions without operational effect, such as acknowledging
+ *   an alert. Each step of a plan must be in scope.
+ * - PEOPLE-4. When the shared token is reserved for processes, users can use it only to read and to open
+ *   break-glass access.
  */
 import type {
   Actor,
@@ -24,11 +27,11 @@ export interface Rule {
   readonly roles: readonly Role[];
   /** PEOPLE-2 */
   readonly needsSecond?: true;
-  /** It changes nothing: PEOPLE-3 does not limit it, and the audit has no entry of it. */
+  /** A read-only action. It is exempt from PEOPLE-3, and is not audited. */
   readonly reads?: true;
-  /** People only tell each other something: PEOPLE-3 does not limit it. */
+  /** The action moves no traffic or primary, so it is exempt from PEOPLE-3. */
   readonly movesNothing?: true;
-  /** With the regions' shared token also when that is for processes alone. */
+  /** Allowed with the shared token even when that is reserved for processes. */
   readonly processes?: true;
 }
 
@@ -127,7 +130,7 @@ export type Authorization =
   | { readonly kind: "needs-second"; readonly because: string }
   | { readonly kind: "refused"; readonly because: string };
 
-/** `act`: what a route names. `services`: of the topology. */
+/** Authorizes one action of a route. `services` are those of the topology. */
 export function authorizeAction(
   actor: Actor,
   act: Action,
@@ -162,7 +165,7 @@ export function authorizeAction(
   return { kind: "needs-second", because: `rule "${act}" (${rule.means}) needs two users (PEOPLE-2)` };
 }
 
-/** PEOPLE-3. Empty: it lies within the limits. */
+/** PEOPLE-3. Returns why the subject is outside the user's scope, or "" if it is inside. */
 function whyOutside(
   { services: mine, regions }: Grant,
   { service, dataStore, region }: Subject,
@@ -186,7 +189,7 @@ function whyOutside(
     : `is limited to ${mine.join(", ")}, and this action concerns ${others.join(", ")}`;
 }
 
-/** PEOPLE-2. Empty: `actor` may be the second person. */
+/** PEOPLE-2. Returns why `actor` may not confirm the proposal, or "" if they may. */
 export function confirmationRefusal(
   actor: Actor,
   { by, on, needs }: Pick<Proposal, "by" | "on" | "needs">,
@@ -194,7 +197,7 @@ export function confirmationRefusal(
   services: readonly Pick<Topology["services"][number], "name" | "dataStores">[],
 ): string {
   if (actor.how === "shared-token") return "the regions' shared token is not a user: log in";
-  // The person who made its token could be both.
+  // The user who created a service account's token could otherwise confirm their own request.
   if (accounts.some(({ name, kind }) => name === actor.name && kind === "service"))
     return `${actor.name} is a service account, not a user`;
   if (actor.name === by) return `${by} requested this action, so another user has to confirm it`;
@@ -205,8 +208,8 @@ export function confirmationRefusal(
 }
 
 /**
- * Why `actor` may not give the approval of a plan that `starter` has begun; empty: they may. The regions' shared token and an emergency
- * access need nobody else.
+ * Returns why `actor` may not approve a step of the plan that `starter` started, or "" if they may. The
+ * shared token and break-glass access need no second user.
  */
 export function approvalRefusal(
   { name, how, grant }: Actor,
@@ -219,13 +222,13 @@ export function approvalRefusal(
     return `rule "approve-step" (${means}): needs ${roles.join(" or ")}, and ${name} is ${grant.role}`;
   if (accounts.some((one) => one.name === name && one.kind === "service"))
     return `${name} is a service account, not a user`;
-  // Where a guardrail was lifted, the record names who confirmed it as well.
+  // If a guardrail was overridden, `starter` also names the confirming user.
   return name === starter || starter.startsWith(`${name}, confirmed by `)
     ? `${name} has started the plan, so another user has to approve this step`
     : "";
 }
 
-/** Who could be the second person for `by`, from the accounts. */
+/** Lists the accounts that could confirm a request of the user `by`. */
 export function confirmersFor(
   { accounts }: UsersRecord,
   by: string,
@@ -236,7 +239,10 @@ export function confirmersFor(
     .map(({ name }) => name);
 }
 
-/** An admin alone may add only those who cannot act: else one person could be both (PEOPLE-2). */
+/**
+ * Without confirmation, an admin may add only viewers. They could otherwise create their own second user
+ * (PEOPLE-2).
+ */
 export function actionOfChange({ accounts }: UsersRecord, change: UsersChange): Action {
   const isViewer = (name: string) => accounts.find((one) => one.name === name)?.role === "viewer";
   switch (change.act) {

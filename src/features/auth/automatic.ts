@@ -1,10 +1,16 @@
-/** What an agent did by itself, for the audit: read from its state after each event, so that no decision depends on it. */
+/**
+ * Derives audit entries for an agent's automatic actions from its state, so that no decision depends on
+ * auditing.
+ */
 
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
 import { isUpdateRestart } from "../../core/model/package-update.ts";
 import type { AuditNote } from "../../ports/audit.ts";
 
-/** Acts of this agent between two states. `before` null: it has just started, and may have acted before. */
+/**
+ * Returns the agent's actions between two states. `before` is null after a start; the agent may have acted in
+ * an earlier process.
+ */
 export function automaticActions(before: AgentState | null, after: AgentState): readonly AuditNote[] {
   const restarts = before && before.requests !== after.requests ? updateRestarts(before, after) : [];
   if (before?.dataStores === after.dataStores) return restarts;
@@ -82,7 +88,7 @@ function actsOn(self: string, then: DataStoreState | undefined, now: DataStoreSt
       local.firedEpoch,
       "no keepalive came before the deadline, so the fencer killed the member's processes",
       { member },
-      // After an orderly end there are no keepalives either.
+      // Keepalives also stop after a graceful shutdown.
       { unless: idOf("give-up", local.firedEpoch) },
     );
   if (tenure && tenure.frozen === "lease" && then?.tenure?.frozen !== "lease")

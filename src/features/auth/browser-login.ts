@@ -1,10 +1,10 @@
-/** Logs a person in at the identity provider through the console: OpenID Connect, authorization code with PKCE. */
+/** Browser login for the console: the OpenID Connect authorization code flow with PKCE. */
 import * as oidc from "openid-client";
 import type { IdentityProvider } from "../../core/model/access/users.ts";
 import { externalFetch } from "../../host/network/external-fetch.ts";
 import type { IdentityTokens } from "./identity-provider.ts";
 
-/** What the browser keeps until it comes back from the provider. */
+/** The values that the browser stores until the provider redirects it back. */
 export interface LoginSecrets {
   readonly state: string;
   readonly nonce: string;
@@ -12,21 +12,21 @@ export interface LoginSecrets {
 }
 
 export interface LoginClient extends Pick<IdentityProvider, "issuer" | "clientId"> {
-  /** Some providers, such as Google, want one of every client, also with PKCE. Absent or null: none. */
+  /** The client secret, if any. Some providers, such as Google, require one even with PKCE. */
   readonly secret?: string | null;
 }
 
 const wanted = ["openid", "email", "profile", "groups"];
-/** The page waits for 8 s, and an agent may ask the provider several times. */
+/** The console times out after 8 s, and one login may need several requests to the provider. */
 const answerS = 2.5;
-/** Anybody may try, and each asks the identity provider. */
+/** Login attempts are unauthenticated, and each one calls the identity provider. */
 const askingMax = 8;
 let asking = 0;
 
-/** `answerS`: how long the provider may take for each answer. */
+/** Runs OIDC discovery. `timeoutSeconds` applies to each request to the provider. */
 export async function findProvider({ issuer, clientId, secret }: LoginClient, answerS?: number) {
   const server = new URL(issuer);
-  // Only a provider on this machine may be asked without TLS.
+  // Plain HTTP is allowed only for a provider on loopback.
   const isHere = server.protocol === "http:" && ["127.0.0.1", "[::1]", "localhost"].includes(server.hostname);
   const execute = isHere ? [oidc.allowInsecureRequests] : [];
   const config = await oidc.discovery(
@@ -44,7 +44,7 @@ export async function findProvider({ issuer, clientId, secret }: LoginClient, an
   return { config, scope: wanted.filter((one) => known.includes(one)).join(" ") };
 }
 
-/** In the form that the provider takes: not every one takes both. */
+/** Sends the secret in the body or in a header, whichever the provider supports. */
 function withSecret(secret: string): oidc.ClientAuth {
   return (server, ...more) => {
     const isPosted = server.token_endpoint_auth_methods_supported?.includes("client_secret_post");
@@ -53,7 +53,7 @@ function withSecret(secret: string): oidc.ClientAuth {
   };
 }
 
-/** `back`: where the provider sends the browser afterwards. Rejects with a sentence for people. */
+/** Builds the authorization URL. Rejects with a user-facing message. */
 export async function beginLogin(
   provider: LoginClient,
   back: string,
@@ -77,7 +77,7 @@ export async function beginLogin(
   });
 }
 
-/** `answer`: the query with which the browser came back. Rejects with a sentence for people. */
+/** Exchanges the authorization code in `callbackQuery` for tokens. Rejects with a user-facing message. */
 export async function endLogin(
   provider: LoginClient,
   back: string,
@@ -113,7 +113,7 @@ async function saying<T>({ issuer }: LoginClient, act: () => Promise<T>): Promis
   }
 }
 
-/** In the provider's own words (RFC 6749, 5.2), where it has given any. */
+/** Explains a failed login, using the provider's error description (RFC 6749, 5.2) if there is one. */
 export function whyLoginFailed(failure: unknown): string {
   const { message, cause } = failure as Error;
   const { error, error_description: told = error, status } = failure as Partial<oidc.ResponseBodyError>;
@@ -123,12 +123,12 @@ export function whyLoginFailed(failure: unknown): string {
   };
   if (attribute === "issuer")
     return `the provider identifies itself as ${body?.issuer}: use exactly that as the issuer`;
-  // Of undici, so not Node's own `Response`.
+  // This is undici's `Response`, so `instanceof` would not match.
   const answer = (cause ?? {}) as Partial<Response>;
   if (told === undefined && answer.url !== undefined && answer.status !== 401)
     return `${answer.url} answered with status ${answer.status} and ${answer.headers?.get("content-type") ?? "no content type"}: check the issuer, and whether a proxy or a firewall answers in its place`;
   const why = told ?? (cause instanceof Error ? `${message}: ${cause.message}` : message);
-  // A provider that wants the secret in a header refuses with a header.
+  // A provider that expects Basic authentication responds with a 401 challenge.
   return error === "invalid_client" || status === 401
     ? `${why}; check the client id, and whether the provider requires a secret, which belongs in login-client-secret in the secrets directory of each agent's host`
     : why;

@@ -1,4 +1,7 @@
-/** Keeps finished records of the control store in the audit, where they outlive it and cannot be changed (PROOF-OF-1). */
+/**
+ * Copies finished control store records into the audit log, which outlives the store and is tamper-evident
+ * (PROOF-OF-1).
+ */
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { evidenceIn, keepsEvidence } from "../../core/review/evidence.ts";
@@ -10,11 +13,11 @@ interface Options {
   readonly topology: Topology;
   readonly region: string;
   readonly audit: Pick<Audit, "note">;
-  /** Whether what is heard is news. What is there when the agent starts was kept before. */
+  /** False during the initial read of the store, whose records were already copied. */
   readonly isLoaded: () => boolean;
 }
 
-/** Every agent does it, and the first one counts (TRAIL-2). */
+/** Every agent records the evidence, and the chain keeps the first entry (TRAIL-2). */
 export function createEvidence({ topology, region, audit, isLoaded }: Options) {
   const kept = new Set<string>();
   const rtoMs = Math.min(...topology.services.map(({ objectives }) => objectives.rtoMs));

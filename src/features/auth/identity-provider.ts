@@ -1,4 +1,6 @@
-/** Finds out who logged in at an identity provider (OpenID Connect): verifies its tokens with its own keys. */
+/**
+ * Verifies OpenID Connect tokens with the identity provider's keys, and extracts the user's name and groups.
+ */
 import { createRemoteJWKSet, customFetch, type JWTPayload, jwtVerify } from "jose";
 import { z } from "zod";
 import type { IdentityProvider } from "../../core/model/access/users.ts";
@@ -8,16 +10,16 @@ import type { Clock } from "../../ports/clock.ts";
 type Timeouts = Pick<Clock, "timeout">;
 
 export interface Claims {
-  /** Value of the claim that names people. */
+  /** The value of the claim that is configured as the user name. */
   readonly name: string;
   readonly groups: readonly string[];
-  /** Why there may be more groups than these; empty: these are all. */
+  /** Why the list of groups may be incomplete, or "" if it is complete. */
   readonly unsure: string;
 }
 
 export interface IdentityTokens {
   readonly idToken: string;
-  /** Some providers tell claims such as the email address only at their userinfo endpoint. */
+  /** Some providers return claims such as the email address only at their userinfo endpoint. */
   readonly accessToken?: string | undefined;
 }
 
@@ -26,12 +28,12 @@ const description = z.object({
   jwks_uri: z.url(),
   userinfo_endpoint: z.url().optional(),
 });
-/** The command line waits for 3 s, and then thinks that the agent is silent. */
+/** Shorter than the 3 s after which the CLI considers the agent unresponsive. */
 const answerMs = 2500;
-/** Of the provider's clock against this host's. */
+/** The allowed clock skew between the provider and this host. */
 const clockToleranceS = 30;
 
-/** Rejects with a sentence for people. */
+/** Verifies the tokens and returns their claims. Rejects with a user-facing message. */
 export async function claimsOf(
   clock: Timeouts,
   provider: IdentityProvider,
@@ -63,7 +65,7 @@ export async function claimsOf(
       ? await userInfo(clock, userinfo_endpoint, given.accessToken, payload, async (signed) => {
           return (await jwtVerify(signed, keys, { issuer, audience: clientId })).payload;
         }).catch((error: Error) => {
-          // It is optional, and may be the provider's own: who is named by the identity token needs it for groups alone.
+          // The userinfo endpoint is optional. If the ID token names the user, only the groups depend on it.
           if (!(claim in payload)) throw error;
           unsure = error.message;
           return {};
@@ -83,17 +85,17 @@ export async function claimsOf(
     throw new Error(
       `${issuer} has not verified the email address ${name}: verify it there, or repeat "holdfast auth users provider" with another --claim`,
     );
-  // A single one is a text at some providers (AD FS).
+  // Some providers, such as AD FS, send a single group as a string.
   const groups = [claims.groups].flat().filter((one) => typeof one === "string");
   return { name, groups, unsure };
 }
 
-/** Microsoft Entra names more than 200 groups elsewhere, where only its own interface tells them. */
+/** Above 200 groups, Microsoft Entra omits them from the token and refers to its own API. */
 function isLeftOut({ _claim_names: elsewhere }: JWTPayload): boolean {
   return typeof elsewhere === "object" && elsewhere !== null && "groups" in elsewhere;
 }
 
-/** The description that every provider has at the same path. */
+/** Fetches the OIDC discovery document, and checks its issuer. */
 async function describe(clock: Timeouts, issuer: string): Promise<z.infer<typeof description>> {
   const found = description.parse(
     JSON.parse(await getText(clock, `${issuer.replace(/\/$/, "")}/.well-known/openid-configuration`)),
@@ -102,7 +104,7 @@ async function describe(clock: Timeouts, issuer: string): Promise<z.infer<typeof
   throw new Error(`${issuer} identifies itself as ${found.issuer}: use exactly that as the issuer`);
 }
 
-/** `verify`: for providers that sign their answer. */
+/** `verify` is called if the provider returns a signed JWT instead of JSON. */
 async function userInfo(
   clock: Timeouts,
   endpoint: string,
@@ -138,7 +140,7 @@ async function getText(
   }
 }
 
-/** As authentik does for a client without a signing key. */
+/** Detects HMAC-signed tokens, which authentik issues for a client without a signing key. */
 function isSignedWithSecret(token: string): boolean {
   return /"alg"\s*:\s*"HS/.test(Buffer.from(token.split(".")[0] ?? "", "base64url").toString());
 }

@@ -1,6 +1,6 @@
 /**
- * Sessions of people: who it is and until when, signed with keys that all regions can verify. So every agent accepts a session, also one that
- * was made while the control store, the identity provider or the other regions were away.
+ * Signed, self-contained session tokens. Every agent can verify them, even if they were issued while the
+ * control store, the identity provider or other regions were unavailable.
  */
 
 import { z } from "zod";
@@ -12,9 +12,9 @@ export interface Session {
   readonly id: string;
   readonly how: "session" | "break-glass";
   readonly name: string;
-  /** As of the login. An account of that name goes first. */
+  /** The permissions at login. An account with the same name takes precedence. */
   readonly grant: Grant;
-  /** Whether it is by the account of that name: then it ends with it. */
+  /** Whether the session belongs to an account. Removing that account invalidates it. */
   readonly ofAccount: boolean;
   readonly why: string;
   readonly at: WallMs;
@@ -41,7 +41,7 @@ export function sessionToken(given: Session, seal: RecordSigner): string {
   return `${sessionPrefix}${text}.${keyId}.${signatures.map((one) => Buffer.from(one, "base64").toString("base64url")).join(".")}`;
 }
 
-/** null: no region of ours signed it. Whether it is over is another question. */
+/** Returns null unless a region of this installation signed the token. Does not check expiry. */
 export function sessionIn(token: string, seal: RecordSigner): Session | null {
   const [text = "", keyId = "", ...signatures] = token.slice(sessionPrefix.length).split(".");
   const [signature = "", adminSignature] = signatures.map((one) =>
@@ -51,7 +51,7 @@ export function sessionIn(token: string, seal: RecordSigner): Session | null {
   return session.safeParse(JSON.parse(Buffer.from(text, "base64url").toString())).data ?? null;
 }
 
-/** The same key signs routing tables, which begin with a brace. */
+/** The prefix separates sessions from routing tables, which the same key signs. */
 function signed(text: string): string {
   return `holdfast session ${text}`;
 }

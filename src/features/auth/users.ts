@@ -1,10 +1,12 @@
 /**
- * Knows who sends a request, from the record of people. The control store has it for all regions; each agent keeps a copy on disk, and so
- * lets people in while the store is away.
+ * Authenticates requests against the users record. The control store shares the record between regions. Each
+ * agent caches it on disk, so authentication works during a store outage.
  *
- * - ACCOUNT-1. The copy with the highest number stands. An agent brings it back to a store that has an older one, or none.
- * - In a restricted installation, a stored record counts only with the admin key's signature.
- * - Each request is judged by the current record, so removing an account ends its tokens and sessions at once.
+ * - ACCOUNT-1. The record with the highest number wins. An agent restores it to a store that has an older
+ *   one, or none.
+ * - In a restricted installation, a stored record is valid only with the admin key's signature.
+ * - Each request is checked against the current record, so removing an account immediately invalidates its
+ *   tokens and sessions.
  */
 
 import { randomBytes } from "node:crypto";
@@ -33,9 +35,9 @@ import { type Session, sessionIn, sessionPrefix, sessionToken } from "./sessions
 
 /** A working day. */
 const sessionMs = 12 * 3_600_000;
-/** Each asks the identity provider two or three times, and anybody may try. */
+/** Login attempts are unauthenticated, and each one makes two or three requests to the identity provider. */
 const loginsMax = 8;
-/** People talk it over, and look at the status. */
+/** Leaves operators time to discuss a proposal and check the status. */
 export const proposalMs = 3_600_000;
 
 export type Identified =
@@ -57,14 +59,17 @@ export interface UsersParts {
   readonly seal: RecordSigner;
   readonly admin: AdminSigner;
   readonly log: Log;
-  /** The copy on this host. */
+  /** This host's cached copy of the record. */
   readonly disk: { readonly load: () => string | null; readonly save: (text: string) => Promise<void> };
-  /** Emergency accesses as the audit knows them. `saw`: one was used here, perhaps before this region has heard of it. */
+  /**
+   * Break-glass sessions in the audit log. `onUsed` reports a session whose entry may not have reached this
+   * region yet.
+   */
   readonly glass: { readonly isEnded: (id: string) => boolean; readonly saw: (session: Session) => void };
 }
 
 const grant = { role: z.enum(roles), services: z.array(z.string()), regions: z.array(z.string()) };
-/** Fields of later versions are carried on. */
+/** Fields written by later versions are preserved. */
 const peopleRecord = z.looseObject({
   schema: z.literal(1),
   number: z.int().min(0),
@@ -88,7 +93,7 @@ const tokenPrefix = "hfp_";
 export class Users {
   readonly #parts: UsersParts;
   #record: UsersRecord;
-  /** What the store has, which may lack a valid signature. */
+  /** The record in the control store, which may lack a valid signature. */
   #stored: UsersRecord | null = null;
 
   #logins = 0;
@@ -102,7 +107,7 @@ export class Users {
     return this.#record;
   }
 
-  /** A record of the control store has changed. */
+  /** Handles a changed record of the control store. */
   hear({ key, value }: StoredRecord): void {
     if (key !== recordKeys.people) return;
     const read = this.#read(value, "the control store's record");
@@ -117,7 +122,7 @@ export class Users {
     try {
       return this.#parts.admin.verify(signedText(record), record.adminSignature);
     } catch {
-      // It has a value without a canonical form, which no agent writes.
+      // The record has a value without a canonical form, which no agent writes.
       return false;
     }
   }
@@ -132,10 +137,10 @@ export class Users {
     );
   }
 
-  /** ACCOUNT-1. Called regularly once the store was read. */
+  /** ACCOUNT-1. Called periodically after the initial read of the store. */
   async look(): Promise<void> {
     const { number, provider } = this.#record;
-    // Not only at the next login: an upgrade may have replaced the files of this agent by then.
+    // Preload the login modules, because an upgrade may replace the agent's files before the next login.
     if (provider !== null)
       await Promise.all([import("./identity-provider.ts"), import("./browser-login.ts")]).catch(
         () => undefined,
@@ -187,7 +192,10 @@ export class Users {
     return { kind: "known", actor: actorOf(name, how, account ?? session.grant), until };
   }
 
-  /** Providers tell an address with the capitals that somebody once typed. Only ASCII is folded: the Kelvin sign is no K. */
+  /**
+   * Providers preserve the case in which an address was typed. Only ASCII is folded, so the Kelvin sign does
+   * not match K.
+   */
   #accountOfAddress(address: string) {
     const folded = (text: string) => text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
     return this.#record.accounts.find((one) => folded(one.name) === folded(address) && one.kind === "person");
@@ -197,7 +205,10 @@ export class Users {
     return this.#record.accounts.find((one) => one.name === name && one.kind === "person");
   }
 
-  /** Opens a session for a person whom the identity provider names, if an account or a group gives a role. Rejects with a sentence. */
+  /**
+   * Opens a session if the authenticated user has a role through an account or a group. Rejects with a
+   * user-facing message.
+   */
   async login(tokens: IdentityTokens): Promise<LoggedIn> {
     const { provider } = this.#record;
     if (provider === null)
@@ -214,7 +225,7 @@ export class Users {
   }
 
   async #login(provider: IdentityProvider, tokens: IdentityTokens): Promise<LoggedIn> {
-    // An agent starts sooner without it, and most need it never.
+    // Loaded lazily: the module slows startup, and most agents never need it.
     const { claimsOf } = await import("./identity-provider.ts");
     const { name, groups, unsure } = await claimsOf(this.#parts.clock, provider, tokens);
     const account =
@@ -222,7 +233,7 @@ export class Users {
     const given = groups.flatMap((group) =>
       Object.hasOwn(provider.groups, group) ? [provider.groups[group] as Grant["role"]] : [],
     );
-    // A person in several groups has the last of these roles. No role but `admin` includes `approver`.
+    // A user in several groups has the last of these roles. No role but `admin` includes `approver`.
     const role = roles.findLast((one) => given.includes(one));
     if (!account && role === undefined)
       throw new Error(
@@ -283,8 +294,8 @@ export class Users {
   }
 
   /**
-   * Takes the proposal out, so that it is performed once. `judge` says why it may not be; empty: it may. It judges the record that is
-   * changed, since this agent may not have heard of the proposal yet.
+   * Removes and returns a proposal, so that it runs only once. `checkProposal` returns a reason to refuse, or
+   * "". It is given the stored proposal, because this agent's cache may not have it yet.
    */
   async takeProposal(
     id: string,

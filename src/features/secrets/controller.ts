@@ -1,6 +1,6 @@
 /**
- * Keeps the secrets of all regions the same. The agent that changes one writes it to the control store, encrypted; every other agent
- * saves it in the folder of its host, also after an absence.
+ * Synchronizes secrets between regions. The agent that changes a secret writes it to the control store,
+ * encrypted. Every other agent saves it in its secrets directory, and catches up after an outage.
  */
 
 import type { HoldfastError } from "../../core/model/error-code.ts";
@@ -38,7 +38,9 @@ export interface SecretsController {
 }
 
 export type SecretsOutcome =
-  /** `number`: of the last change; `because`: why it is not a new one, empty: it is. */
+  /**
+   * `number` identifies the latest change. `because` says why nothing was changed, and is otherwise empty.
+   */
   { readonly kind: "answered"; readonly number: number; readonly because: string } | Refused;
 
 interface SecretsParts {
@@ -46,7 +48,10 @@ interface SecretsParts {
   readonly members: ReadonlyMap<string, { readonly database: Pick<Database, "logins"> }>;
   readonly planes: { trust(notice: SignedTrust, signal: AbortSignal): Promise<readonly string[]> };
   readonly certificates?: { lag(): readonly string[] };
-  /** Signs the current routing table with the new key, so that the old one can be retired. true: it has that signature. */
+  /**
+   * Signs the current routing table with the new key, so that the old one can be retired. Resolves with true
+   * on success.
+   */
   readonly signTableAgain: (signal: AbortSignal) => Promise<boolean>;
 }
 
@@ -62,7 +67,7 @@ export function startSecrets(
   const { secrets, members } = parts;
   let last: SecretsRecord | null = null;
   let trouble = "";
-  /** Planes that did not accept the secrets of change `number` the last time. */
+  /** The data planes that had not accepted change `number` at the last attempt. */
   let settled: { readonly number: number; readonly waitsFor: readonly string[] } = {
     number: 0,
     waitsFor: [],
@@ -85,7 +90,7 @@ export function startSecrets(
     }
   };
   let taking: Promise<void> = Promise.resolve();
-  /** Runs changes one after the other. */
+  /** Applies changes sequentially. */
   const take = () => {
     taking = taking.then(takeLast);
     return taking;
@@ -136,13 +141,16 @@ export function startSecrets(
       : [`the edges of ${region} have not received secrets change ${secrets.number} yet`];
   };
 
-  /** Revoked here and not in all regions yet: by serial number. A change of others may replace the list meanwhile. */
+  /**
+   * Local revocations that are not yet published, by serial number. They are kept here because another
+   * region's change may replace the list on disk.
+   */
   const revoked = new Map<string, RevokedCertificate>();
   const bringRevoked = async () => {
     for (const { serial, process } of secrets.locallyRevoked) revoked.set(serial, { serial, process });
     if (revoked.size === 0 || trouble !== "") return;
     const body = { act: "revoke", name: "authority", certificates: [...revoked.values()] } as const;
-    // To sign a list takes a second on a busy machine.
+    // Signing a revocation list takes a second on a busy machine.
     const signal = clock.timeout(4 * lookTimeoutMs);
     const outcome = await keeper.change({ ...body, after: secrets.number, by: `agent ${region}` }, signal);
     if (outcome.kind === "answered" && ["", revokedAlready].includes(outcome.because)) revoked.clear();

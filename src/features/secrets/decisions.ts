@@ -1,11 +1,13 @@
 /**
- * Changes secrets while services, agents and edges use them: contents of the secrets folder in, next contents out.
+ * Pure rules for rotating secrets that are in use. They map the secrets directory's contents to its next
+ * contents.
  *
- * - An old secret stays valid until a person retires it.
- * - ROTATE-2. A secret is not rotated again before the old one is retired: repeating the command changes nothing.
- * - ROTATE-3. The token and the signing key change in two steps: all agents and edges accept the next one before any of them uses it. The
- *     command line checks that between the steps.
- * - ROTATE-4. Certificates are revoked one by one while one authority counts. To retire an authority refuses all that it has issued.
+ * - An old secret stays valid until an operator retires it.
+ * - ROTATE-2. A secret is not rotated again before the old one is retired, so the command is idempotent.
+ * - ROTATE-3. The token and the signing key change in two steps: all agents and edges accept the next one
+ *   before any of them uses it. The CLI verifies that between the steps.
+ * - ROTATE-4. Individual certificates can be revoked only while a single CA is trusted. Retiring a CA
+ *   invalidates all of its certificates.
  */
 import { defaultRole } from "../../core/model/database/postgres.ts";
 import {
@@ -153,7 +155,7 @@ const otherRoleLogin = (role: string, login: string): string => (login === role 
 function rotateStaged(contents: SecretsContents, name: StagedName, make: SecretGenerators): SecretsContents {
   const { rotation } = contents;
   const next = rotation.next[name];
-  // The first authority: until every process has a certificate of it, nobody is asked for one.
+  // The first CA needs no staging: certificates are not required until every process has one.
   if (name === "authority" && contents.authority === "") return { ...contents, authority: make.authority() };
   if (next === undefined) {
     const made = { token: make.token, "signing-key": make.signingKey, authority: make.authority }[name]();
@@ -190,7 +192,7 @@ function retire(contents: SecretsContents, name: SecretName, make: SecretGenerat
   const alsoBefore = rotation.alsoBefore.filter((other) => other !== name);
   if (isStagedName(name)) {
     const next = { ...rotation, alsoBefore, before: without(rotation.before, name) };
-    // The old authority issued all that were revoked (ROTATE-4), and now counts for nothing.
+    // The old CA issued all revoked certificates (ROTATE-4), and is no longer trusted.
     return { ...contents, rotation: name === "authority" ? { ...next, revoked: [] } : next };
   }
   const role = roleOf(name);
@@ -217,19 +219,22 @@ export function rolesIn({ dataStores }: Topology): readonly string[] {
   return [...new Set(able.map(({ name }) => name))];
 }
 
-/** False also if no member can tell: then the role may be in use. */
+/** Returns false if no member reports its roles, because the role may then be in use. */
 export function lacksPassword(role: string, members: readonly MemberLogins[]): boolean {
   const told = members.flatMap(({ roleSessions }) => (roleSessions ? [roleSessions] : []));
   return told.length > 0 && !told.some((sessions) => Object.hasOwn(sessions, role));
 }
 
-/** Why a request that expects change `after` is refused; empty: that is the last one. */
+/** Returns a conflict message, or "" if `after` is the latest change. */
 export function whyOutdated(after: number, number: number, last: SecretsRecord | null): string {
   const what = last ? ` ("${last.did}" by ${last.by})` : "";
   return after === number ? "" : `the request expects change ${after}, but the latest is ${number}${what}`;
 }
 
-/** What must follow the last change and the open rotations. Edges need the token and the signing key, but no password. */
+/**
+ * Returns what must be updated after the last change and during open rotations. Edges need the token and the
+ * signing key, but no password.
+ */
 export function awaitedBy(last: SecretsRecord | null, open: readonly SecretName[]) {
   const names = [last?.did.split(" ")[1], ...open];
   if (names.includes("authority")) return "certificates";
