@@ -47,7 +47,7 @@ export const openAccess: Access = {
 /**
  * Calls between agents are too frequent to audit. A confirmation is audited as the action that it confirms.
  */
-const isWritten = (act: Action) => !("reads" in rules[act]) && act !== "process" && act !== "confirm";
+const isAudited = (act: Action) => !("reads" in rules[act]) && act !== "process" && act !== "confirm";
 /**
  * Rate-limits audit entries for refusals per user and action, so that a looping script cannot flood the log.
  */
@@ -56,7 +56,11 @@ const refusalsMax = 1000;
 
 const unlimited = { services: [], regions: [] };
 
-const shared: Actor = { name: "shared token", how: "shared-token", grant: { role: "admin", ...unlimited } };
+const sharedTokenActor: Actor = {
+  name: "shared token",
+  how: "shared-token",
+  grant: { role: "admin", ...unlimited },
+};
 
 /** The authorized request that a handler receives. */
 export interface RequestContext<B> {
@@ -64,7 +68,7 @@ export interface RequestContext<B> {
   readonly body: B;
   readonly actor: Actor;
   /** The unverified sender from the original body. */
-  readonly said: string;
+  readonly claimedSender: string;
 }
 
 /** Carries the actor of a request that the API replays internally after a second user confirmed it. */
@@ -75,7 +79,7 @@ export interface ConfirmedRequest {
 /** Registers a route's handler behind the access middleware. */
 export type ServeRoute = <N extends RouteName>(
   name: N,
-  answer: (c: Context, asking: RequestContext<BodyOf<N>>) => Response | Promise<Response>,
+  handler: (c: Context, request: RequestContext<BodyOf<N>>) => Response | Promise<Response>,
 ) => void;
 
 export interface AccessMiddleware {
@@ -85,15 +89,15 @@ export interface AccessMiddleware {
   pass<N extends RouteName>(
     c: Context,
     name: N,
-    answer: (asking: RequestContext<BodyOf<N>>) => Response | Promise<Response>,
+    handler: (request: RequestContext<BodyOf<N>>) => Response | Promise<Response>,
   ): Promise<Response>;
 }
 
 export interface Guard {
   /** Returns the request's own action, or the actions of its plan's steps. */
-  does(asked: RequestedAction, body: unknown): readonly PlannedAction[];
+  does(requested: RequestedAction, body: unknown): readonly PlannedAction[];
   /** Returns the guardrails' objection to these actions, if any. */
-  against(acts: readonly PlannedAction[]): GuardrailResult | null;
+  against(actions: readonly PlannedAction[]): GuardrailResult | null;
 }
 
 const unguarded: Guard = { does: () => [], against: () => null };
@@ -104,13 +108,13 @@ const noKey = () =>
 export function createAccessMiddleware(
   clock: Clock,
   access: Access,
-  isShared: (token: string) => boolean,
+  isSharedToken: (token: string) => boolean,
   guard: Guard = unguarded,
   keys?: HostKeys,
 ): AccessMiddleware {
   const refusals = new Map<string, number>();
 
-  const whoAsks = (c: Context): Identified => {
+  const authenticate = (c: Context): Identified => {
     const { confirmed } = (c.env ?? {}) as ConfirmedRequest;
     if (confirmed) return { kind: "known", actor: confirmed, until: null };
     const token = bearerOf(c);
@@ -120,14 +124,21 @@ export function createAccessMiddleware(
       if (session !== undefined) return access.identify(session);
       return { kind: "unknown", because: "the request has no bearer token" };
     }
-    return isShared(token) ? { kind: "known", actor: shared, until: null } : access.identify(token);
+    return isSharedToken(token)
+      ? { kind: "known", actor: sharedTokenActor, until: null }
+      : access.identify(token);
   };
 
-  const judge = (actor: Actor, { act, on }: Pick<RequestedAction, "act" | "on">): Authorization =>
+  const authorize = (actor: Actor, { act, on }: Pick<RequestedAction, "act" | "on">): Authorization =>
     authorizeAction(actor, act, on, access.people.sharedToken, access.services);
 
-  const note = async (actor: Actor, asked: RequestedAction, body: unknown, more: Partial<AuditNote>) => {
-    const { act, on, did } = asked;
+  const writeAuditEntry = async (
+    actor: Actor,
+    requested: RequestedAction,
+    body: unknown,
+    more: Partial<AuditNote>,
+  ) => {
+    const { act, on, did } = requested;
     const { by, why = "" } = (body ?? {}) as { readonly by?: string; readonly why?: string };
     await access.note({
       who: actor.name,
@@ -147,13 +158,13 @@ export function createAccessMiddleware(
     });
   };
 
-  const refuse = async (actor: Actor, asked: RequestedAction, body: unknown, because: string) => {
-    const key = `${actor.name} ${asked.act}`;
+  const refuse = async (actor: Actor, requested: RequestedAction, body: unknown, because: string) => {
+    const key = `${actor.name} ${requested.act}`;
     const now = clock.now();
     if (refusedEveryMs <= now - (refusals.get(key) ?? Number.NEGATIVE_INFINITY)) {
       if (refusalsMax <= refusals.size) refusals.clear();
       refusals.set(key, now);
-      await note(actor, asked, body, { outcome: "refused", evidence: { because } });
+      await writeAuditEntry(actor, requested, body, { outcome: "refused", evidence: { because } });
     }
     return refusal("HOLDFAST_REQUEST_FORBIDDEN", because);
   };
@@ -161,16 +172,16 @@ export function createAccessMiddleware(
   const propose = async (
     c: Context,
     actor: Actor,
-    asked: RequestedAction,
+    requested: RequestedAction,
     body: unknown,
     because: string,
     needs?: readonly Role[],
   ) => {
     if (keys?.canSign() === false) return noKey();
     const { why = "" } = (body ?? {}) as { readonly why?: string };
-    const made = await access.propose({
-      act: asked.did,
-      on: asked.on,
+    const proposal = await access.propose({
+      act: requested.did,
+      on: requested.on,
       by: actor.name,
       how: actor.how,
       grant: actor.grant,
@@ -178,11 +189,12 @@ export function createAccessMiddleware(
       ...(needs && { needs }),
       request: { method: c.req.method, path: c.req.path, body: JSON.stringify(body) },
     });
-    if (typeof made === "string") return refusal("HOLDFAST_REQUEST_UNAVAILABLE", `${because}, but ${made}`);
-    await note(actor, asked, body, {
-      id: `asked/${made.id}`,
+    if (typeof proposal === "string")
+      return refusal("HOLDFAST_REQUEST_UNAVAILABLE", `${because}, but ${proposal}`);
+    await writeAuditEntry(actor, requested, body, {
+      id: `asked/${proposal.id}`,
       outcome: "asked",
-      evidence: { proposal: made.id },
+      evidence: { proposal: proposal.id },
     });
     const names = confirmersFor(access.people, actor.name, needs);
     const who =
@@ -191,86 +203,98 @@ export function createAccessMiddleware(
         : `another ${(needs ?? ["approver", "admin"]).join(" or ")}`;
     return refusal(
       "HOLDFAST_REQUEST_NEEDS_SECOND",
-      `${because}. ${who} can run "holdfast auth confirm ${made.id}" until ${new Date(made.until).toISOString()}`,
+      `${because}. ${who} can run "holdfast auth confirm ${proposal.id}" until ${new Date(proposal.until).toISOString()}`,
     );
   };
 
   /** DOOR-2 */
-  const askingOf = <B>(body: unknown, actor: Actor): RequestContext<B> => {
-    const { by: said } = (body ?? {}) as { readonly by?: unknown };
-    if (typeof said !== "string") return { body: body as B, actor, said: "" };
-    return { body: { ...(body as object), by: nameFor(said, actor, access.people) } as B, actor, said };
+  const requestContext = <B>(body: unknown, actor: Actor): RequestContext<B> => {
+    const { by: claimedSender } = (body ?? {}) as { readonly by?: unknown };
+    if (typeof claimedSender !== "string") return { body: body as B, actor, claimedSender: "" };
+    return {
+      body: { ...(body as object), by: senderName(claimedSender, actor, access.people) } as B,
+      actor,
+      claimedSender,
+    };
   };
 
   return {
-    knows: (c) => whoAsks(c).kind === "known",
-    async pass(c, name, answer) {
+    knows: (c) => authenticate(c).kind === "known",
+    async pass(c, name, handler) {
       const { needs, takes }: Route = routes[name];
       if (loginRoutes.has(name) && keys?.canSign() === false) return noKey();
       if (needs.length === 0) {
-        const read = await parseBody(c, takes);
-        return read.kind === "refused"
-          ? problemResponse(read.problem)
-          : await answer(askingOf(read.value, shared));
+        const parsed = await parseBody(c, takes);
+        return parsed.kind === "refused"
+          ? problemResponse(parsed.problem)
+          : await handler(requestContext(parsed.value, sharedTokenActor));
       }
-      const found = whoAsks(c);
+      const found = authenticate(c);
       if (found.kind === "unknown")
         return problemResponse(
           problem("HOLDFAST_REQUEST_UNAUTHENTICATED", `${c.req.path}: ${found.because}`),
           { "www-authenticate": `Bearer realm="holdfast"` },
         );
       const { actor } = found;
-      const read = await parseBody(c, takes);
-      if (read.kind === "refused") {
+      const parsed = await parseBody(c, takes);
+      if (parsed.kind === "refused") {
         // Only a sender who is authorized for one of the route's actions sees validation errors.
-        const each = needs.map((act) =>
-          judge({ ...actor, grant: { ...actor.grant, ...unlimited } }, { act, on: {} }),
+        const results = needs.map((act) =>
+          authorize({ ...actor, grant: { ...actor.grant, ...unlimited } }, { act, on: {} }),
         );
-        const refused = each.every(({ kind }) => kind === "refused") ? each[0] : undefined;
-        if (refused?.kind !== "refused") return problemResponse(read.problem);
+        const refused = results.every(({ kind }) => kind === "refused") ? results[0] : undefined;
+        if (refused?.kind !== "refused") return problemResponse(parsed.problem);
         return refusal("HOLDFAST_REQUEST_FORBIDDEN", refused.because);
       }
-      const body = read.value;
+      const body = parsed.value;
       const id = c.req.param("id") ?? "";
-      const asked = actionOf(name, needs, id, body, access.people);
-      const judgement = judge(actor, asked);
-      if (judgement.kind === "refused") return await refuse(actor, asked, body, judgement.because);
+      const requested = actionOf(name, needs, id, body, access.people);
+      const authorization = authorize(actor, requested);
+      if (authorization.kind === "refused")
+        return await refuse(actor, requested, body, authorization.because);
       const wrongHost =
-        keys && actor.how === "shared-token" && sharedTokenRefusal(keys, callerOf(c), name, asked.act);
-      if (wrongHost) return await refuse(actor, asked, body, wrongHost);
-      if (signedActions.has(asked.act) && keys?.canSign() === false) return noKey();
-      if (judgement.kind === "needs-second") return await propose(c, actor, asked, body, judgement.because);
-      const acts = isWritten(asked.act) ? guard.does(asked, body) : [];
+        keys && actor.how === "shared-token" && sharedTokenRefusal(keys, callerOf(c), name, requested.act);
+      if (wrongHost) return await refuse(actor, requested, body, wrongHost);
+      if (signedActions.has(requested.act) && keys?.canSign() === false) return noKey();
+      if (authorization.kind === "needs-second")
+        return await propose(c, actor, requested, body, authorization.because);
+      const actions = isAudited(requested.act) ? guard.does(requested, body) : [];
       // PEOPLE-3: a plan does nothing that its starter may not do.
-      for (const step of acts) {
-        const found = judge(actor, step);
-        if (found.kind === "refused") return await refuse(actor, asked, body, found.because);
+      for (const step of actions) {
+        const found = authorize(actor, step);
+        if (found.kind === "refused") return await refuse(actor, requested, body, found.because);
       }
-      const guarded = guard.against(acts);
+      const objection = guard.against(actions);
       // Each step of a maintenance needs its own confirmation, except its end (GUARD-2). After this refusal,
       // clients request the steps individually.
-      if (guarded && asked.isMaintenancePlan)
-        return await refuse(actor, asked, body, `${guarded.because}. Its steps must be requested one by one`);
+      if (objection && requested.isMaintenancePlan)
+        return await refuse(
+          actor,
+          requested,
+          body,
+          `${objection.because}. Its steps must be requested one by one`,
+        );
       // GUARD-3
-      if (guarded && !isOverridden(guarded, actor)) {
-        const lifters = overridersOf(guarded.guardrail);
-        const { because } = guarded;
-        if (lifters.length === 0)
-          return await refuse(actor, asked, body, `${because}. No role may override it`);
-        if (actor.how !== "shared-token") return await propose(c, actor, asked, body, because, lifters);
-        const how = `${lifters.join(" or ")} may override it for a user with an account; otherwise use "holdfast auth break-glass"`;
-        return await refuse(actor, asked, body, `${because}. ${how}`);
+      if (objection && !isOverridden(objection, actor)) {
+        const overriders = overridersOf(objection.guardrail);
+        const { because } = objection;
+        if (overriders.length === 0)
+          return await refuse(actor, requested, body, `${because}. No role may override it`);
+        if (actor.how !== "shared-token")
+          return await propose(c, actor, requested, body, because, overriders);
+        const how = `${overriders.join(" or ")} may override it for a user with an account; otherwise use "holdfast auth break-glass"`;
+        return await refuse(actor, requested, body, `${because}. ${how}`);
       }
-      const response = await answer(askingOf(body, actor));
-      if (!isWritten(asked.act)) return response;
+      const response = await handler(requestContext(body, actor));
+      if (!isAudited(requested.act)) return response;
       const outcome = response.ok ? "done" : response.status === 504 ? "unknown" : null;
       // Only this route deduplicates by the key. On other routes, a reused key would hide a second action
       // from the audit log.
       const key = name === "submit" ? c.req.header("idempotency-key") : undefined;
       if (outcome !== null)
-        await note(actor, asked, body, {
+        await writeAuditEntry(actor, requested, body, {
           outcome,
-          ...(guarded && { evidence: { lifted: guarded.guardrail.name } }),
+          ...(objection && { evidence: { lifted: objection.guardrail.name } }),
           ...(key !== undefined && { id: `${name}/${key}/${outcome}` }),
         });
       return response;
@@ -279,11 +303,11 @@ export function createAccessMiddleware(
 }
 
 /** Returns the sender's name for stored records. */
-function nameFor(said: string, actor: Actor, people: UsersRecord): string {
+function senderName(claimedSender: string, actor: Actor, users: UsersRecord): string {
   if (actor.how === "shared-token") {
     // Without accounts, the name cannot be mistaken for that of an account.
-    const isAlone = people.accounts.length === 0 && people.provider === null;
-    return isAlone ? said : `${said} (shared token)`;
+    const hasNoUsers = users.accounts.length === 0 && users.provider === null;
+    return hasNoUsers ? claimedSender : `${claimedSender} (shared token)`;
   }
   return actor.confirmedBy === undefined ? actor.name : `${actor.name}, confirmed by ${actor.confirmedBy}`;
 }

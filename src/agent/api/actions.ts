@@ -39,11 +39,11 @@ export function actionOf(
   needs: readonly Action[],
   id: string,
   body: unknown,
-  people: UsersRecord,
+  users: UsersRecord,
 ): RequestedAction {
   const act = needs[0] as Action;
-  const given = (body ?? {}) as Body;
-  const { dataStore, service, toRegion, region = toRegion } = given;
+  const fields = (body ?? {}) as Body;
+  const { dataStore, service, toRegion, region = toRegion } = fields;
   const on: Subject = {
     ...(dataStore && { dataStore }),
     ...(service && { service }),
@@ -51,9 +51,9 @@ export function actionOf(
   };
   switch (name) {
     case "submit":
-      return { act: given.kind as Action, on, did: sayRequest(body as RequestBody) };
+      return { act: fields.kind as Action, on, did: describeRequest(body as RequestBody) };
     case "level":
-      return { act, on: { service: id }, did: `degrade to level ${given.level}` };
+      return { act, on: { service: id }, did: `degrade to level ${fields.level}` };
     case "drain": {
       const { percent, maintenance } = body as DrainBody;
       const what = maintenance ? maintenanceText(id) : `drain ${percent} %`;
@@ -65,20 +65,20 @@ export function actionOf(
     }
     case "startRun": {
       const { plan, maintenance } = body as RunBody;
-      const [first, of] = plan.split(" ");
+      const [first, scope] = plan.split(" ");
       const did = maintenance
-        ? `${first === "return" ? "end of " : ""}${maintenanceText(of ?? "")}`
+        ? `${first === "return" ? "end of " : ""}${maintenanceText(scope ?? "")}`
         : `start the plan ${plan}`;
-      const asked = { on: of ? { region: regionOfScope(of) } : {}, did };
-      return maintenance ? { ...asked, act: "drain", isMaintenancePlan: true } : { ...asked, act };
+      const requested = { on: scope ? { region: regionOfScope(scope) } : {}, did };
+      return maintenance ? { ...requested, act: "drain", isMaintenancePlan: true } : { ...requested, act };
     }
     case "answerRun": {
       const { answer, step } = body as RunResponseBody;
       // Ids begin with the region that the run is about.
-      const [of, hash] = id.split(".");
+      const [scope, hash] = id.split(".");
       return {
         act: answer === "approve" ? "approve-step" : "run-plan",
-        on: of && hash ? { region: regionOfScope(of) } : {},
+        on: scope && hash ? { region: regionOfScope(scope) } : {},
         did: `${answer}${step ? ` ${step}` : ""} of the run ${id}`,
         run: id,
       };
@@ -86,10 +86,10 @@ export function actionOf(
     case "fileDrill":
       return { act, on, did: `file a drill of ${(body as DrillBody).failure}` };
     case "injectFault": {
-      const { fault, region: where } = body as FaultBody;
+      const { fault, region: faultRegion } = body as FaultBody;
       const subject =
         fault.kind === "primary-crash" ? { dataStore: fault.dataStore } : { service: fault.service };
-      return { act, on: { ...subject, region: where }, did: `drill: ${faultText(body as FaultBody)}` };
+      return { act, on: { ...subject, region: faultRegion }, did: `drill: ${faultText(body as FaultBody)}` };
     }
     case "upgradeMajor": {
       const { action, to } = body as UpgradeBody;
@@ -102,8 +102,8 @@ export function actionOf(
     case "changeSecrets": {
       const { act: how, name: secret, certificates } = body as SecretsBody;
       if (how === "revoke") {
-        const whose = certificates?.map(({ process }) => process).join(", ");
-        return { act: "change-trust", on, did: `revoke the certificate of ${whose}` };
+        const owners = certificates?.map(({ process }) => process).join(", ");
+        return { act: "change-trust", on, did: `revoke the certificate of ${owners}` };
       }
       const isTrust = stagedNames.some((one) => one === secret);
       return { act: isTrust ? "change-trust" : "rotate-passwords", on, did: `${how} ${secret}` };
@@ -116,21 +116,21 @@ export function actionOf(
     }
     case "changePeople": {
       const change = body as UsersChange;
-      return { act: actionOfChange(people, change), on, did: sayChange(change) };
+      return { act: actionOfChange(users, change), on, did: describeUsersChange(change) };
     }
     default:
       return { act, on, did: act };
   }
 }
 
-function sayRequest({ kind, restore }: RequestBody): string {
+function describeRequest({ kind, restore }: RequestBody): string {
   if (!restore) return kind;
   const action =
     restore.to === null ? "undo the last restore" : `restore to ${new Date(restore.to).toISOString()}`;
   return restore.acceptsVersionChange ? `${action}, with another major version of PostgreSQL` : action;
 }
 
-function sayChange(change: UsersChange): string {
+function describeUsersChange(change: UsersChange): string {
   switch (change.act) {
     case "add": {
       const { name, role, services, regions } = change;

@@ -8,7 +8,7 @@ import { problemResponse, refusal } from "../../runtime/problem.ts";
 import { bearerOf, type ConfirmedRequest, type ServeRoute } from "./access.ts";
 import {
   clearSessionCookie,
-  consoleOf,
+  consoleUrlOf,
   consumeLoginCookie,
   sessionOf,
   setLoginCookie,
@@ -23,17 +23,17 @@ export function serveAuthRoutes(
   access: Access & AuthHandlers,
   perform: (request: Request, actor: ConfirmedRequest["confirmed"]) => Response | Promise<Response>,
 ): void {
-  const mayAlone = (actor: Actor) =>
+  const permittedActions = (actor: Actor) =>
     (Object.keys(rules) as Action[]).filter((act) => {
       const { sharedToken } = access.people;
-      const all = { ...actor, grant: { ...actor.grant, services: [], regions: [] } };
-      return authorizeAction(all, act, {}, sharedToken, []).kind !== "refused";
+      const unscoped = { ...actor, grant: { ...actor.grant, services: [], regions: [] } };
+      return authorizeAction(unscoped, act, {}, sharedToken, []).kind !== "refused";
     });
 
   serve("me", (c, { actor }) => {
     const found = access.identify(bearerOf(c) ?? sessionOf(c) ?? "");
     const until = found.kind === "known" ? found.until : null;
-    return c.json({ name: actor.name, how: actor.how, ...actor.grant, until, may: mayAlone(actor) });
+    return c.json({ name: actor.name, how: actor.how, ...actor.grant, until, may: permittedActions(actor) });
   });
   serve("people", (c) => c.json(access.viewPeople()));
   serve("changePeople", async (c, { body: { by, ...change } }) => {
@@ -43,28 +43,28 @@ export function serveAuthRoutes(
   serve("provider", (c) => {
     const { provider } = access.people;
     const { issuer, clientId } = provider ?? {};
-    const told = provider && { issuer, clientId, hasSecret: access.clientSecret !== null };
-    return c.json({ provider: told });
+    const providerInfo = provider && { issuer, clientId, hasSecret: access.clientSecret !== null };
+    return c.json({ provider: providerInfo });
   });
   serve("login", async (c, { body }) => {
     try {
-      if ("idToken" in body) return c.json(tellSession(await access.login(body)));
+      if ("idToken" in body) return c.json(sessionBody(await access.login(body)));
       const { provider } = access.people;
-      if (provider === null) return noLogin(true);
+      if (provider === null) return loginRefusal(true);
       const { endLogin } = await import("../../features/auth/browser-login.ts");
       const client = { ...provider, secret: access.clientSecret };
-      return c.json(tellSession(await access.login(await endLogin(client, body.back, body.answer, body))));
+      return c.json(sessionBody(await access.login(await endLogin(client, body.back, body.answer, body))));
     } catch (error) {
       return refusal("HOLDFAST_REQUEST_UNAUTHENTICATED", (error as Error).message);
     }
   });
   serve("beginLogin", async (c) => {
     const { provider } = access.people;
-    const back = consoleOf(c);
-    if (provider === null || back === null) return noLogin(provider === null);
+    const redirectUri = consoleUrlOf(c);
+    if (provider === null || redirectUri === null) return loginRefusal(provider === null);
     const { beginLogin } = await import("../../features/auth/browser-login.ts");
     try {
-      const { url, secrets } = await beginLogin({ ...provider, secret: access.clientSecret }, back);
+      const { url, secrets } = await beginLogin({ ...provider, secret: access.clientSecret }, redirectUri);
       setLoginCookie(c, secrets);
       return c.json({ url });
     } catch (error) {
@@ -73,8 +73,8 @@ export function serveAuthRoutes(
   });
   serve("endLogin", async (c, { body }) => {
     const { provider } = access.people;
-    const back = consoleOf(c);
-    if (provider === null || back === null) return noLogin(provider === null);
+    const redirectUri = consoleUrlOf(c);
+    if (provider === null || redirectUri === null) return loginRefusal(provider === null);
     const secrets = consumeLoginCookie(c);
     if (secrets === null)
       return refusal(
@@ -84,7 +84,9 @@ export function serveAuthRoutes(
     const { endLogin } = await import("../../features/auth/browser-login.ts");
     try {
       const client = { ...provider, secret: access.clientSecret };
-      const { token, session } = await access.login(await endLogin(client, back, body.answer, secrets));
+      const { token, session } = await access.login(
+        await endLogin(client, redirectUri, body.answer, secrets),
+      );
       setSessionCookie(c, token, session.until - session.at);
       const { name, grant, until } = session;
       return c.json({ name, ...grant, until });
@@ -96,11 +98,11 @@ export function serveAuthRoutes(
     clearSessionCookie(c);
     return c.body(null, 204);
   });
-  serve("confirm", async (c, { actor: second }) => {
+  serve("confirm", async (c, { actor: confirmer }) => {
     const id = c.req.param("id") ?? "";
     let because = "";
     const taken = await access.takeProposal(id, (proposal) => {
-      because = confirmationRefusal(second, proposal, access.people, access.services);
+      because = confirmationRefusal(confirmer, proposal, access.people, access.services);
       return because;
     });
     if ("code" in taken)
@@ -113,42 +115,42 @@ export function serveAuthRoutes(
     const { by, how, grant, request } = taken;
     const { method, path, body } = request;
     const headers = { "content-type": "application/json", "idempotency-key": `proposal-${id}` };
-    const again = new Request(new URL(path, c.req.url), { method, headers, body });
-    return await perform(again, {
+    const replayed = new Request(new URL(path, c.req.url), { method, headers, body });
+    return await perform(replayed, {
       name: by,
       how,
       grant,
-      confirmedBy: second.name,
-      confirmedAs: second.grant.role,
+      confirmedBy: confirmer.name,
+      confirmedAs: confirmer.grant.role,
     });
   });
-  serve("breakGlass", async (c, { body: { why, forMs }, said }) => {
+  serve("breakGlass", async (c, { body: { why, forMs }, claimedSender }) => {
     // The shared token identifies no user, so the claimed name is recorded with a marker.
-    const opened = await access.breakGlass(`${said} (emergency access)`, why, forMs);
-    return c.json(opened === null ? {} : tellSession(opened));
+    const opened = await access.breakGlass(`${claimedSender} (emergency access)`, why, forMs);
+    return c.json(opened === null ? {} : sessionBody(opened));
   });
   serve("signEvidence", async (c, { body: { sums, n, hash } }) => {
     const signed = await access.signEvidence(sums, { n, hash });
     return "code" in signed ? problemResponse(signed) : c.json(signed);
   });
   serve("audit", async (c) => {
-    const whole = (name: string) => {
-      const given = c.req.query(name);
-      return given !== undefined && /^\d{1,15}$/.test(given) ? Number(given) : null;
+    const integerQuery = (name: string) => {
+      const value = c.req.query(name);
+      return value !== undefined && /^\d{1,15}$/.test(value) ? Number(value) : null;
     };
-    const max = Math.max(1, Math.min(whole("max") ?? linesMax, linesMax));
-    return c.json(await access.audit(whole("after"), max));
+    const max = Math.max(1, Math.min(integerQuery("max") ?? linesMax, linesMax));
+    return c.json(await access.audit(integerQuery("after"), max));
   });
 }
 
-function noLogin(isWithoutProvider: boolean): Response {
+function loginRefusal(isWithoutProvider: boolean): Response {
   return isWithoutProvider
     ? refusal("HOLDFAST_REQUEST_CONFLICT", "there is no identity provider")
     : refusal("HOLDFAST_REQUEST_FORBIDDEN", "only the console of this agent can start a browser login");
 }
 
-export type SessionBody = ReturnType<typeof tellSession>;
+export type SessionBody = ReturnType<typeof sessionBody>;
 
-function tellSession({ token, session: { id, name, grant, until } }: LoggedIn) {
+function sessionBody({ token, session: { id, name, grant, until } }: LoggedIn) {
   return { token, id, name, ...grant, until };
 }

@@ -8,13 +8,13 @@ import { explain } from "./schema.ts";
 
 /** Without a schema the value is null. */
 export async function parseBody(c: Context, schema: z.ZodType | null) {
-  let given: unknown;
+  let json: unknown;
   try {
-    given = schema && (await c.req.json());
+    json = schema && (await c.req.json());
   } catch (error) {
     return refuse("HOLDFAST_REQUEST_INVALID", `the body is not JSON: ${(error as Error).message}`);
   }
-  const result = schema?.safeParse(given, { error: describeIssue });
+  const result = schema?.safeParse(json, { error: describeIssue });
   if (result?.error) return refuse("HOLDFAST_REQUEST_INVALID", explain(result.error));
   return { kind: "value", value: result?.data ?? null } as const;
 }

@@ -10,10 +10,10 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { gzipSync } from "node:zlib";
 
-interface Served {
+interface Asset {
   readonly type: string;
   readonly body: Buffer;
-  readonly packed: Buffer;
+  readonly gzipped: Buffer;
 }
 
 /** Serves a console file, or returns null if the path is not the console's. */
@@ -40,42 +40,47 @@ export function createConsole(): ConsoleFiles {
   if (isCompiled) loadSite().catch(() => undefined);
   return async ({ method, url, headers }) => {
     const { pathname, search } = new URL(url);
-    const toPage = () => new Response(null, { status: 302, headers: { location: `/console/${search}` } });
+    const redirectToPage = () =>
+      new Response(null, { status: 302, headers: { location: `/console/${search}` } });
     if (method !== "GET" && method !== "HEAD") return null;
-    if (pathname === "/") return toPage();
+    if (pathname === "/") return redirectToPage();
     if (pathname !== "/console" && !pathname.startsWith("/console/")) return null;
-    if (pathname === "/console") return toPage();
+    if (pathname === "/console") return redirectToPage();
     const { page, headers: pageHeaders, files } = await loadSite();
-    const isPacked = /\bgzip\b/.test(headers.get("accept-encoding") ?? "");
+    const acceptsGzip = /\bgzip\b/.test(headers.get("accept-encoding") ?? "");
     if (pathname === "/console/")
-      return answer(page, isPacked, { ...pageHeaders, "cache-control": "no-cache" });
+      return assetResponse(page, acceptsGzip, { ...pageHeaders, "cache-control": "no-cache" });
     const file = files.get(pathname);
     if (!file) return null;
-    return answer(file, isPacked, { "cache-control": "public, max-age=31536000, immutable" });
+    return assetResponse(file, acceptsGzip, { "cache-control": "public, max-age=31536000, immutable" });
   };
 }
 
-function answer(file: Served, isPacked: boolean, headers: Readonly<Record<string, string>>): Response {
-  return new Response(new Uint8Array(isPacked ? file.packed : file.body), {
+function assetResponse(
+  file: Asset,
+  acceptsGzip: boolean,
+  headers: Readonly<Record<string, string>>,
+): Response {
+  return new Response(new Uint8Array(acceptsGzip ? file.gzipped : file.body), {
     headers: {
       "content-type": file.type,
       vary: "accept-encoding",
       "x-content-type-options": "nosniff",
-      ...(isPacked && { "content-encoding": "gzip" }),
+      ...(acceptsGzip && { "content-encoding": "gzip" }),
       ...headers,
     },
   });
 }
 
 interface Site {
-  readonly page: Served;
+  readonly page: Asset;
   readonly headers: Readonly<Record<string, string>>;
-  readonly files: ReadonlyMap<string, Served>;
+  readonly files: ReadonlyMap<string, Asset>;
 }
 
 async function readSite(): Promise<Site> {
-  const style = fileOf("css", readFileSync(join(sourceDir, "console", "style.css"), "utf8"));
-  const script = fileOf("js", await readScript());
+  const style = hashedAsset("css", readFileSync(join(sourceDir, "console", "style.css"), "utf8"));
+  const script = hashedAsset("js", await readScript());
   const page = `<!doctype html>
 <html lang="en">
 <head>
@@ -101,7 +106,7 @@ async function readSite(): Promise<Site> {
     "frame-ancestors 'none'",
   ].join("; ");
   return {
-    page: served(page, "text/html; charset=utf-8"),
+    page: createAsset(page, "text/html; charset=utf-8"),
     headers: { "content-security-policy": policy, "referrer-policy": "no-referrer" },
     files: new Map([style, script].map(({ path, file }) => [path, file])),
   };
@@ -109,14 +114,17 @@ async function readSite(): Promise<Site> {
 
 const types = { js: "text/javascript; charset=utf-8", css: "text/css; charset=utf-8" } as const;
 
-function fileOf(ending: keyof typeof types, text: string): { readonly path: string; readonly file: Served } {
+function hashedAsset(
+  extension: keyof typeof types,
+  text: string,
+): { readonly path: string; readonly file: Asset } {
   const digest = createHash("sha256").update(text).digest("hex").slice(0, 12);
-  return { path: `/console/${digest}.${ending}`, file: served(text, types[ending]) };
+  return { path: `/console/${digest}.${extension}`, file: createAsset(text, types[extension]) };
 }
 
-function served(text: string, type: string): Served {
+function createAsset(text: string, type: string): Asset {
   const body = Buffer.from(text);
-  return { type, body, packed: gzipSync(body) };
+  return { type, body, gzipped: gzipSync(body) };
 }
 
 async function readScript(): Promise<string> {

@@ -27,18 +27,18 @@ interface Options {
 /** GUARD-1 */
 export function createGuard({ topology, view, clock, expand, runs }: Options): Guard {
   return {
-    does(asked, body) {
-      if (asked.run !== undefined) {
-        const run = runs().find(({ id }) => id === asked.run);
+    does(requested, body) {
+      if (requested.run !== undefined) {
+        const run = runs().find(({ id }) => id === requested.run);
         return run === undefined
           ? []
-          : begunBy(run, body as RunResponseBody).flatMap(({ act }) => plannedIn(act));
+          : stepsStartedBy(run, body as RunResponseBody).flatMap(({ act }) => plannedActionsOf(act));
       }
-      if (asked.act === "run-plan" || asked.isMaintenancePlan) {
+      if (requested.act === "run-plan" || requested.isMaintenancePlan) {
         const steps = stepsOf(body as RunBody, expand, view());
-        return steps.flatMap(({ act }) => plannedIn(act));
+        return steps.flatMap(({ act }) => plannedActionsOf(act));
       }
-      return [{ ...asked, isEnd: isEnd(asked, body) }];
+      return [{ ...requested, isEnd: isEnd(requested, body) }];
     },
     against: (acts) =>
       topology.guardrails?.length
@@ -54,14 +54,14 @@ function stepsOf({ plan, now, maintenance }: RunBody, expand: Expand, view: Stat
 }
 
 /** Returns the steps that an operator's response starts: the retried step, or the rollback steps. */
-function begunBy(run: Run, { answer, step }: RunResponseBody): readonly PlanStep[] {
+function stepsStartedBy(run: Run, { answer, step }: RunResponseBody): readonly PlanStep[] {
   if (answer === "again") {
-    const asking = run.steps.filter(({ id }) => run.progress[id]?.state === "asks");
-    return asking.filter(({ id }) => step === undefined || id === step);
+    const awaitingResponse = run.steps.filter(({ id }) => run.progress[id]?.state === "asks");
+    return awaitingResponse.filter(({ id }) => step === undefined || id === step);
   }
   if (answer !== "undo") return [];
-  const back = answered(run, { step: "", answer, by: "", why: "", at: 0 });
-  return typeof back === "string" ? [] : back.steps.slice(run.steps.length);
+  const rolledBack = answered(run, { step: "", answer, by: "", why: "", at: 0 });
+  return typeof rolledBack === "string" ? [] : rolledBack.steps.slice(run.steps.length);
 }
 
 /** GUARD-2 */
@@ -70,7 +70,7 @@ function isEnd({ act }: RequestedAction, body: unknown): boolean {
   return (act === "drain" && percent === 0) || (act === "degrade" && level === 0);
 }
 
-function plannedIn(act: StepAction): readonly PlannedAction[] {
+function plannedActionsOf(act: StepAction): readonly PlannedAction[] {
   switch (act.kind) {
     case "drain":
     case "undrain": {

@@ -29,19 +29,24 @@ export function createOperatorOrders(
     // This is a retry. The first attempt may have raised the epoch, which is no reason to refuse it.
     const known = state().requests[id]?.record;
     if (known) return { kind: "accepted", record: known, repeated: true };
-    const refused = whyRefused(state(), body);
+    const refused = validateRequest(state(), body);
     if (refused) return refused;
     // Bind an approval to the current primary. It stays open until the failover is declared, and must not
     // also cover the loss of the next primary.
     const { epoch = 0 } = state().dataStores[body.dataStore ?? ""]?.lease?.record ?? {};
     const ifEpoch = body.kind === "approve" && body.ifEpoch === 0 ? epoch : body.ifEpoch;
     const record: RequestRecord = {
-      ...{ schema: 1, id, ...body, ifEpoch },
-      ...{ at: clock.wall(), status: "pending", detail: "" },
+      schema: 1,
+      id,
+      ...body,
+      ifEpoch,
+      at: clock.wall(),
+      status: "pending",
+      detail: "",
     };
     const outcome = await writeUntilKnown(parts, recordKeys.request(id), 0, JSON.stringify(record), signal);
     if (outcome.kind === "succeeded") return { kind: "accepted", record, repeated: false };
-    if (outcome.kind === "unknown") return inDoubt(`request ${id}`, outcome);
+    if (outcome.kind === "unknown") return unknownOutcome(`request ${id}`, outcome);
     const stored = recordIn<RequestRecord>(outcome.current);
     if (stored) return { kind: "accepted", record: stored, repeated: true };
     return refuse(
@@ -51,40 +56,40 @@ export function createOperatorOrders(
   };
 
   const degrade = async (service: string, body: LevelBody, signal: AbortSignal): Promise<DegradeOutcome> => {
-    const refused = whyNoLevel(state(), service, body.level);
+    const refused = validateLevel(state(), service, body.level);
     if (refused) return refused;
     const outcome = await orderLevel(parts, service, body, signal);
-    return answered(outcome, `level ${body.level} of ${service}`);
+    return toOrderOutcome(outcome, `level ${body.level} of ${service}`);
   };
 
   const drain = async (region: string, body: DrainBody, signal: AbortSignal): Promise<DrainOutcome> => {
     const found = whyNoDrain(state(), region, body);
     if (found) return { kind: "refused", problem: found };
     const outcome = await orderDrain(parts, state(), region, body, signal);
-    return answered(outcome, `the drain of ${region}`);
+    return toOrderOutcome(outcome, `the drain of ${region}`);
   };
 
   return { submit, degrade, drain };
 }
 
 /** `description` names the order in error messages. */
-function answered<R>(outcome: Update<R>, what: string) {
+function toOrderOutcome<R>(outcome: Update<R>, description: string) {
   if (outcome.kind === "succeeded") return { kind: "ordered" as const, record: outcome.record };
-  if (outcome.kind === "unknown") return inDoubt(what, outcome);
-  return refuse("HOLDFAST_REQUEST_UNAVAILABLE", `cannot order ${what}: ${outcome.because}`);
+  if (outcome.kind === "unknown") return unknownOutcome(description, outcome);
+  return refuse("HOLDFAST_REQUEST_UNAVAILABLE", `cannot order ${description}: ${outcome.because}`);
 }
 
 const invalid = (detail: string) => refuse("HOLDFAST_REQUEST_INVALID", detail);
 const conflict = (detail: string) => refuse("HOLDFAST_REQUEST_CONFLICT", detail);
 
-function inDoubt(what: string, { because }: { readonly because: string }) {
+function unknownOutcome(description: string, { because }: { readonly because: string }) {
   return refuse(
     "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
-    `the control store may or may not have stored ${what}; its last error: ${because}`,
+    `the control store may or may not have stored ${description}; its last error: ${because}`,
   );
 }
 
-function whyNoLevel({ topology }: AgentState, name: string, level: number) {
+function validateLevel({ topology }: AgentState, name: string, level: number) {
   const service = topology.services.find((candidate) => candidate.name === name);
   if (!service) {
     const names = topology.services.map((one) => one.name).join(", ");
@@ -100,7 +105,7 @@ function whyNoLevel({ topology }: AgentState, name: string, level: number) {
 }
 
 /** Checks a request before it is stored: names that are not in the topology, an old epoch, an unknown kind. */
-function whyRefused(state: AgentState, body: RequestBody) {
+function validateRequest(state: AgentState, body: RequestBody) {
   const { topology, dataStores } = state;
   const names = (list: readonly { readonly name: string }[]) => list.map((one) => one.name).join(", ");
   const store = topology.dataStores.find((candidate) => candidate.name === body.dataStore);
@@ -109,14 +114,14 @@ function whyRefused(state: AgentState, body: RequestBody) {
       `no data store ${body.dataStore} in topology ${topology.name}; known data stores: ${names(topology.dataStores)}`,
     );
   // Roles and guardrails have checked the region, so the member must be in it.
-  const there = store.members.filter(({ region }) => region === body.toRegion);
+  const membersInRegion = store.members.filter(({ region }) => region === body.toRegion);
   if (
     body.toMember === undefined
-      ? body.kind === "reseed" && 1 < there.length
-      : !there.some(({ name }) => name === body.toMember)
+      ? body.kind === "reseed" && 1 < membersInRegion.length
+      : !membersInRegion.some(({ name }) => name === body.toMember)
   )
     return invalid(
-      `name a member of ${store.name} in ${body.toRegion ?? "toRegion"}: ${names(there) || "there is none"}`,
+      `name a member of ${store.name} in ${body.toRegion ?? "toRegion"}: ${names(membersInRegion) || "there is none"}`,
     );
   if (body.toRegion !== null && !topology.regions.some((region) => region.name === body.toRegion))
     return invalid(

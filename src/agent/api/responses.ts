@@ -6,7 +6,7 @@
 import { z } from "zod";
 import { millis, openEnum, text, wholeNumber } from "../../runtime/routes.ts";
 
-const mark = z.looseObject({ epoch: wholeNumber, generation: wholeNumber, digest: text });
+const tableVersion = z.looseObject({ epoch: wholeNumber, generation: wholeNumber, digest: text });
 
 export const liveResponse = z.looseObject({ live: z.boolean() });
 export const readyResponse = z.looseObject({
@@ -155,14 +155,14 @@ const ability = z.looseObject({ can: openEnum("yes", "partly", "no"), how: text 
 
 export const routersResponse = z.looseObject({
   region: text,
-  wanted: mark.nullable(),
+  wanted: tableVersion.nullable(),
   tookMs: millis,
   planes: z.array(
     z.looseObject({
       name: text,
       kind: openEnum("edge", "haproxy"),
       state: openEnum("current", "behind", "drifted", "refused", "unreachable"),
-      table: mark.nullable(),
+      table: tableVersion.nullable(),
       drift: z.array(text),
       because: text,
       mended: wholeNumber,

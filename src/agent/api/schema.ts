@@ -5,18 +5,18 @@ import { sessionWaitMaxMs } from "../../core/model/session.ts";
 import { by, why } from "../../runtime/routes.ts";
 import { memberReport } from "../store/decode.ts";
 
-const named = (error?: string) =>
+const nameSchema = (error?: string) =>
   z
     .string(error)
     .regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, "lower-case letters, digits and dashes, at most 63");
-const name = named();
+const name = nameSchema();
 
-const asked = { by, why };
+const attribution = { by, why };
 
 export const requestBodySchema = z
   .strictObject({
     kind: z.enum(["switchover", "failback", "approve", "allow-data-loss", "reseed", "restart", "restore"]),
-    dataStore: named("the request must name a data store"),
+    dataStore: nameSchema("the request must name a data store"),
     toRegion: name
       .nullable()
       .default(null)
@@ -57,7 +57,7 @@ export const requestBodySchema = z
       })
       .optional()
       .describe("restore: the data that all members start from"),
-    ...asked,
+    ...attribution,
   })
   .superRefine((body, context) => {
     const missing = (path: "toRegion" | "why" | "ifEpoch" | "restore", message: string) =>
@@ -102,7 +102,7 @@ const forMs = z
 export const levelBodySchema = z.strictObject({
   level: z.int().min(0).max(9).describe("0: no degradation"),
   forMs: forMs.describe("duration in milliseconds; 0: until another level is set"),
-  ...asked,
+  ...attribution,
 });
 
 export const drainBodySchema = z
@@ -123,7 +123,7 @@ export const drainBodySchema = z
         "version of the service in the same region that receives the requests; absent: they go to other regions",
       ),
     forMs: forMs.describe("duration in milliseconds; 0: until the drain is cancelled"),
-    ...asked,
+    ...attribution,
     maintenance: z
       .boolean()
       .default(false)
@@ -138,14 +138,14 @@ export const drainBodySchema = z
       ),
   })
   .superRefine(({ percent, why, maintenance, service, version }, context) => {
-    const wrong = (path: string, message: string) =>
+    const addIssue = (path: string, message: string) =>
       context.addIssue({ code: "custom", path: [path], message });
-    if (percent > 0 && why === "") wrong("why", "give a reason for the drain");
+    if (percent > 0 && why === "") addIssue("why", "give a reason for the drain");
     if (version !== undefined && service === null)
-      wrong("version", "specify the service that has this version");
-    if (maintenance && service !== null) wrong("service", "maintenance applies to the whole region");
+      addIssue("version", "specify the service that has this version");
+    if (maintenance && service !== null) addIssue("service", "maintenance applies to the whole region");
     if (maintenance && percent !== 0 && percent !== 100)
-      wrong("percent", "maintenance drains the whole region");
+      addIssue("percent", "maintenance drains the whole region");
   })
   .meta({
     anyOf: [
@@ -154,7 +154,7 @@ export const drainBodySchema = z
     ],
   });
 
-const words = (most: number) => z.string().trim().min(1).max(most);
+const boundedText = (maxLength: number) => z.string().trim().min(1).max(maxLength);
 
 export const settleVersionBodySchema = z.strictObject({
   act: z.enum(["bring-back", "leave"]).describe("restore the losing row version, or keep the current row"),
@@ -162,16 +162,16 @@ export const settleVersionBodySchema = z.strictObject({
 });
 
 export const settleBodySchema = z.strictObject({
-  why: words(1000).describe("how the lost writes were handled"),
+  why: boundedText(1000).describe("how the lost writes were handled"),
   by,
 });
 
 export const reviewBodySchema = z.discriminatedUnion("add", [
-  z.strictObject({ add: z.literal("note"), text: words(4000), by }),
+  z.strictObject({ add: z.literal("note"), text: boundedText(4000), by }),
   z.strictObject({
     add: z.literal("action"),
-    text: words(1000),
-    owner: words(200),
+    text: boundedText(1000),
+    owner: boundedText(200),
     due: z
       .string()
       .regex(/^(\d{4}-\d{2}-\d{2})?$/, "a date such as 2027-01-31")
@@ -181,19 +181,19 @@ export const reviewBodySchema = z.discriminatedUnion("add", [
   z.strictObject({
     add: z.literal("done"),
     number: z.int().min(1),
-    how: words(1000).describe("evidence that the action is done, such as a drill"),
+    how: boundedText(1000).describe("evidence that the action is done, such as a drill"),
     by,
   }),
   z.strictObject({
     add: z.literal("role"),
-    role: words(50).describe("incident role, such as lead, communication or scribe"),
-    person: words(200).optional().describe("absent: the user who sends the request"),
+    role: boundedText(50).describe("incident role, such as lead, communication or scribe"),
+    person: boundedText(200).optional().describe("absent: the user who sends the request"),
     by,
   }),
 ]);
 
 const sentence = z.string().max(300);
-const spanOrNone = z.number().min(0).nullable();
+const nullableDuration = z.number().min(0).nullable();
 
 /** About 12 KB at most. */
 export const drillBodySchema = z.strictObject({
@@ -218,8 +218,8 @@ export const drillBodySchema = z.strictObject({
     )
     .max(20)
     .default([]),
-  detectedMs: spanOrNone.default(null),
-  recoveredMs: spanOrNone.default(null),
+  detectedMs: nullableDuration.default(null),
+  recoveredMs: nullableDuration.default(null),
   events: z
     .array(z.strictObject({ atMs: z.number(), who: z.string().max(100), what: sentence }))
     .max(20)
@@ -243,19 +243,19 @@ export const peerRequestSchema = z.object({
   revision: z.int().min(0),
 });
 
-const whole = z.int().min(0);
+const nonNegativeInt = z.int().min(0);
 
 export const sealNoticeSchema = z.object({
   member: name,
   boot: z.string().max(100),
-  beat: whole,
+  beat: nonNegativeInt,
   report: memberReport,
   ended: z.object({ epoch: z.int().min(1), basis: z.int() }).optional(),
 });
 
 export const walRequestSchema = z.object({
   copy: z.string().max(100),
-  from: whole,
+  from: nonNegativeInt,
   length: z
     .int()
     .min(1)

@@ -60,12 +60,12 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
     store,
     clock,
     log,
-    seal: adminSignerOf(secrets),
+    signer: adminSignerOf(secrets),
     admin: secrets.admin,
     disk: { load: () => loadCopy(file, log), save: (text) => replaceFileAsync(file, text) },
-    glass: {
-      isEnded: (id) => audit.isGlassEnded(id),
-      saw: ({ id, name, why, until }) => {
+    breakGlass: {
+      isRevoked: (id) => audit.isGlassEnded(id),
+      onUsed: ({ id, name, why, until }) => {
         if (audit.openGlass.some((one) => one.id === id)) return;
         const evidence = { access: id, until };
         const note = { who: name, how: "shared-token", on: region, outcome: "done", why, epoch: 0 } as const;
@@ -80,7 +80,7 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
   const runtime = createRuntime({ clock, store, log }, stopping.signal);
   runtime.every("updating users and the audit log", lookEveryMs, async () => {
     if (!state?.storeLoaded) return;
-    await people.look();
+    await people.reconcile();
     await audit.look();
   });
   return {

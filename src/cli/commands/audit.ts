@@ -1,7 +1,7 @@
 /** `holdfast audit`: what people and agents did, and whether anybody changed the record of it. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
-import { type Copy, entryIn, flawsOf, lateIn } from "../../core/auth/chain.ts";
+import { type Copy, entryIn, findLaggingCopies, verifyAuditCopies } from "../../core/auth/chain.ts";
 import type { AuditEntry } from "../../core/model/access/audit.ts";
 import { digest } from "../../host/digest.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
@@ -156,8 +156,8 @@ async function compare(connection: Connection) {
     }
   });
   const copies = answers.flatMap(({ region, answer }): Copy[] => (answer ? [{ region, ...answer }] : []));
-  const flaws = flawsOf(copies, digest);
-  const late = lateIn(copies);
+  const flaws = verifyAuditCopies(copies, digest);
+  const late = findLaggingCopies(copies);
   const isUneven = late.length > 0 || flaws.some(({ kind }) => kind === "cut");
   return { copies, silent: answers.filter(({ answer }) => answer === null), flaws, late, isUneven };
 }

@@ -3,7 +3,7 @@ import { createPublicKey, verify } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
-import { entryIn, flawsOf } from "../../core/auth/chain.ts";
+import { entryIn, verifyAuditCopies } from "../../core/auth/chain.ts";
 import type { AuditEntry } from "../../core/model/access/audit.ts";
 import { evidenceOf } from "../../core/review/evidence.ts";
 import { userName } from "../../host/accounts.ts";
@@ -113,7 +113,9 @@ function check(folder: string): void {
     }
     const lines = file("audit.jsonl").toString().split("\n").filter(Boolean);
     flaws.push(
-      ...flawsOf([{ region: "audit.jsonl", lines }], digest).map(({ because }) => `audit.jsonl: ${because}`),
+      ...verifyAuditCopies([{ region: "audit.jsonl", lines }], digest).map(
+        ({ because }) => `audit.jsonl: ${because}`,
+      ),
     );
     const id = digest(key.export({ type: "spki", format: "der" })).slice(0, 16);
     if (flaws.length === 0)

@@ -19,27 +19,27 @@ export async function backupLines(
   const lines: Diagnostic[] = [];
   for (const { name, backups: policy } of dataStores) {
     if (!policy) continue;
-    const folder = join(policy.folder, name);
+    const directory = join(policy.folder, name);
     // If this host's name is unknown, assume that it stores backups only if the directory exists.
-    if (!(regions?.has(hostOf(policy)) ?? existsSync(folder))) continue;
-    const what = `backups: ${name}`;
+    if (!(regions?.has(hostOf(policy)) ?? existsSync(directory))) continue;
+    const subject = `backups: ${name}`;
     try {
-      const kept = await listBackups(folder);
-      const newest = kept.findLast(({ record }) => record !== null);
+      const backups = await listBackups(directory);
+      const newest = backups.findLast(({ record }) => record !== null);
       const ageMs = newest?.record ? nowMs - newest.record.takenAt : null;
       const measured =
         newest && ageMs !== null
-          ? `${kept.length}, the newest ${newest.name}, ${describeSpan(Math.max(0, ageMs))} old, ${newest.test?.outcome ?? "not tested"}`
-          : `none in ${folder}`;
+          ? `${backups.length}, the newest ${newest.name}, ${describeSpan(Math.max(0, ageMs))} old, ${newest.test?.outcome ?? "not tested"}`
+          : `none in ${directory}`;
       lines.push(
-        measurement("backups", what, measured, rateBackups(policy, kept, nowMs), {
-          backups: kept.length,
+        measurement("backups", subject, measured, rateBackups(policy, backups, nowMs), {
+          backups: backups.length,
           ...(ageMs === null ? {} : { ageMs }),
         }),
       );
     } catch (error) {
       lines.push(
-        measurement("backups", what, `cannot read ${folder}: ${(error as Error).message}`, {
+        measurement("backups", subject, `cannot read ${directory}: ${(error as Error).message}`, {
           fit: "problem",
           fits: "backups that this user can read",
           advice: "run doctor as the user that takes backups, on the host that stores them",

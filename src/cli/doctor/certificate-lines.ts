@@ -15,46 +15,46 @@ export async function certificateLines(topology: Topology): Promise<readonly Dia
     ({ state }) => state !== "silent",
   );
   if (found.every(({ shows }) => shows === null)) return [];
-  const ill = found.filter((one) => !isCertificateHealthy(one));
-  const hasEnded = ill.some(({ shows }) => shows !== null && shows.endsAt < Date.now());
+  const unhealthy = found.filter((one) => !isCertificateHealthy(one));
+  const hasExpired = unhealthy.some(({ shows }) => shows !== null && shows.endsAt < Date.now());
   return [
     measurement(
       "certificates",
       "certificates",
-      ill.map((one) => `${one.name} ${describeCertificate(one)}`).join("; ") ||
+      unhealthy.map((one) => `${one.name} ${describeCertificate(one)}`).join("; ") ||
         `${found.length} processes have a valid certificate`,
       {
-        fit: hasEnded ? "problem" : ill.length > 0 ? "warning" : "ok",
+        fit: hasExpired ? "problem" : unhealthy.length > 0 ? "warning" : "ok",
         fits: "each process has a certificate, and renews it ten days before it expires",
-        advice: ill.length > 0 ? 'see the log of its agent, and "holdfast security tls"' : "",
+        advice: unhealthy.length > 0 ? 'see the log of its agent, and "holdfast security tls"' : "",
       },
-      { processes: found.length, ill: ill.length },
+      { processes: found.length, ill: unhealthy.length },
     ),
   ];
 }
 
 /** Checks this host's revocation lists. Returns no results if none has an expiry date. */
 export function revocationLines(secretsDir: string, now: number): readonly Diagnostic[] {
-  const what = "revoked certificates";
+  const subject = "revoked certificates";
   const fits = "each CA's next revocation list is installed well before the current one expires";
   try {
     const lists = revocationListsIn(readTrust(trustDirectoryOf(secretsDir)).revoked, now);
     if (lists.length === 0) return [];
-    const late = lists.flatMap(({ authority, lateMs }) =>
+    const overdue = lists.flatMap(({ authority, lateMs }) =>
       lateMs === undefined ? [] : [{ authority, lateMs }],
     );
     return [
       measurement(
         "revocation-lists",
-        what,
-        late.map(({ authority, lateMs }) => describeRevocationList(authority, lateMs)).join("; ") ||
+        subject,
+        overdue.map(({ authority, lateMs }) => describeRevocationList(authority, lateMs)).join("; ") ||
           `${lists.length === 1 ? "the revocation list is valid" : `${lists.length} revocation lists are valid`} for another ${describeSpan(Math.min(...lists.map(({ endsAt }) => endsAt)) - now)}`,
         {
-          fit: late.some(({ lateMs }) => lateMs <= 0) ? "problem" : late.length > 0 ? "warning" : "ok",
+          fit: overdue.some(({ lateMs }) => lateMs <= 0) ? "problem" : overdue.length > 0 ? "warning" : "ok",
           fits,
-          advice: late.length > 0 ? revocationListAdvice : "",
+          advice: overdue.length > 0 ? revocationListAdvice : "",
         },
-        { lists: lists.length, late: late.length },
+        { lists: lists.length, late: overdue.length },
       ),
     ];
   } catch (error) {
@@ -62,7 +62,11 @@ export function revocationLines(secretsDir: string, now: number): readonly Diagn
     if (/EACCES|EPERM|permission/.test(String(error))) return [];
     const measured = (error as Error).message;
     return [
-      measurement("revocation-lists", what, measured, { fit: "problem", fits, advice: revocationListAdvice }),
+      measurement("revocation-lists", subject, measured, {
+        fit: "problem",
+        fits,
+        advice: revocationListAdvice,
+      }),
     ];
   }
 }

@@ -16,35 +16,40 @@ export async function delegationLines(
   source: Address | null,
 ): Promise<readonly Diagnostic[]> {
   const { domain, dnssec } = zone;
-  const [told, own] = await Promise.all([
+  const [response, own] = await Promise.all([
     queryDnsServer({ server: parent, name: domain, type: "NS" }),
     source && queryDnsServer({ server: source, name: domain, type: "NS" }),
   ]);
-  if (told.kind === "silent")
+  if (response.kind === "silent")
     return [
-      measurement("dns-delegation", `${domain}: delegation`, `${formatAddress(parent)}: ${told.because}`, {
-        fit: "problem",
-        fits: "an answer",
-        advice: "name a DNS server of the parent zone with --parent",
-      }),
+      measurement(
+        "dns-delegation",
+        `${domain}: delegation`,
+        `${formatAddress(parent)}: ${response.because}`,
+        {
+          fit: "problem",
+          fits: "an answer",
+          advice: "name a DNS server of the parent zone with --parent",
+        },
+      ),
     ];
   const serversIn = (records: readonly DnsRecord[]) =>
     records.filter(({ type, name }) => type === "NS" && name === domain);
-  const found = serversIn([...told.answers, ...told.authority]);
+  const found = serversIn([...response.answers, ...response.authority]);
   const delegation: Delegation = {
     zone,
     found: found.map(({ text }) => text),
     ttlSeconds: Math.max(0, ...found.map(({ ttlSeconds }) => ttlSeconds)),
     own: serversIn(own?.kind === "answer" ? own.answers : []).map(({ text }) => text),
-    glue: told.additional,
+    glue: response.additional,
   };
   const lines = [serversLine(delegation), ...(found.length > 0 ? [glueLine(delegation)] : [])];
   if (source === null) return lines;
-  const [keys, parents] = await Promise.all([
+  const [keys, dsRecords] = await Promise.all([
     queryZoneKeys(source, domain),
     delegationKeysAt(domain, parent),
   ]);
-  const signing = signingLine({ domain, isWanted: dnssec !== undefined, keys, parents });
+  const signing = signingLine({ domain, isWanted: dnssec !== undefined, keys, parents: dsRecords });
   return signing ? [...lines, signing] : lines;
 }
 
@@ -59,24 +64,24 @@ export interface Delegation {
 
 export function serversLine({ zone, found, own, ttlSeconds }: Delegation): Diagnostic {
   const { domain, servers, secondaries = [] } = zone;
-  const ours = [
+  const configured = [
     ...servers.map(({ name }) => `${name}.${domain}`),
     ...secondaries.flatMap(({ name }) => (name === undefined ? [] : [name])),
   ];
-  const expected = [...new Set([...ours, ...own])].sort();
-  const what = `${domain}: delegation`;
-  const fits = `NS ${expected.filter((name) => ours.includes(name) || found.includes(name)).join(", ")}`;
+  const expected = [...new Set([...configured, ...own])].sort();
+  const subject = `${domain}: delegation`;
+  const fits = `NS ${expected.filter((name) => configured.includes(name) || found.includes(name)).join(", ")}`;
   const measured = found.length === 0 ? "there is none" : `NS ${found.toSorted().join(", ")}`;
   const missing = expected.filter((name) => !found.includes(name));
-  const strange = found.filter((name) => !expected.includes(name));
+  const unexpected = found.filter((name) => !expected.includes(name));
   const numbers = { ttlSeconds };
-  if (missing.length === 0 && strange.length === 0) {
-    const kept = `${measured}; resolvers cache it for ${describeSpan(1000 * ttlSeconds)}`;
-    return measurement("dns-delegation", what, kept, { fit: "ok", fits, advice: "" }, numbers);
+  if (missing.length === 0 && unexpected.length === 0) {
+    const summary = `${measured}; resolvers cache it for ${describeSpan(1000 * ttlSeconds)}`;
+    return measurement("dns-delegation", subject, summary, { fit: "ok", fits, advice: "" }, numbers);
   }
   const recordsOf = (names: readonly string[]) => names.map((name) => `${domain}. NS ${name}.`).join("; ");
-  const fromFile = missing.filter((name) => !ours.includes(name));
-  const lacking = missing.filter((name) => ours.includes(name));
+  const fromFile = missing.filter((name) => !configured.includes(name));
+  const lacking = missing.filter((name) => configured.includes(name));
   const glue = found.length === 0 ? `; ${glueOf(servers, domain)}` : "";
   const advice = [
     ...(lacking.length > 0 ? [`add to the parent zone: ${recordsOf(lacking)}${glue}`] : []),
@@ -85,14 +90,14 @@ export function serversLine({ zone, found, own, ttlSeconds }: Delegation): Diagn
           `remove the NS record of ${fromFile.join(", ")} from the zone file; if that server has a copy of this zone, add ${recordsOf(fromFile)} to the parent zone instead`,
         ]
       : []),
-    ...(strange.length > 0
-      ? [`remove from the parent zone: ${recordsOf(strange)}, since this zone has no such server`]
+    ...(unexpected.length > 0
+      ? [`remove from the parent zone: ${recordsOf(unexpected)}, since this zone has no such server`]
       : []),
   ].join("; ");
   const isReached = found.some((name) => expected.includes(name));
   return measurement(
     "dns-delegation",
-    what,
+    subject,
     measured,
     { fit: isReached ? "warning" : "problem", fits, advice },
     numbers,
@@ -101,32 +106,33 @@ export function serversLine({ zone, found, own, ttlSeconds }: Delegation): Diagn
 
 export function glueLine({ zone, glue }: Delegation): Diagnostic {
   const { domain, servers } = zone;
-  const what = `${domain}: glue`;
+  const subject = `${domain}: glue`;
   const fits = "the addresses of the topology";
   const compared = servers.map(({ name, addresses }) => {
     const host = `${name}.${domain}`;
-    const told = glue.filter((record) => record.name === host).map(({ text }) => text);
+    const published = glue.filter((record) => record.name === host).map(({ text }) => text);
     const isIn = (all: readonly string[], one: string) => all.some((each) => isSameIp(each, one));
     return {
       host,
-      told,
-      wrong: told.filter((address) => !isIn(addresses, address)),
-      missing: addresses.filter((address) => !isIn(told, address)),
+      told: published,
+      wrong: published.filter((address) => !isIn(addresses, address)),
+      missing: addresses.filter((address) => !isIn(published, address)),
     };
   });
   const advice = `the parent zone must have: ${glueOf(servers, domain)}`;
   const wrong = compared.filter((each) => each.told.length === 0 || each.wrong.length > 0);
   const measured = wrong.map(
-    ({ host, told }) => `${host} ${told.length === 0 ? "has no address" : `is ${told.join(", ")}`}`,
+    ({ host, told: published }) =>
+      `${host} ${published.length === 0 ? "has no address" : `is ${published.join(", ")}`}`,
   );
   if (wrong.length > 0)
-    return measurement("dns-glue", what, measured.join("; "), { fit: "problem", fits, advice });
-  const partly = compared.filter(({ missing }) => missing.length > 0);
-  if (partly.length > 0) {
-    const text = partly.map(({ host, missing }) => `${host} lacks ${missing.join(", ")}`).join("; ");
-    return measurement("dns-glue", what, text, { fit: "warning", fits, advice });
+    return measurement("dns-glue", subject, measured.join("; "), { fit: "problem", fits, advice });
+  const incomplete = compared.filter(({ missing }) => missing.length > 0);
+  if (incomplete.length > 0) {
+    const text = incomplete.map(({ host, missing }) => `${host} lacks ${missing.join(", ")}`).join("; ");
+    return measurement("dns-glue", subject, text, { fit: "warning", fits, advice });
   }
-  return measurement("dns-glue", what, "the addresses of all servers", { fit: "ok", fits, advice: "" });
+  return measurement("dns-glue", subject, "the addresses of all servers", { fit: "ok", fits, advice: "" });
 }
 
 function glueOf(servers: DnsZone["servers"], domain: string): string {
@@ -137,6 +143,6 @@ function glueOf(servers: DnsZone["servers"], domain: string): string {
 }
 
 async function delegationKeysAt(domain: string, parent: Address): Promise<readonly DnsRecord[]> {
-  const told = await queryDnsServer({ server: parent, name: domain, type: "DS" });
-  return told.kind === "answer" ? told.answers.filter(({ type }) => type === "DS") : [];
+  const response = await queryDnsServer({ server: parent, name: domain, type: "DS" });
+  return response.kind === "answer" ? response.answers.filter(({ type }) => type === "DS") : [];
 }

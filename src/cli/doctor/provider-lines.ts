@@ -18,20 +18,24 @@ export async function providerLines(topology: Topology, zone: DnsZone): Promise<
   return Promise.all(
     providers.map(async (provider) => {
       const survey = await surveyProvider(plan, table, provider);
-      const what = `${zone.domain}: ${survey.title}`;
+      const subject = `${zone.domain}: ${survey.title}`;
       const fits = "the addresses of the topology while all regions serve";
       if (survey.kind === "failed") {
         const advice = `run this on a host of ${provider.edges.join(" or ")}, where ${provider.credentialsFile} must be valid`;
-        return measurement("dns-provider", what, survey.because, { fit: "problem", fits, advice });
+        return measurement("dns-provider", subject, survey.because, { fit: "problem", fits, advice });
       }
       const { writtenBy, changes } = survey;
       const by = writtenBy
         ? `written from routing table ${writtenBy.generation}, epoch ${writtenBy.epoch}`
         : "no edge has written records to this provider yet";
       if (changes.length === 0)
-        return measurement("dns-provider", what, `nothing to change, ${by}`, { fit: "ok", fits, advice: "" });
+        return measurement("dns-provider", subject, `nothing to change, ${by}`, {
+          fit: "ok",
+          fits,
+          advice: "",
+        });
       const advice = `this check changed nothing: ${provider.edges.join(" or ")} updates the records with the next routing table, unless a region is failing or drained`;
-      return measurement("dns-provider", what, `would change ${changes.join("; ")} (${by})`, {
+      return measurement("dns-provider", subject, `would change ${changes.join("; ")} (${by})`, {
         fit: "warning",
         fits,
         advice,

@@ -20,14 +20,14 @@ export async function resolverLines(
       .filter(([label]) => !label.includes("*"))
       .map(async ([label, { service }]) => {
         const name = label === "@" ? zone.domain : `${label}.${zone.domain}`;
-        const [kept, now] = await Promise.all([
+        const [cached, now] = await Promise.all([
           addressesAt(resolver, name, true),
           source ? addressesAt(source, name, false) : [],
         ]);
         const { endpoints = [], rules } = services.find((one) => one.name === service) ?? {};
         const isShared = zone.near !== undefined || new Set(endpoints.map(({ weight }) => weight)).size > 1;
-        return resolverLine(name, resolver.host, kept, {
-          now: isMissing(now) ? [] : now,
+        return resolverLine(name, resolver.host, cached, {
+          now: isLookupFailure(now) ? [] : now,
           elsewhere: isShared ? Object.values(zone.regions).flat() : [],
           ttlSeconds: Math.ceil(Math.max(rules?.ttlMs ?? 0, zone.failingTtlMs) / 1000),
         });
@@ -36,9 +36,11 @@ export async function resolverLines(
 }
 
 /** Why there is no address. */
-type Missing = (DnsResult & { readonly kind: "silent" }) | { readonly kind: "code"; readonly code: number };
+type LookupFailure =
+  | (DnsResult & { readonly kind: "silent" })
+  | { readonly kind: "code"; readonly code: number };
 
-function isMissing(found: readonly DnsRecord[] | Missing): found is Missing {
+function isLookupFailure(found: readonly DnsRecord[] | LookupFailure): found is LookupFailure {
   return "kind" in found;
 }
 
@@ -46,12 +48,12 @@ async function addressesAt(
   server: Address,
   name: string,
   isForResolver: boolean,
-): Promise<readonly DnsRecord[] | Missing> {
+): Promise<readonly DnsRecord[] | LookupFailure> {
   const families = await Promise.all(
     (["A", "AAAA"] as const).map((type) => queryDnsServer({ server, name, type, wish: { isForResolver } })),
   );
-  const found = families.flatMap((told) =>
-    told.kind === "answer" ? told.answers.filter(({ type }) => type === "A" || type === "AAAA") : [],
+  const found = families.flatMap((response) =>
+    response.kind === "answer" ? response.answers.filter(({ type }) => type === "A" || type === "AAAA") : [],
   );
   const [first] = families as [DnsResult, DnsResult];
   if (found.length > 0) return found;
@@ -71,11 +73,11 @@ const codeAdvice: ReadonlyMap<number, string> = new Map([
   [5, "the resolver does not respond to this host: run this from a network that it serves, or name another"],
 ]);
 
-type Kept = Pick<DnsRecord, "type" | "text" | "ttlSeconds">;
+type CachedRecord = Pick<DnsRecord, "type" | "text" | "ttlSeconds">;
 
 export interface Expected {
   /** The records that the authoritative servers return to this host. Empty if none responds. */
-  readonly now: readonly Kept[];
+  readonly now: readonly CachedRecord[];
   /** Addresses that clients in other networks may receive. */
   readonly elsewhere: readonly string[];
   /** The longest TTL that our servers give. */
@@ -85,35 +87,35 @@ export interface Expected {
 export function resolverLine(
   name: string,
   resolver: string,
-  kept: readonly Kept[] | Missing,
+  cached: readonly CachedRecord[] | LookupFailure,
   { now, elsewhere, ttlSeconds }: Expected,
 ): Diagnostic {
-  const texts = (records: readonly Kept[]) => records.map(({ text }) => text).sort();
+  const texts = (records: readonly CachedRecord[]) => records.map(({ text }) => text).sort();
   const fits = now.length > 0 ? texts(now).join(", ") : "an address";
-  const what = `${name} at ${resolver}`;
-  if ("kind" in kept) {
+  const subject = `${name} at ${resolver}`;
+  if ("kind" in cached) {
     const [measured, advice] =
-      kept.kind === "silent"
+      cached.kind === "silent"
         ? [
-            kept.because,
+            cached.because,
             "if the resolver responds to this host for other names, it is still waiting for a server of this domain",
           ]
         : [
-            `no address, ${codeName(kept.code)}`,
-            codeAdvice.get(kept.code) ?? "--parent shows the delegation",
+            `no address, ${codeName(cached.code)}`,
+            codeAdvice.get(cached.code) ?? "--parent shows the delegation",
           ];
-    return measurement("dns-resolver", what, measured, { fit: "problem", fits, advice });
+    return measurement("dns-resolver", subject, measured, { fit: "problem", fits, advice });
   }
-  const leftSeconds = Math.min(...kept.map((record) => record.ttlSeconds));
+  const leftSeconds = Math.min(...cached.map((record) => record.ttlSeconds));
   const left = describeSpan(1000 * leftSeconds);
-  const measured = `${texts(kept).join(", ")} for another ${left}`;
+  const measured = `${texts(cached).join(", ")} for another ${left}`;
   const isKnown = (address: string) => [...texts(now), ...elsewhere].some((each) => isSameIp(each, address));
-  const isOld = now.length > 0 && !texts(kept).every(isKnown);
-  const isLong = ttlSeconds < leftSeconds;
+  const isStale = now.length > 0 && !texts(cached).every(isKnown);
+  const exceedsTtl = ttlSeconds < leftSeconds;
   const flush = `: \`unbound-control flush ${name}\` or \`rndc flushname ${name}\` on the resolver removes it at once`;
   const advice = [
-    ...(isOld ? [`this cached response is stale, and expires in ${left}${isLong ? flush : ""}`] : []),
-    ...(isLong
+    ...(isStale ? [`this cached response is stale, and expires in ${left}${exceedsTtl ? flush : ""}`] : []),
+    ...(exceedsTtl
       ? [
           `the resolver caches responses for longer than their TTL of ${describeSpan(1000 * ttlSeconds)}, so its clients are sent to a lost region for that long: lower the shortest TTL of the resolver (unbound: cache-min-ttl, BIND: min-cache-ttl)`,
         ]
@@ -121,7 +123,7 @@ export function resolverLine(
   ].join("; ");
   return measurement(
     "dns-resolver",
-    what,
+    subject,
     measured,
     { fit: advice === "" ? "ok" : "warning", fits, advice },
     { leftSeconds },

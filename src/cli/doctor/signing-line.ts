@@ -17,17 +17,17 @@ export interface Signing {
 
 /** Returns null if DNSSEC is off in both the zone and its parent. */
 export function signingLine({ domain, isWanted, keys, parents }: Signing): Diagnostic | null {
-  const what = `${domain}: DS`;
+  const subject = `${domain}: DS`;
   const problem = (measured: string, fits: string, advice: string) =>
-    measurement("dns-signing", what, measured, {
+    measurement("dns-signing", subject, measured, {
       fit: "problem",
       fits,
       advice: `resolvers that validate refuse every answer: ${advice}`,
     });
   const warning = (measured: string, fits: string, advice: string) =>
-    measurement("dns-signing", what, measured, { fit: "warning", fits, advice });
-  const recordsOf = (some: readonly ZoneKey[]) => some.map(({ ds }) => `${domain}. DS ${ds}`).join("; ");
-  const numbersOf = (some: readonly ZoneKey[]) => some.map(({ tag }) => tag).join(", ");
+    measurement("dns-signing", subject, measured, { fit: "warning", fits, advice });
+  const recordsOf = (subset: readonly ZoneKey[]) => subset.map(({ ds }) => `${domain}. DS ${ds}`).join("; ");
+  const keyTagsOf = (subset: readonly ZoneKey[]) => subset.map(({ tag }) => tag).join(", ");
 
   if (keys.length === 0) {
     if (parents.length > 0)
@@ -45,9 +45,9 @@ export function signingLine({ domain, isWanted, keys, parents }: Signing): Diagn
       "restart the edges, one after the other",
     );
   }
-  const isKnown = ({ ds }: ZoneKey) => parents.some(({ text }) => text === ds);
+  const hasDsRecord = ({ ds }: ZoneKey) => parents.some(({ text }) => text === ds);
   const signing = keys.filter(({ signs }) => signs);
-  const [known, unknown] = [keys.filter(isKnown), keys.filter((key) => !isKnown(key))];
+  const [known, unknown] = [keys.filter(hasDsRecord), keys.filter((key) => !hasDsRecord(key))];
   const waitMs = 1000 * Math.max(0, ...parents.map(({ ttlSeconds }) => ttlSeconds));
   if (parents.length === 0)
     return warning(
@@ -55,7 +55,7 @@ export function signingLine({ domain, isWanted, keys, parents }: Signing): Diagn
       recordsOf(signing),
       `add to the parent zone: ${recordsOf(signing)}`,
     );
-  if (!signing.some(isKnown))
+  if (!signing.some(hasDsRecord))
     return known.length === 0
       ? problem(
           `DS record for another key: ${parents.map(({ text }) => text).join("; ")}`,
@@ -63,25 +63,25 @@ export function signingLine({ domain, isWanted, keys, parents }: Signing): Diagn
           `add to the parent zone: ${recordsOf(signing)}`,
         )
       : problem(
-          `DS record for key ${numbersOf(known)}, but key ${numbersOf(signing)} signs`,
+          `DS record for key ${keyTagsOf(known)}, but key ${keyTagsOf(signing)} signs`,
           recordsOf(signing),
-          `put key ${numbersOf(known)} first in dnssec.keyFiles again, until the parent zone also has ${recordsOf(signing)}`,
+          `put key ${keyTagsOf(known)} first in dnssec.keyFiles again, until the parent zone also has ${recordsOf(signing)}`,
         );
   if (unknown.length > 0)
     return warning(
-      `DS record for key ${numbersOf(signing)}, which signs; key ${numbersOf(unknown)} has none`,
+      `DS record for key ${keyTagsOf(signing)}, which signs; key ${keyTagsOf(unknown)} has none`,
       recordsOf(keys),
-      `if key ${numbersOf(unknown)} is the next one, add ${recordsOf(unknown)} to the parent zone, and put the key first ${describeSpan(waitMs)} later; if it is the old one, remove it from dnssec.keyFiles`,
+      `if key ${keyTagsOf(unknown)} is the next one, add ${recordsOf(unknown)} to the parent zone, and put the key first ${describeSpan(waitMs)} later; if it is the old one, remove it from dnssec.keyFiles`,
     );
-  const left = parents.filter(({ text }) => !keys.some(({ ds }) => ds === text));
-  if (left.length > 0)
+  const orphaned = parents.filter(({ text }) => !keys.some(({ ds }) => ds === text));
+  if (orphaned.length > 0)
     return warning(
-      `DS records for key ${numbersOf(signing)}, which signs, and for a key that the zone does not have`,
+      `DS records for key ${keyTagsOf(signing)}, which signs, and for a key that the zone does not have`,
       recordsOf(keys),
-      `remove from the parent zone: ${left.map(({ text }) => `${domain}. DS ${text}`).join("; ")}`,
+      `remove from the parent zone: ${orphaned.map(({ text }) => `${domain}. DS ${text}`).join("; ")}`,
     );
   const next = keys.filter(({ signs }) => !signs);
-  const more = next.length > 0 ? `; key ${numbersOf(next)} has one too` : "";
-  const measured = `DS record for key ${numbersOf(signing)}, which signs${more}; resolvers cache it for ${describeSpan(waitMs)}`;
-  return measurement("dns-signing", what, measured, { fit: "ok", fits: recordsOf(keys), advice: "" });
+  const more = next.length > 0 ? `; key ${keyTagsOf(next)} has one too` : "";
+  const measured = `DS record for key ${keyTagsOf(signing)}, which signs${more}; resolvers cache it for ${describeSpan(waitMs)}`;
+  return measurement("dns-signing", subject, measured, { fit: "ok", fits: recordsOf(keys), advice: "" });
 }

@@ -37,8 +37,8 @@ const everyMs = 50;
 /** Size at which etcd refuses writes by default (--quota-backend-bytes). */
 const quotaBytes = 2 * 1024 ** 3;
 
-export async function storeLines(question: StoreCheckOptions): Promise<readonly Diagnostic[]> {
-  const { store } = question.topology;
+export async function storeLines(options: StoreCheckOptions): Promise<readonly Diagnostic[]> {
+  const { store } = options.topology;
   if (store.kind === "embedded" && !existsSync(store.path))
     return [
       measurement("store-missing", "control store", `${store.path} does not exist yet`, {
@@ -48,9 +48,9 @@ export async function storeLines(question: StoreCheckOptions): Promise<readonly 
       }),
     ];
   const [commits, ...rest] = await Promise.all([
-    commitLines(question),
+    commitLines(options),
     ...(store.kind === "etcd"
-      ? [...store.endpoints.map((one) => endpointLine(question, one)), membersLines(question, store)]
+      ? [...store.endpoints.map((one) => endpointLine(options, one)), membersLines(options, store)]
       : []),
   ]);
   return [...rest.flat(), ...commits];
@@ -64,7 +64,7 @@ async function commitLines({
   electionMs,
 }: StoreCheckOptions): Promise<readonly Diagnostic[]> {
   const { profile } = topology;
-  const what = "store: commits";
+  const subject = "store: commits";
   let timings: Awaited<ReturnType<typeof timeCommits>>;
   try {
     const store = await openStore(topology, secretsDir, timeoutMs);
@@ -74,10 +74,10 @@ async function commitLines({
       await store.close();
     }
   } catch (error) {
-    return [unanswered("store-unreachable", what, (error as Error).message)];
+    return [noResponseLine("store-unreachable", subject, (error as Error).message)];
   }
   const found = summarize(timings.ms);
-  if (!found) return [unanswered("store-unreachable", what, timings.because)];
+  if (!found) return [noResponseLine("store-unreachable", subject, timings.because)];
   const { kind } = topology.store;
   const verdict = rateCommit(profile, kind, found.p99Ms);
   const failed = timings.failed > 0 ? `; ${timings.failed} without an answer: ${timings.because}` : "";
@@ -86,7 +86,7 @@ async function commitLines({
   return [
     measurement(
       "store-commits",
-      what,
+      subject,
       `${found.text}${failed}`,
       timings.failed > 0 && verdict.fit === "ok"
         ? { ...verdict, fit: "warning", advice: "check the control store: some commits got no answer" }
@@ -126,17 +126,17 @@ async function endpointLine(
   { topology, secretsDir, id, forMs }: StoreCheckOptions,
   endpoint: string,
 ): Promise<Diagnostic> {
-  const what = `etcd: ${endpoint}`;
+  const subject = `etcd: ${endpoint}`;
   const only: Topology = { ...topology, store: { kind: "etcd", endpoints: [endpoint] } };
   try {
     const store = await openStore(only, secretsDir, timeoutMs);
     try {
       const { ms, because } = await timeReads(store, id, { forMs, everyMs: 4 * everyMs, timeoutMs });
       const found = summarize(ms);
-      if (!found) return unanswered("etcd-endpoint", what, because);
+      if (!found) return noResponseLine("etcd-endpoint", subject, because);
       return measurement(
         "etcd-endpoint",
-        what,
+        subject,
         `reads: ${found.text}`,
         rateCommit(topology.profile, "etcd", found.p99Ms),
         found.numbers,
@@ -145,12 +145,12 @@ async function endpointLine(
       await store.close();
     }
   } catch (error) {
-    return unanswered("etcd-endpoint", what, (error as Error).message);
+    return noResponseLine("etcd-endpoint", subject, (error as Error).message);
   }
 }
 
-function isStatus(told: EtcdStatus | "refused" | null): told is EtcdStatus {
-  return told !== null && told !== "refused";
+function isStatus(response: EtcdStatus | "refused" | null): response is EtcdStatus {
+  return response !== null && response !== "refused";
 }
 
 async function membersLines(
@@ -169,10 +169,10 @@ async function membersLines(
     last = await queryEtcdEndpoints(endpoints, secretsDir, timeoutMs);
   }
   const refusals = last.filter((one) => one === "refused").length;
-  const answered = last.flatMap((one) => (isStatus(one) ? [one] : []));
+  const statuses = last.flatMap((one) => (isStatus(one) ? [one] : []));
   const majority = majorityOf(endpoints);
   const lines: Diagnostic[] = [];
-  const alive = answered.length + refusals;
+  const alive = statuses.length + refusals;
   if (alive < endpoints.length)
     lines.push(
       measurement(
@@ -197,20 +197,20 @@ async function membersLines(
         { refusals },
       ),
     );
-  if (answered.length === 0) return lines;
+  if (statuses.length === 0) return lines;
   const elections = terms.size - 1;
-  const leader = answered.find((one) => one.member === one.leader);
-  const term = Math.max(...answered.map((one) => one.raftTerm));
+  const leader = statuses.find((one) => one.member === one.leader);
+  const term = Math.max(...statuses.map((one) => one.raftTerm));
   lines.push(
     measurement(
       "etcd-elections",
       "etcd: elections",
-      `${elections} in ${shown(forMs)}; term ${term}, ${leader ? `led by ${leader.endpoint}` : "the leader is not among these endpoints"}, ${[...new Set(answered.map((one) => one.version))].join(", ")}`,
+      `${elections} in ${shown(forMs)}; term ${term}, ${leader ? `led by ${leader.endpoint}` : "the leader is not among these endpoints"}, ${[...new Set(statuses.map((one) => one.version))].join(", ")}`,
       rateElections(elections),
       { elections, raftTerm: term },
     ),
   );
-  const bytes = Math.max(...answered.map((one) => one.bytes));
+  const bytes = Math.max(...statuses.map((one) => one.bytes));
   if (bytes > quotaBytes / 2)
     lines.push(
       measurement(
@@ -228,8 +228,8 @@ async function membersLines(
   return lines;
 }
 
-function unanswered(code: string, what: string, because: string): Diagnostic {
-  return measurement(code, what, `no answer: ${because}`, {
+function noResponseLine(code: string, subject: string, because: string): Diagnostic {
+  return measurement(code, subject, `no answer: ${because}`, {
     fit: "problem",
     fits: "the store answers",
     advice: "check that the control store runs, is reachable from here, and accepts this user",

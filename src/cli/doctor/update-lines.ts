@@ -16,13 +16,13 @@ async function updateLine(
   { domain, names }: DnsZone,
   { address, edges }: UpdatedServer,
 ): Promise<Diagnostic> {
-  const what = `${domain}: ${formatAddress(address)}`;
+  const subject = `${domain}: ${formatAddress(address)}`;
   const fits = "DNS records written by the edges";
   const problem = (measured: string, advice: string) =>
-    measurement("dns-updates", what, measured, { fit: "problem", fits, advice });
-  const told = await queryTableMark(address, domain);
-  if (told.kind === "silent")
-    return problem(told.because, "check that this server is the primary server of the zone");
+    measurement("dns-updates", subject, measured, { fit: "problem", fits, advice });
+  const response = await queryTableMark(address, domain);
+  if (response.kind === "silent")
+    return problem(response.because, "check that this server is the primary server of the zone");
   const aliases = await Promise.all(
     Object.keys(names).map(async (label) => {
       const name = label === "@" ? domain : `${label}.${domain}`;
@@ -30,7 +30,7 @@ async function updateLine(
       return alias.kind === "answer" && alias.answers.some(({ type }) => type === "CNAME") ? [name] : [];
     }),
   );
-  const { mark } = told;
+  const { mark } = response;
   // Until an edge has written the record, a wildcard CNAME may match the name.
   if (mark && aliases.flat().length > 0)
     return problem(
@@ -40,10 +40,16 @@ async function updateLine(
   if (mark) {
     const { generation, epoch } = mark;
     const measured = `written from routing table ${generation}, epoch ${epoch}`;
-    return measurement("dns-updates", what, measured, { fit: "ok", fits, advice: "" }, { epoch, generation });
+    return measurement(
+      "dns-updates",
+      subject,
+      measured,
+      { fit: "ok", fits, advice: "" },
+      { epoch, generation },
+    );
   }
   const advice = `for the reason, see GET /v1/state of ${edges.join(" or ")}`;
-  return measurement("dns-updates", what, "no edge has written records to this server yet", {
+  return measurement("dns-updates", subject, "no edge has written records to this server yet", {
     fit: "warning",
     fits,
     advice,

@@ -20,16 +20,16 @@ export async function versionLines(topology: Topology, secretsDir: string): Prom
   const regions = await readVersions(topology, secretsDir).catch(() => []);
   const versions = whereVersionsRun(regions).size;
   if (versions === 0) return [];
-  const halfDone = describePartialUpgrade(regions);
+  const partialUpgrade = describePartialUpgrade(regions);
   return [
     measurement(
       "versions",
       "versions",
-      halfDone || `${[...whereVersionsRun(regions).keys()].join()} everywhere`,
+      partialUpgrade || `${[...whereVersionsRun(regions).keys()].join()} everywhere`,
       {
-        fit: halfDone === "" ? "ok" : "warning",
+        fit: partialUpgrade === "" ? "ok" : "warning",
         fits: "the same version everywhere: new features stay off until all processes support them",
-        advice: halfDone && "finish the upgrade, one region at a time",
+        advice: partialUpgrade && "finish the upgrade, one region at a time",
       },
       { versions },
     ),

@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import * as oidc from "openid-client";
 import type { PublicProvider } from "../../core/model/access/users.ts";
-import { findProvider, type LoginSecrets } from "../../features/auth/browser-login.ts";
+import { discoverProvider, type LoginSecrets } from "../../features/auth/browser-login.ts";
 
 export interface ProviderLogin extends PublicProvider {
   /** `code`: for terminals without a browser. `browser`: it has to run on this machine. null: what the provider offers, in this order. */
@@ -22,7 +22,7 @@ const browserMs = 300_000;
 /** Rejects with the provider's reason. */
 export async function logInAtProvider(login: ProviderLogin): Promise<ProviderTokens> {
   const { issuer, clientId, say } = login;
-  const { config, scope } = await findProvider({ issuer, clientId });
+  const { config, scope } = await discoverProvider({ issuer, clientId });
   const { device_authorization_endpoint } = config.serverMetadata();
   const isCoded = device_authorization_endpoint !== undefined && !login.hasSecret;
   const how = login.how ?? (isCoded ? "code" : "browser");

@@ -28,18 +28,18 @@ export function lineAfter(last: Link, draft: AuditDraft, digest: Digest): string
 export function entryIn(line: string): AuditEntry | null {
   try {
     const entry = JSON.parse(line) as AuditEntry;
-    const fits =
+    const isValid =
       Number.isSafeInteger(entry?.n) && typeof entry.hash === "string" && typeof entry.before === "string";
-    return fits ? entry : null;
+    return isValid ? entry : null;
   } catch {
     return null;
   }
 }
 
-const seal = /,"hash":"([0-9a-f]{64})"\}$/;
+const hashSuffix = /,"hash":"([0-9a-f]{64})"\}$/;
 
 export function isIntact(line: string, digest: Digest): boolean {
-  const found = seal.exec(line);
+  const found = hashSuffix.exec(line);
   return found !== null && digest(`${line.slice(0, found.index)}}`) === found[1];
 }
 
@@ -52,7 +52,7 @@ export interface Copy {
 }
 
 /** An integrity violation in one region's copy. */
-export interface Flaw {
+export interface AuditViolation {
   readonly region: RegionName;
   /** The entry's number, or 0 if no specific entry is affected. */
   readonly n: number;
@@ -61,8 +61,8 @@ export interface Flaw {
 }
 
 /** Verifies each region's copy, and compares the copies. Returns an empty list if all are intact. */
-export function flawsOf(copies: readonly Copy[], digest: Digest): readonly Flaw[] {
-  const own = copies.flatMap((copy) => flawsWithin(copy, digest));
+export function verifyAuditCopies(copies: readonly Copy[], digest: Digest): readonly AuditViolation[] {
+  const internal = copies.flatMap((copy) => verifyCopy(copy, digest));
   const indexed = copies.map(({ region, lines }) => ({
     region,
     lines: new Map(
@@ -72,41 +72,47 @@ export function flawsOf(copies: readonly Copy[], digest: Digest): readonly Flaw[
       }),
     ),
   }));
-  const cut = shortOf(copies).flatMap(({ region, last, end, longer, hadMore }): Flaw[] => {
-    if (!hadMore) return [];
-    const because = `ends at entry ${last}, and ${haveThem(longer)} ${end}`;
-    return [{ region, n: last, kind: "cut", because }];
-  });
-  const begun = indexed.map(({ lines }) => Math.min(...lines.keys()));
-  const start = Math.min(...begun);
-  const late = copies.flatMap(({ region, lines }, index): Flaw[] => {
-    const at = begun[index] ?? start;
+  const truncated = findShortCopies(copies).flatMap(
+    ({ region, last, end, longer, hadMore }): AuditViolation[] => {
+      if (!hadMore) return [];
+      const because = `ends at entry ${last}, and ${regionsWithVerb(longer)} ${end}`;
+      return [{ region, n: last, kind: "cut", because }];
+    },
+  );
+  const firstNumbers = indexed.map(({ lines }) => Math.min(...lines.keys()));
+  const start = Math.min(...firstNumbers);
+  const missingStart = copies.flatMap(({ region, lines }, index): AuditViolation[] => {
+    const at = firstNumbers[index] ?? start;
     const bytes = lines.reduce((sum, line) => sum + line.length, 0);
     // A full copy drops its oldest entries.
     if (lines.length === 0 || at === start || auditBytesMax / 2 < bytes) return [];
     return [{ region, n: start, kind: "gap", because: `entries ${start} to ${at - 1} are missing` }];
   });
   const edited = new Set(
-    own.filter(({ kind }) => kind === "edited").map(({ region, n }) => `${region} ${n}`),
+    internal.filter(({ kind }) => kind === "edited").map(({ region, n }) => `${region} ${n}`),
   );
-  return [...own, ...late, ...cut, ...differences(indexed, edited)];
+  return [...internal, ...missingStart, ...truncated, ...findDivergences(indexed, edited)];
 }
 
 /** Finds regions that have not received the newest entries yet. This is lag, not tampering. */
-export function lateIn(copies: readonly Copy[]): readonly Pick<Flaw, "region" | "because">[] {
-  return shortOf(copies).flatMap(({ region, last, end, longer, hadMore }) =>
-    hadMore ? [] : [{ region, because: `lacks entries ${last + 1} to ${end}, which ${haveThem(longer)}` }],
+export function findLaggingCopies(
+  copies: readonly Copy[],
+): readonly Pick<AuditViolation, "region" | "because">[] {
+  return findShortCopies(copies).flatMap(({ region, last, end, longer, hadMore }) =>
+    hadMore
+      ? []
+      : [{ region, because: `lacks entries ${last + 1} to ${end}, which ${regionsWithVerb(longer)}` }],
   );
 }
 
-const haveThem = (regions: readonly string[]) =>
+const regionsWithVerb = (regions: readonly string[]) =>
   `${regions.join(", ")} ${regions.length === 1 ? "has" : "have"}`;
 
 /**
  * Finds copies that end earlier than others. `hadMore` indicates truncation: the agent reports a later entry,
  * or created one of the missing entries.
  */
-function shortOf(copies: readonly Copy[]) {
+function findShortCopies(copies: readonly Copy[]) {
   const ends = copies.map(({ lines }) => Math.max(0, ...lines.map((line) => entryIn(line)?.n ?? 0)));
   const end = Math.max(0, ...ends);
   const longer = copies.filter((_, index) => ends[index] === end);
@@ -122,24 +128,24 @@ function shortOf(copies: readonly Copy[]) {
 /**
  * AUDIT-3. Reports the first entry at which each region differs from the majority. A tie reports both sides.
  */
-function differences(
+function findDivergences(
   copies: readonly { readonly region: RegionName; readonly lines: ReadonlyMap<number, string> }[],
   edited: ReadonlySet<string>,
-): readonly Flaw[] {
-  const told = new Set<RegionName>();
-  const flaws: Flaw[] = [];
+): readonly AuditViolation[] {
+  const reported = new Set<RegionName>();
+  const violations: AuditViolation[] = [];
   const numbers = [...new Set(copies.flatMap(({ lines }) => [...lines.keys()]))].sort((a, b) => a - b);
   for (const n of numbers) {
-    const having = copies.filter(({ region, lines }) => lines.has(n) && !edited.has(`${region} ${n}`));
-    const first = having[0]?.lines.get(n);
-    if (having.every(({ lines }) => lines.get(n) === first)) continue;
-    const alike = (line: string | undefined) => having.filter(({ lines }) => lines.get(n) === line);
-    for (const { region, lines } of having) {
-      const others = having.length - alike(lines.get(n)).length;
-      if (told.has(region) || others < alike(lines.get(n)).length) continue;
-      told.add(region);
-      const from = having.filter((one) => one.lines.get(n) !== lines.get(n)).map((one) => one.region);
-      flaws.push({
+    const withEntry = copies.filter(({ region, lines }) => lines.has(n) && !edited.has(`${region} ${n}`));
+    const first = withEntry[0]?.lines.get(n);
+    if (withEntry.every(({ lines }) => lines.get(n) === first)) continue;
+    const matching = (line: string | undefined) => withEntry.filter(({ lines }) => lines.get(n) === line);
+    for (const { region, lines } of withEntry) {
+      const others = withEntry.length - matching(lines.get(n)).length;
+      if (reported.has(region) || others < matching(lines.get(n)).length) continue;
+      reported.add(region);
+      const from = withEntry.filter((one) => one.lines.get(n) !== lines.get(n)).map((one) => one.region);
+      violations.push({
         region,
         n,
         kind: "differs",
@@ -147,31 +153,31 @@ function differences(
       });
     }
   }
-  return flaws;
+  return violations;
 }
 
-function flawsWithin({ region, lines }: Copy, digest: Digest): readonly Flaw[] {
-  const flaws: Flaw[] = [];
+function verifyCopy({ region, lines }: Copy, digest: Digest): readonly AuditViolation[] {
+  const violations: AuditViolation[] = [];
   let last: Link | null = null;
   for (const line of lines) {
     const entry = entryIn(line);
     const at: number = entry?.n ?? (last?.n ?? 0) + 1;
-    const whole = entry !== null && isIntact(line, digest);
-    if (!whole) {
+    const isValid = entry !== null && isIntact(line, digest);
+    if (!isValid) {
       const because = `entry ${at} was changed: its text does not match its hash`;
-      flaws.push({ region, n: at, kind: "edited", because });
+      violations.push({ region, n: at, kind: "edited", because });
     } else if (last !== null && entry.n !== last.n + 1) {
       const because =
         entry.n <= last.n
           ? `entry ${entry.n} comes after entry ${last.n}`
           : `entries ${last.n + 1} to ${entry.n - 1} are missing`;
-      flaws.push({ region, n: last.n + 1, kind: "gap", because });
+      violations.push({ region, n: last.n + 1, kind: "gap", because });
     } else if (last !== null && entry.before !== last.hash && last.hash !== "") {
       const because = `entry ${at} does not follow the stored entry ${last.n}: one of them was replaced`;
-      flaws.push({ region, n: at, kind: "edited", because });
+      violations.push({ region, n: at, kind: "edited", because });
     }
     // The hash of a changed entry says nothing about the next one.
-    last = { n: at, hash: whole ? entry.hash : "" };
+    last = { n: at, hash: isValid ? entry.hash : "" };
   }
-  return flaws;
+  return violations;
 }

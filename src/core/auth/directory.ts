@@ -43,7 +43,7 @@ export function changeUsers(
 ): ChangeResult {
   const next = (changed: Partial<UsersRecord>, madeToken = false): ChangeResult => ({
     kind: "changed",
-    record: { ...tidied(record, at), ...changed, number: record.number + 1 },
+    record: { ...withoutExpiredProposals(record, at), ...changed, number: record.number + 1 },
     madeToken,
   });
   const refuse = (because: string): ChangeResult => ({ kind: "refused", because });
@@ -56,38 +56,39 @@ export function changeUsers(
   switch (change.act) {
     case "add": {
       const { act: _, tokenForMs, ...account } = change;
-      const known = accounts.find(({ name }) => name === account.name);
-      if (!known && accountsMax <= accounts.length)
+      const existing = accounts.find(({ name }) => name === account.name);
+      if (!existing && accountsMax <= accounts.length)
         return refuse(
           `there are ${accountsMax} accounts already: grant access through groups of the identity provider instead`,
         );
-      const tokens = liveTokens(known, at);
-      if (tokenForMs > 0 && tokensMax <= tokens.length) return refuse(tooMany(account.name));
+      const tokens = liveTokens(existing, at);
+      if (tokenForMs > 0 && tokensMax <= tokens.length) return refuse(tooManyTokensMessage(account.name));
       const all = tokenForMs > 0 ? [...tokens, tokenFor(tokenForMs)] : tokens;
       const added: Account = { ...account, by, at, tokens: all };
       const others = accounts.filter(({ name }) => name !== account.name);
       return next({ accounts: [...others, added] }, tokenForMs > 0);
     }
     case "new-token": {
-      const known = accounts.find(({ name }) => name === change.name);
-      if (!known) return refuse(noAccount(change.name, record));
-      const tokens = liveTokens(known, at);
-      if (tokensMax <= tokens.length) return refuse(tooMany(known.name));
-      const changed = { ...known, tokens: [...tokens, tokenFor(change.forMs)] };
-      return next({ accounts: accounts.map((one) => (one === known ? changed : one)) }, true);
+      const existing = accounts.find(({ name }) => name === change.name);
+      if (!existing) return refuse(unknownAccountMessage(change.name, record));
+      const tokens = liveTokens(existing, at);
+      if (tokensMax <= tokens.length) return refuse(tooManyTokensMessage(existing.name));
+      const changed = { ...existing, tokens: [...tokens, tokenFor(change.forMs)] };
+      return next({ accounts: accounts.map((one) => (one === existing ? changed : one)) }, true);
     }
     case "remove":
-      if (!accounts.some(({ name }) => name === change.name)) return refuse(noAccount(change.name, record));
+      if (!accounts.some(({ name }) => name === change.name))
+        return refuse(unknownAccountMessage(change.name, record));
       return next({
         accounts: accounts.filter(({ name }) => name !== change.name),
-        proposals: tidied(record, at).proposals.filter(({ by }) => by !== change.name),
+        proposals: withoutExpiredProposals(record, at).proposals.filter(({ by }) => by !== change.name),
       });
     case "revoke-token": {
-      const isIt = ({ id }: AccountToken) => id === change.id;
-      if (!accounts.some(({ tokens }) => tokens.some(isIt)))
+      const isTarget = ({ id }: AccountToken) => id === change.id;
+      if (!accounts.some(({ tokens }) => tokens.some(isTarget)))
         return refuse(`no token ${change.id}; "holdfast auth users list" shows them`);
       return next({
-        accounts: accounts.map((one) => ({ ...one, tokens: one.tokens.filter((each) => !isIt(each)) })),
+        accounts: accounts.map((one) => ({ ...one, tokens: one.tokens.filter((each) => !isTarget(each)) })),
       });
     }
     case "provider": {
@@ -114,14 +115,14 @@ function locksOut(
   change: UsersChange,
   by: string,
 ): boolean {
-  const gives = change.act === "remove" || (change.act === "add" && change.role !== "admin");
-  if (!gives || change.name !== by || sharedToken === "admin") return false;
+  const dropsAdminRole = change.act === "remove" || (change.act === "add" && change.role !== "admin");
+  if (!dropsAdminRole || change.name !== by || sharedToken === "admin") return false;
   const admins = accounts.filter(({ role }) => role === "admin").map(({ name }) => name);
   return admins.join() === by && !Object.values(provider?.groups ?? {}).includes("admin");
 }
 
 export function withProposal(record: UsersRecord, proposal: Proposal, at: WallMs): ChangeResult {
-  const { proposals } = tidied(record, at);
+  const { proposals } = withoutExpiredProposals(record, at);
   if (proposalsMax <= proposals.length)
     return { kind: "refused", because: `${proposalsMax} actions are already waiting for a second user` };
   return {
@@ -132,12 +133,12 @@ export function withProposal(record: UsersRecord, proposal: Proposal, at: WallMs
 }
 
 export function withoutProposal(record: UsersRecord, id: string, at: WallMs): UsersRecord {
-  const proposals = tidied(record, at).proposals.filter((one) => one.id !== id);
+  const proposals = withoutExpiredProposals(record, at).proposals.filter((one) => one.id !== id);
   return { ...record, number: record.number + 1, proposals };
 }
 
 export function viewUsers(record: UsersRecord, at: WallMs): UsersView {
-  const { schema: _, adminSignature: _signature, ...rest } = tidied(record, at);
+  const { schema: _, adminSignature: _signature, ...rest } = withoutExpiredProposals(record, at);
   return {
     ...rest,
     accounts: rest.accounts.map((account) => ({
@@ -156,7 +157,7 @@ export function viewUsers(record: UsersRecord, at: WallMs): UsersView {
   };
 }
 
-function tidied(record: UsersRecord, at: WallMs): UsersRecord {
+function withoutExpiredProposals(record: UsersRecord, at: WallMs): UsersRecord {
   return { ...record, proposals: record.proposals.filter(({ until }) => at < until) };
 }
 
@@ -164,11 +165,11 @@ function liveTokens(account: Account | undefined, at: WallMs): readonly AccountT
   return account?.tokens.filter(({ until }) => at < until) ?? [];
 }
 
-function tooMany(name: string): string {
+function tooManyTokensMessage(name: string): string {
   return `${name} has ${tokensMax} tokens: revoke one first ("holdfast auth users revoke")`;
 }
 
-function noAccount(name: string, { accounts }: UsersRecord): string {
+function unknownAccountMessage(name: string, { accounts }: UsersRecord): string {
   const known = accounts.map((one) => one.name).slice(0, 10);
   return `no account ${name}; ${known.length === 0 ? "there are none yet" : `known: ${known.join(", ")}`}`;
 }

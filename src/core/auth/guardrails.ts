@@ -42,7 +42,7 @@ export function checkGuardrails(acts: readonly PlannedAction[], facts: GuardFact
     .toSorted((a, b) => overridersOf(a).length - overridersOf(b).length)
     .flatMap((guardrail) => {
       const why = acts
-        .filter((planned) => !planned.isEnd && isAbout(guardrail, planned, facts))
+        .filter((planned) => !planned.isEnd && appliesTo(guardrail, planned, facts))
         .map((planned) => whyRefused(guardrail, planned, facts))
         .find((reason) => reason !== "");
       return why
@@ -60,14 +60,14 @@ export function overridersOf({ liftedBy }: Guardrail): readonly Role[] {
 
 /** Break-glass access needs no confirmation, because it is for times when no approver is reachable. */
 export function isOverridden({ guardrail }: GuardrailResult, { how, confirmedAs }: Actor): boolean {
-  const lifters = overridersOf(guardrail);
+  const overriders = overridersOf(guardrail);
   return (
-    lifters.length > 0 &&
-    (how === "break-glass" || (confirmedAs !== undefined && lifters.includes(confirmedAs)))
+    overriders.length > 0 &&
+    (how === "break-glass" || (confirmedAs !== undefined && overriders.includes(confirmedAs)))
   );
 }
 
-function isAbout(
+function appliesTo(
   { acts, regions, services, dataStores }: Guardrail,
   { act, on }: PlannedAction,
   { topology, view }: GuardFacts,
@@ -75,7 +75,7 @@ function isAbout(
   const isGuarded =
     guardedActions.some((one) => one === act) && (acts.length === 0 || acts.includes(act as GuardedAction));
   if (!isGuarded) return false;
-  const concerned =
+  const affectedServices =
     on.dataStore === undefined
       ? on.service === undefined
         ? []
@@ -84,16 +84,19 @@ function isAbout(
           one.dataStores.includes(on.dataStore as string) ? [one.name] : [],
         );
   // Moving a primary also affects the region that it leaves.
-  const left =
+  const sourceRegion =
     act === "switchover" || act === "failback"
       ? view.dataStores.find(({ name }) => name === on.dataStore)?.primary?.region
       : undefined;
-  const isIn = (limits: readonly string[], named: readonly string[]) =>
+  const matches = (limits: readonly string[], named: readonly string[]) =>
     limits.length === 0 || named.length === 0 || named.some((name) => limits.includes(name));
   return (
-    isIn(regions, on.region === undefined ? [] : [on.region, ...(left === undefined ? [] : [left])]) &&
-    isIn(services, concerned) &&
-    isIn(dataStores, on.dataStore === undefined ? [] : [on.dataStore])
+    matches(
+      regions,
+      on.region === undefined ? [] : [on.region, ...(sourceRegion === undefined ? [] : [sourceRegion])],
+    ) &&
+    matches(services, affectedServices) &&
+    matches(dataStores, on.dataStore === undefined ? [] : [on.dataStore])
   );
 }
 
@@ -113,12 +116,12 @@ function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAction, facts: Gu
     case "fewerRegions": {
       // After a switchover, the old primary remains a standby. A region that is drained, restarted or
       // reseeded is temporarily no candidate.
-      const away = act === "switchover" || act === "failback" ? undefined : on.region;
+      const excludedRegion = act === "switchover" || act === "failback" ? undefined : on.region;
       for (const store of view.dataStores) {
         if (on.dataStore !== undefined && store.name !== on.dataStore) continue;
-        const left = regionsThatTakeOver(store, view, topology, away);
-        if (left.length < refuse.than)
-          return `${left.length === 0 ? "no region" : left.join(" and ")} could take ${store.name} over afterwards, but at least ${refuse.than} must be able to`;
+        const remaining = failoverCandidateRegions(store, view, topology, excludedRegion);
+        if (remaining.length < refuse.than)
+          return `${remaining.length === 0 ? "no region" : remaining.join(" and ")} could take ${store.name} over afterwards, but at least ${refuse.than} must be able to`;
       }
       return "";
     }
@@ -139,27 +142,28 @@ function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAction, facts: Gu
   }
 }
 
-function regionsThatTakeOver(
+function failoverCandidateRegions(
   { members, primary }: DataStoreView,
   { regions }: StatusView,
   { dataStores }: GuardFacts["topology"],
-  away: string | undefined,
+  excludedRegion: string | undefined,
 ): readonly string[] {
-  const mayLead = new Set(
+  const promotableMembers = new Set(
     dataStores.flatMap((store) =>
       store.members.flatMap(({ name, promotable }) => (promotable ? [name] : [])),
     ),
   );
-  const open = regions.filter(
+  const available = regions.filter(
     ({ name, agentAlive, drains = [] }) =>
-      name !== away &&
+      name !== excludedRegion &&
       agentAlive &&
       !drains.some(({ service, percent }) => service === null && percent === 100),
   );
-  return open.flatMap(({ name }) =>
+  return available.flatMap(({ name }) =>
     name !== primary?.region &&
     members.some(
-      (member) => member.region === name && member.streaming && !member.damaged && mayLead.has(member.name),
+      (member) =>
+        member.region === name && member.streaming && !member.damaged && promotableMembers.has(member.name),
     )
       ? [name]
       : [],

@@ -157,17 +157,17 @@ export function authorizeAction(
         : `needs ${rule.roles.join(" or ")}`;
     return refuse(`${needed}, and ${actor.name} is ${role}`);
   }
-  const isFree = rule.reads || rule.movesNothing || act === "confirm";
-  const outside = isFree ? "" : whyOutside(actor.grant, on, services);
-  if (outside !== "") return refuse(`${actor.name} ${outside} (PEOPLE-3)`);
+  const isUnscoped = rule.reads || rule.movesNothing || act === "confirm";
+  const violation = isUnscoped ? "" : scopeViolation(actor.grant, on, services);
+  if (violation !== "") return refuse(`${actor.name} ${violation} (PEOPLE-3)`);
   if (!rule.needsSecond || actor.how === "break-glass" || actor.confirmedBy !== undefined)
     return { kind: "allowed" };
   return { kind: "needs-second", because: `rule "${act}" (${rule.means}) needs two users (PEOPLE-2)` };
 }
 
 /** PEOPLE-3. Returns why the subject is outside the user's scope, or "" if it is inside. */
-function whyOutside(
-  { services: mine, regions }: Grant,
+function scopeViolation(
+  { services: allowedServices, regions }: Grant,
   { service, dataStore, region }: Subject,
   services: readonly Pick<Topology["services"][number], "name" | "dataStores">[],
 ): string {
@@ -175,18 +175,19 @@ function whyOutside(
     return `is limited to ${regions.join(", ")}, and this action names no region`;
   if (regions.length > 0 && !regions.includes(region as string))
     return `is limited to ${regions.join(", ")}, and this action concerns ${region}`;
-  if (mine.length === 0) return "";
-  const concerned =
+  if (allowedServices.length === 0) return "";
+  const affectedServices =
     dataStore === undefined
       ? service === undefined
         ? []
         : [service]
       : services.filter(({ dataStores }) => dataStores.includes(dataStore)).map(({ name }) => name);
-  if (concerned.length === 0) return `is limited to ${mine.join(", ")}, and this action names no service`;
-  const others = concerned.filter((name) => !mine.includes(name));
+  if (affectedServices.length === 0)
+    return `is limited to ${allowedServices.join(", ")}, and this action names no service`;
+  const others = affectedServices.filter((name) => !allowedServices.includes(name));
   return others.length === 0
     ? ""
-    : `is limited to ${mine.join(", ")}, and this action concerns ${others.join(", ")}`;
+    : `is limited to ${allowedServices.join(", ")}, and this action concerns ${others.join(", ")}`;
 }
 
 /** PEOPLE-2. Returns why `actor` may not confirm the proposal, or "" if they may. */
@@ -203,8 +204,8 @@ export function confirmationRefusal(
   if (actor.name === by) return `${by} requested this action, so another user has to confirm it`;
   if (needs && !needs.includes(actor.grant.role))
     return `this action overrides a guardrail, which requires ${needs.join(" or ")}, and ${actor.name} is ${actor.grant.role}`;
-  const outside = whyOutside(actor.grant, on, services);
-  return outside === "" ? "" : `${actor.name} ${outside}`;
+  const violation = scopeViolation(actor.grant, on, services);
+  return violation === "" ? "" : `${actor.name} ${violation}`;
 }
 
 /**
@@ -232,10 +233,10 @@ export function approvalRefusal(
 export function confirmersFor(
   { accounts }: UsersRecord,
   by: string,
-  may: readonly Role[] = rules.confirm.roles,
+  allowedRoles: readonly Role[] = rules.confirm.roles,
 ): readonly string[] {
   return accounts
-    .filter((one) => one.kind === "person" && one.name !== by && may.includes(one.role))
+    .filter((one) => one.kind === "person" && one.name !== by && allowedRoles.includes(one.role))
     .map(({ name }) => name);
 }
 

@@ -14,11 +14,11 @@ import type { AuditNote } from "../../ports/audit.ts";
 export function automaticActions(before: AgentState | null, after: AgentState): readonly AuditNote[] {
   const restarts = before && before.requests !== after.requests ? updateRestarts(before, after) : [];
   if (before?.dataStores === after.dataStores) return restarts;
-  const acts = Object.values(after.dataStores).flatMap((now) => {
-    const then = before?.dataStores[now.dataStore.name];
-    return then === now ? [] : actsOn(after.self, then, now);
+  const actions = Object.values(after.dataStores).flatMap((current) => {
+    const previous = before?.dataStores[current.dataStore.name];
+    return previous === current ? [] : dataStoreActions(after.self, previous, current);
   });
-  return [...restarts, ...acts];
+  return [...restarts, ...actions];
 }
 
 /** Restarts after package updates that this agent has just begun. */
@@ -46,8 +46,12 @@ function updateRestarts(
   });
 }
 
-function actsOn(self: string, then: DataStoreState | undefined, now: DataStoreState): readonly AuditNote[] {
-  const { dataStore, lease, incident, local, member, tenure } = now;
+function dataStoreActions(
+  self: string,
+  previous: DataStoreState | undefined,
+  current: DataStoreState,
+): readonly AuditNote[] {
+  const { dataStore, lease, incident, local, member, tenure } = current;
   const notes: AuditNote[] = [];
   const idOf = (act: string, epoch: number) => `${act}/${dataStore.name}/${epoch}`;
   const note = (
@@ -64,12 +68,15 @@ function actsOn(self: string, then: DataStoreState | undefined, now: DataStoreSt
       how: "rule",
       outcome: "done",
       on: dataStore.name,
-      ...{ act, epoch, why, evidence },
+      act,
+      epoch,
+      why,
+      evidence,
     });
   const record = lease?.record;
-  const isNew = record !== undefined && record.phase !== then?.lease?.record.phase;
-  const isOther = record !== undefined && record.epoch !== then?.lease?.record.epoch;
-  if (record && (isNew || isOther) && record.holder === member) {
+  const hasPhaseChanged = record !== undefined && record.phase !== previous?.lease?.record.phase;
+  const hasEpochChanged = record !== undefined && record.epoch !== previous?.lease?.record.epoch;
+  if (record && (hasPhaseChanged || hasEpochChanged) && record.holder === member) {
     const { epoch, phase } = record;
     if (phase === "committed" && incident?.record.epoch === epoch) {
       const { id, kind, isRestore, from, to, because } = incident.record;
@@ -80,9 +87,9 @@ function actsOn(self: string, then: DataStoreState | undefined, now: DataStoreSt
         ...(incident.request !== "" && { request: incident.request }),
       });
     }
-    if (phase === "vacant" && then?.lease) note("give-up", epoch, record.because, { member });
+    if (phase === "vacant" && previous?.lease) note("give-up", epoch, record.because, { member });
   }
-  if (member !== null && (then?.local.firedEpoch ?? 0) < local.firedEpoch)
+  if (member !== null && (previous?.local.firedEpoch ?? 0) < local.firedEpoch)
     note(
       "fence",
       local.firedEpoch,
@@ -91,7 +98,7 @@ function actsOn(self: string, then: DataStoreState | undefined, now: DataStoreSt
       // Keepalives also stop after a graceful shutdown.
       { unless: idOf("give-up", local.firedEpoch) },
     );
-  if (tenure && tenure.frozen === "lease" && then?.tenure?.frozen !== "lease")
+  if (tenure && tenure.frozen === "lease" && previous?.tenure?.frozen !== "lease")
     note("freeze", tenure.epoch, "the lease could not be renewed in time, so writes wait", {
       member: member ?? "",
     });

@@ -16,19 +16,20 @@ export interface LoginClient extends Pick<IdentityProvider, "issuer" | "clientId
   readonly secret?: string | null;
 }
 
-const wanted = ["openid", "email", "profile", "groups"];
+const requestedScopes = ["openid", "email", "profile", "groups"];
 /** The console times out after 8 s, and one login may need several requests to the provider. */
-const answerS = 2.5;
+const timeoutSeconds = 2.5;
 /** Login attempts are unauthenticated, and each one calls the identity provider. */
-const askingMax = 8;
-let asking = 0;
+const concurrentLoginsMax = 8;
+let activeLogins = 0;
 
 /** Runs OIDC discovery. `timeoutSeconds` applies to each request to the provider. */
-export async function findProvider({ issuer, clientId, secret }: LoginClient, answerS?: number) {
+export async function discoverProvider({ issuer, clientId, secret }: LoginClient, timeoutSeconds?: number) {
   const server = new URL(issuer);
   // Plain HTTP is allowed only for a provider on loopback.
-  const isHere = server.protocol === "http:" && ["127.0.0.1", "[::1]", "localhost"].includes(server.hostname);
-  const execute = isHere ? [oidc.allowInsecureRequests] : [];
+  const isLoopback =
+    server.protocol === "http:" && ["127.0.0.1", "[::1]", "localhost"].includes(server.hostname);
+  const execute = isLoopback ? [oidc.allowInsecureRequests] : [];
   const config = await oidc.discovery(
     server,
     clientId,
@@ -37,36 +38,36 @@ export async function findProvider({ issuer, clientId, secret }: LoginClient, an
     {
       execute,
       [oidc.customFetch]: externalFetch as oidc.CustomFetch,
-      ...(answerS !== undefined && { timeout: answerS }),
+      ...(timeoutSeconds !== undefined && { timeout: timeoutSeconds }),
     },
   );
-  const { scopes_supported: known = wanted } = config.serverMetadata();
-  return { config, scope: wanted.filter((one) => known.includes(one)).join(" ") };
+  const { scopes_supported: supportedScopes = requestedScopes } = config.serverMetadata();
+  return { config, scope: requestedScopes.filter((one) => supportedScopes.includes(one)).join(" ") };
 }
 
 /** Sends the secret in the body or in a header, whichever the provider supports. */
 function withSecret(secret: string): oidc.ClientAuth {
   return (server, ...more) => {
     const isPosted = server.token_endpoint_auth_methods_supported?.includes("client_secret_post");
-    const prove = isPosted ? oidc.ClientSecretPost(secret) : oidc.ClientSecretBasic(secret);
-    return prove(server, ...more);
+    const authenticate = isPosted ? oidc.ClientSecretPost(secret) : oidc.ClientSecretBasic(secret);
+    return authenticate(server, ...more);
   };
 }
 
 /** Builds the authorization URL. Rejects with a user-facing message. */
 export async function beginLogin(
   provider: LoginClient,
-  back: string,
+  redirectUri: string,
 ): Promise<{ readonly url: string; readonly secrets: LoginSecrets }> {
-  return await saying(provider, async () => {
-    const { config, scope } = await findProvider(provider, answerS);
+  return await runLoginStep(provider, async () => {
+    const { config, scope } = await discoverProvider(provider, timeoutSeconds);
     const secrets = {
       state: oidc.randomState(),
       nonce: oidc.randomNonce(),
       verifier: oidc.randomPKCECodeVerifier(),
     };
     const url = oidc.buildAuthorizationUrl(config, {
-      redirect_uri: back,
+      redirect_uri: redirectUri,
       scope,
       state: secrets.state,
       nonce: secrets.nonce,
@@ -80,15 +81,15 @@ export async function beginLogin(
 /** Exchanges the authorization code in `callbackQuery` for tokens. Rejects with a user-facing message. */
 export async function endLogin(
   provider: LoginClient,
-  back: string,
-  answer: string,
+  redirectUri: string,
+  callbackQuery: string,
   { state, nonce, verifier }: LoginSecrets,
 ): Promise<IdentityTokens> {
-  return await saying(provider, async () => {
-    const { config } = await findProvider(provider, answerS);
-    const came = new URL(back);
-    came.search = answer;
-    const tokens = await oidc.authorizationCodeGrant(config, came, {
+  return await runLoginStep(provider, async () => {
+    const { config } = await discoverProvider(provider, timeoutSeconds);
+    const callbackUrl = new URL(redirectUri);
+    callbackUrl.search = callbackQuery;
+    const tokens = await oidc.authorizationCodeGrant(config, callbackUrl, {
       pkceCodeVerifier: verifier,
       expectedState: state,
       expectedNonce: nonce,
@@ -99,24 +100,28 @@ export async function endLogin(
   });
 }
 
-async function saying<T>({ issuer }: LoginClient, act: () => Promise<T>): Promise<T> {
-  if (askingMax <= asking) throw new Error("too many logins are in progress: try again");
-  asking++;
+async function runLoginStep<T>({ issuer }: LoginClient, step: () => Promise<T>): Promise<T> {
+  if (concurrentLoginsMax <= activeLogins) throw new Error("too many logins are in progress: try again");
+  activeLogins++;
   try {
-    return await act();
+    return await step();
   } catch (error) {
     throw new Error(
       `the login at ${issuer} failed: ${whyLoginFailed(error)}; in an emergency run "holdfast auth break-glass --reason REASON" on an agent's host`,
     );
   } finally {
-    asking--;
+    activeLogins--;
   }
 }
 
 /** Explains a failed login, using the provider's error description (RFC 6749, 5.2) if there is one. */
 export function whyLoginFailed(failure: unknown): string {
   const { message, cause } = failure as Error;
-  const { error, error_description: told = error, status } = failure as Partial<oidc.ResponseBodyError>;
+  const {
+    error,
+    error_description: description = error,
+    status,
+  } = failure as Partial<oidc.ResponseBodyError>;
   const { attribute, body } = (cause ?? {}) as {
     readonly attribute?: string;
     readonly body?: { readonly issuer?: string };
@@ -124,10 +129,10 @@ export function whyLoginFailed(failure: unknown): string {
   if (attribute === "issuer")
     return `the provider identifies itself as ${body?.issuer}: use exactly that as the issuer`;
   // This is undici's `Response`, so `instanceof` would not match.
-  const answer = (cause ?? {}) as Partial<Response>;
-  if (told === undefined && answer.url !== undefined && answer.status !== 401)
-    return `${answer.url} answered with status ${answer.status} and ${answer.headers?.get("content-type") ?? "no content type"}: check the issuer, and whether a proxy or a firewall answers in its place`;
-  const why = told ?? (cause instanceof Error ? `${message}: ${cause.message}` : message);
+  const response = (cause ?? {}) as Partial<Response>;
+  if (description === undefined && response.url !== undefined && response.status !== 401)
+    return `${response.url} answered with status ${response.status} and ${response.headers?.get("content-type") ?? "no content type"}: check the issuer, and whether a proxy or a firewall answers in its place`;
+  const why = description ?? (cause instanceof Error ? `${message}: ${cause.message}` : message);
   // A provider that expects Basic authentication responds with a 401 challenge.
   return error === "invalid_client" || status === 401
     ? `${why}; check the client id, and whether the provider requires a secret, which belongs in login-client-secret in the secrets directory of each agent's host`

@@ -19,27 +19,25 @@ interface Options {
 
 /** Every agent records the evidence, and the chain keeps the first entry (TRAIL-2). */
 export function createEvidence({ topology, region, audit, isLoaded }: Options) {
-  const kept = new Set<string>();
+  const recordedIds = new Set<string>();
   const rtoMs = Math.min(...topology.services.map(({ objectives }) => objectives.rtoMs));
   return ({ key, value }: Pick<StoredRecord, "key" | "value">): void => {
     const found = evidenceIn(key, value);
     if (found === null) return;
     const { why, evidence } = found;
     const id = `${why}/${digest(String(evidence.record)).slice(0, 16)}`;
-    if (!kept.has(id) && isLoaded())
+    if (!recordedIds.has(id) && isLoaded())
       void audit.note({
-        ...{
-          id,
-          who: `agent ${region}`,
-          how: "rule",
-          act: keepsEvidence,
-          on: "",
-          outcome: "done",
-          epoch: 0,
-          why,
-        },
+        id,
+        who: `agent ${region}`,
+        how: "rule",
+        act: keepsEvidence,
+        on: "",
+        outcome: "done",
+        epoch: 0,
+        why,
         evidence: { ...evidence, version, topology: topology.digest.slice(0, 12), rtoMs },
       });
-    kept.add(id);
+    recordedIds.add(id);
   };
 }

@@ -14,7 +14,7 @@ export interface Claims {
   readonly name: string;
   readonly groups: readonly string[];
   /** Why the list of groups may be incomplete, or "" if it is complete. */
-  readonly unsure: string;
+  readonly groupsWarning: string;
 }
 
 export interface IdentityTokens {
@@ -23,13 +23,13 @@ export interface IdentityTokens {
   readonly accessToken?: string | undefined;
 }
 
-const description = z.object({
+const discoverySchema = z.object({
   issuer: z.string(),
   jwks_uri: z.url(),
   userinfo_endpoint: z.url().optional(),
 });
 /** Shorter than the 3 s after which the CLI considers the agent unresponsive. */
-const answerMs = 2500;
+const requestTimeoutMs = 2500;
 /** The allowed clock skew between the provider and this host. */
 const clockToleranceS = 30;
 
@@ -37,19 +37,19 @@ const clockToleranceS = 30;
 export async function claimsOf(
   clock: Timeouts,
   provider: IdentityProvider,
-  given: IdentityTokens,
+  tokens: IdentityTokens,
 ): Promise<Claims> {
   const { issuer, clientId, claim } = provider;
-  if (isSignedWithSecret(given.idToken))
+  if (isSignedWithSecret(tokens.idToken))
     throw new Error(
       `${issuer} signs identity tokens with the client's secret (HS256), which Holdfast cannot verify: give the client a signing key there (RS256 or ES256)`,
     );
-  const { jwks_uri, userinfo_endpoint } = await describe(clock, issuer);
+  const { jwks_uri, userinfo_endpoint } = await fetchDiscoveryDocument(clock, issuer);
   const keys = createRemoteJWKSet(new URL(jwks_uri), {
-    timeoutDuration: answerMs,
+    timeoutDuration: requestTimeoutMs,
     [customFetch]: externalFetch,
   });
-  const { payload } = await jwtVerify(given.idToken, keys, {
+  const { payload } = await jwtVerify(tokens.idToken, keys, {
     issuer,
     audience: clientId,
     requiredClaims: ["sub", "exp", "iat"],
@@ -58,11 +58,11 @@ export async function claimsOf(
   }).catch((error: Error) => {
     throw new Error(`the identity token of ${issuer} is not accepted: ${error.message}`);
   });
-  const isWhole = claim in payload && "groups" in payload;
+  const hasAllClaims = claim in payload && "groups" in payload;
   let unsure = "";
-  const more =
-    !isWhole && given.accessToken !== undefined && userinfo_endpoint !== undefined
-      ? await userInfo(clock, userinfo_endpoint, given.accessToken, payload, async (signed) => {
+  const userInfoClaims =
+    !hasAllClaims && tokens.accessToken !== undefined && userinfo_endpoint !== undefined
+      ? await fetchUserInfo(clock, userinfo_endpoint, tokens.accessToken, payload, async (signed) => {
           return (await jwtVerify(signed, keys, { issuer, audience: clientId })).payload;
         }).catch((error: Error) => {
           // The userinfo endpoint is optional. If the ID token names the user, only the groups depend on it.
@@ -71,8 +71,8 @@ export async function claimsOf(
           return {};
         })
       : {};
-  const claims: JWTPayload = { ...more, ...payload };
-  if (!("groups" in claims) && (isLeftOut(claims) || claims.hasgroups === true))
+  const claims: JWTPayload = { ...userInfoClaims, ...payload };
+  if (!("groups" in claims) && (hasGroupOverage(claims) || claims.hasgroups === true))
     unsure = `${issuer} leaves groups out of its token because there are too many: configure it to send only the groups that are assigned to the application`;
   else if (!("groups" in claims))
     unsure ||= `groups are read only from the claim "groups", and ${issuer} sends ${Object.keys(claims).join(", ")}`;
@@ -87,35 +87,38 @@ export async function claimsOf(
     );
   // Some providers, such as AD FS, send a single group as a string.
   const groups = [claims.groups].flat().filter((one) => typeof one === "string");
-  return { name, groups, unsure };
+  return { name, groups, groupsWarning: unsure };
 }
 
 /** Above 200 groups, Microsoft Entra omits them from the token and refers to its own API. */
-function isLeftOut({ _claim_names: elsewhere }: JWTPayload): boolean {
-  return typeof elsewhere === "object" && elsewhere !== null && "groups" in elsewhere;
+function hasGroupOverage({ _claim_names: distributedClaims }: JWTPayload): boolean {
+  return typeof distributedClaims === "object" && distributedClaims !== null && "groups" in distributedClaims;
 }
 
 /** Fetches the OIDC discovery document, and checks its issuer. */
-async function describe(clock: Timeouts, issuer: string): Promise<z.infer<typeof description>> {
-  const found = description.parse(
+async function fetchDiscoveryDocument(
+  clock: Timeouts,
+  issuer: string,
+): Promise<z.infer<typeof discoverySchema>> {
+  const document = discoverySchema.parse(
     JSON.parse(await getText(clock, `${issuer.replace(/\/$/, "")}/.well-known/openid-configuration`)),
   );
-  if (found.issuer === issuer) return found;
-  throw new Error(`${issuer} identifies itself as ${found.issuer}: use exactly that as the issuer`);
+  if (document.issuer === issuer) return document;
+  throw new Error(`${issuer} identifies itself as ${document.issuer}: use exactly that as the issuer`);
 }
 
 /** `verify` is called if the provider returns a signed JWT instead of JSON. */
-async function userInfo(
+async function fetchUserInfo(
   clock: Timeouts,
   endpoint: string,
   accessToken: string,
   { sub }: JWTPayload,
   verify: (signed: string) => Promise<JWTPayload>,
 ): Promise<JWTPayload> {
-  const answer = await getText(clock, endpoint, { authorization: `Bearer ${accessToken}` });
-  const told = answer.startsWith("{") ? (JSON.parse(answer) as JWTPayload) : await verify(answer);
-  if (told?.sub !== sub) throw new Error(`${endpoint} describes a different user than the identity token`);
-  return told;
+  const response = await getText(clock, endpoint, { authorization: `Bearer ${accessToken}` });
+  const claims = response.startsWith("{") ? (JSON.parse(response) as JWTPayload) : await verify(response);
+  if (claims?.sub !== sub) throw new Error(`${endpoint} describes a different user than the identity token`);
+  return claims;
 }
 
 async function getText(
@@ -124,13 +127,13 @@ async function getText(
   headers: Readonly<Record<string, string>> = {},
 ): Promise<string> {
   try {
-    const answer = await externalFetch(url, {
+    const response = await externalFetch(url, {
       headers,
       redirect: "error",
-      signal: clock.timeout(answerMs),
+      signal: clock.timeout(requestTimeoutMs),
     });
-    if (!answer.ok) throw new Error(`status ${answer.status}`);
-    return (await answer.text()).trim();
+    if (!response.ok) throw new Error(`status ${response.status}`);
+    return (await response.text()).trim();
   } catch (error) {
     const { message, cause } = error as Error;
     const why = cause instanceof Error ? cause.message : message;

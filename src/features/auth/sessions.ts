@@ -23,7 +23,7 @@ export interface Session {
 
 export const sessionPrefix = "hfs_";
 
-const session = z.object({
+const sessionSchema = z.object({
   id: z.string(),
   how: z.enum(["session", "break-glass"]),
   name: z.string(),
@@ -34,24 +34,24 @@ const session = z.object({
   until: z.number(),
 });
 
-export function sessionToken(given: Session, seal: RecordSigner): string {
-  const text = Buffer.from(JSON.stringify(given)).toString("base64url");
-  const { keyId, signature, adminSignature } = seal.sign(signed(text));
+export function createSessionToken(session: Session, signer: RecordSigner): string {
+  const text = Buffer.from(JSON.stringify(session)).toString("base64url");
+  const { keyId, signature, adminSignature } = signer.sign(signingInput(text));
   const signatures = [signature, ...(adminSignature ? [adminSignature] : [])];
   return `${sessionPrefix}${text}.${keyId}.${signatures.map((one) => Buffer.from(one, "base64").toString("base64url")).join(".")}`;
 }
 
 /** Returns null unless a region of this installation signed the token. Does not check expiry. */
-export function sessionIn(token: string, seal: RecordSigner): Session | null {
+export function verifySessionToken(token: string, signer: RecordSigner): Session | null {
   const [text = "", keyId = "", ...signatures] = token.slice(sessionPrefix.length).split(".");
   const [signature = "", adminSignature] = signatures.map((one) =>
     Buffer.from(one, "base64url").toString("base64"),
   );
-  if (!seal.verify(signed(text), keyId, signature, adminSignature)) return null;
-  return session.safeParse(JSON.parse(Buffer.from(text, "base64url").toString())).data ?? null;
+  if (!signer.verify(signingInput(text), keyId, signature, adminSignature)) return null;
+  return sessionSchema.safeParse(JSON.parse(Buffer.from(text, "base64url").toString())).data ?? null;
 }
 
 /** The prefix separates sessions from routing tables, which the same key signs. */
-function signed(text: string): string {
+function signingInput(text: string): string {
   return `holdfast session ${text}`;
 }

@@ -31,7 +31,7 @@ import type { Store, StoredRecord } from "../../ports/store.ts";
 import type { Log } from "../../runtime/log.ts";
 import { failureOf, updateRecord } from "../../runtime/writes.ts";
 import type { IdentityTokens } from "./identity-provider.ts";
-import { type Session, sessionIn, sessionPrefix, sessionToken } from "./sessions.ts";
+import { createSessionToken, type Session, sessionPrefix, verifySessionToken } from "./sessions.ts";
 
 /** A working day. */
 const sessionMs = 12 * 3_600_000;
@@ -56,7 +56,7 @@ export interface LoggedIn {
 export interface UsersParts {
   readonly store: Store;
   readonly clock: Clock;
-  readonly seal: RecordSigner;
+  readonly signer: RecordSigner;
   readonly admin: AdminSigner;
   readonly log: Log;
   /** This host's cached copy of the record. */
@@ -65,12 +65,15 @@ export interface UsersParts {
    * Break-glass sessions in the audit log. `onUsed` reports a session whose entry may not have reached this
    * region yet.
    */
-  readonly glass: { readonly isEnded: (id: string) => boolean; readonly saw: (session: Session) => void };
+  readonly breakGlass: {
+    readonly isRevoked: (id: string) => boolean;
+    readonly onUsed: (session: Session) => void;
+  };
 }
 
 const grant = { role: z.enum(roles), services: z.array(z.string()), regions: z.array(z.string()) };
 /** Fields written by later versions are preserved. */
-const peopleRecord = z.looseObject({
+const usersRecordSchema = z.looseObject({
   schema: z.literal(1),
   number: z.int().min(0),
   accounts: z.array(
@@ -100,7 +103,7 @@ export class Users {
 
   constructor(parts: UsersParts) {
     this.#parts = parts;
-    this.#record = this.#read(parts.disk.load() ?? "", "the copy on this host") ?? noUsers;
+    this.#record = this.#parseRecord(parts.disk.load() ?? "", "the copy on this host") ?? noUsers;
   }
 
   get record(): UsersRecord {
@@ -110,11 +113,11 @@ export class Users {
   /** Handles a changed record of the control store. */
   hear({ key, value }: StoredRecord): void {
     if (key !== recordKeys.people) return;
-    const read = this.#read(value, "the control store's record");
-    if (read === null) return;
-    this.#stored = read;
-    if (read.number <= this.#record.number) return;
-    if (this.#isAuthentic(read)) this.#take(read, value);
+    const record = this.#parseRecord(value, "the control store's record");
+    if (record === null) return;
+    this.#stored = record;
+    if (record.number <= this.#record.number) return;
+    if (this.#isAuthentic(record)) this.#applyRecord(record, value);
     else this.#parts.log("alarm", `ignored an invalid record: ${key} is not signed by a database host`);
   }
 
@@ -138,7 +141,7 @@ export class Users {
   }
 
   /** ACCOUNT-1. Called periodically after the initial read of the store. */
-  async look(): Promise<void> {
+  async reconcile(): Promise<void> {
     const { number, provider } = this.#record;
     // Preload the login modules, because an upgrade may replace the agent's files before the next login.
     if (provider !== null)
@@ -163,7 +166,7 @@ export class Users {
 
   identify(token: string): Identified {
     const now = this.#parts.clock.wall();
-    if (token.startsWith(sessionPrefix)) return this.#ofSession(token, now);
+    if (token.startsWith(sessionPrefix)) return this.#identifySession(token, now);
     const hash = digest(token);
     for (const account of this.#record.accounts)
       for (const { hash: known, id, until } of account.tokens)
@@ -178,16 +181,16 @@ export class Users {
     );
   }
 
-  #ofSession(token: string, now: number): Identified {
-    const session = sessionIn(token, this.#parts.seal);
+  #identifySession(token: string, now: number): Identified {
+    const session = verifySessionToken(token, this.#parts.signer);
     if (session === null) return unknown("no region of this topology has issued this session");
     const { name, how, id, at, until, ofAccount } = session;
     const what = how === "session" ? `the session of ${name}` : `the access of ${name}`;
     if (until <= now) return unknown(`${what} expired at ${timeOf(until)}`);
-    if (at < this.#record.sessionsSince || this.#parts.glass.isEnded(id))
+    if (at < this.#record.sessionsSince || this.#parts.breakGlass.isRevoked(id))
       return unknown(`${what} was revoked`);
-    if (how === "break-glass") this.#parts.glass.saw(session);
-    const account = how === "session" ? this.#accountOf(name) : undefined;
+    if (how === "break-glass") this.#parts.breakGlass.onUsed(session);
+    const account = how === "session" ? this.#accountByName(name) : undefined;
     if (ofAccount && !account) return unknown(`${name} has no account any more`);
     return { kind: "known", actor: actorOf(name, how, account ?? session.grant), until };
   }
@@ -196,12 +199,12 @@ export class Users {
    * Providers preserve the case in which an address was typed. Only ASCII is folded, so the Kelvin sign does
    * not match K.
    */
-  #accountOfAddress(address: string) {
+  #accountByEmail(address: string) {
     const folded = (text: string) => text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
     return this.#record.accounts.find((one) => folded(one.name) === folded(address) && one.kind === "person");
   }
 
-  #accountOf(name: string) {
+  #accountByName(name: string) {
     return this.#record.accounts.find((one) => one.name === name && one.kind === "person");
   }
 
@@ -227,20 +230,20 @@ export class Users {
   async #login(provider: IdentityProvider, tokens: IdentityTokens): Promise<LoggedIn> {
     // Loaded lazily: the module slows startup, and most agents never need it.
     const { claimsOf } = await import("./identity-provider.ts");
-    const { name, groups, unsure } = await claimsOf(this.#parts.clock, provider, tokens);
+    const { name, groups, groupsWarning } = await claimsOf(this.#parts.clock, provider, tokens);
     const account =
-      this.#accountOf(name) ?? (provider.claim === "email" ? this.#accountOfAddress(name) : undefined);
-    const given = groups.flatMap((group) =>
+      this.#accountByName(name) ?? (provider.claim === "email" ? this.#accountByEmail(name) : undefined);
+    const groupRoles = groups.flatMap((group) =>
       Object.hasOwn(provider.groups, group) ? [provider.groups[group] as Grant["role"]] : [],
     );
     // A user in several groups has the last of these roles. No role but `admin` includes `approver`.
-    const role = roles.findLast((one) => given.includes(one));
+    const role = roles.findLast((one) => groupRoles.includes(one));
     if (!account && role === undefined)
       throw new Error(
-        `${name} has no account here and is in no group with a role (groups: ${groups.join(", ") || "none"}${unsure && `; ${unsure}`}): an admin adds one with "holdfast auth users add ${name} --role ROLE"`,
+        `${name} has no account here and is in no group with a role (groups: ${groups.join(", ") || "none"}${groupsWarning && `; ${groupsWarning}`}): an admin adds one with "holdfast auth users add ${name} --role ROLE"`,
       );
     const { services, regions } = account ?? { services: [], regions: [] };
-    return this.#open({
+    return this.#openSession({
       how: "session",
       name: account?.name ?? name,
       grant: {
@@ -257,20 +260,26 @@ export class Users {
   /** Needs neither the store nor an identity provider. */
   breakGlass(by: string, why: string, forMs: number): LoggedIn {
     const grant: Grant = { role: "admin", services: [], regions: [] };
-    return this.#open({ how: "break-glass", name: by, grant, ofAccount: false, why, forMs });
+    return this.#openSession({ how: "break-glass", name: by, grant, ofAccount: false, why, forMs });
   }
 
-  #open({ forMs, ...given }: Omit<Session, "id" | "at" | "until"> & { readonly forMs: number }): LoggedIn {
+  #openSession({
+    forMs,
+    ...fields
+  }: Omit<Session, "id" | "at" | "until"> & { readonly forMs: number }): LoggedIn {
     const at = this.#parts.clock.wall();
-    const session = { ...given, id: randomBytes(4).toString("hex"), at, until: at + forMs };
-    return { session, token: sessionToken(session, this.#parts.seal) };
+    const session = { ...fields, id: randomBytes(4).toString("hex"), at, until: at + forMs };
+    return { session, token: createSessionToken(session, this.#parts.signer) };
   }
 
   async change(change: UsersChange, by: string, signal: AbortSignal): Promise<UsersOutcome> {
     const token = `${tokenPrefix}${randomBytes(32).toString("base64url")}`;
-    const made = { id: randomBytes(4).toString("hex"), hash: digest(token) };
+    const created = { id: randomBytes(4).toString("hex"), hash: digest(token) };
     const at = this.#parts.clock.wall();
-    const outcome = await this.#swap((record) => changeUsers(record, change, made, by, at), signal);
+    const outcome = await this.#updateRecord(
+      (record) => changeUsers(record, change, created, by, at),
+      signal,
+    );
     if (outcome.kind !== "changed") return outcome;
     return { kind: "changed", record: outcome.record, token: outcome.madeToken ? token : null };
   }
@@ -288,9 +297,9 @@ export class Users {
       at < until;
     const known = this.#record.proposals.find(isSame);
     if (known) return known;
-    const made: Proposal = { ...proposal, id: randomBytes(3).toString("hex"), at, until: at + proposalMs };
-    const outcome = await this.#swap((record) => withProposal(record, made, at), signal);
-    return outcome.kind === "changed" ? made : outcome.because;
+    const created: Proposal = { ...proposal, id: randomBytes(3).toString("hex"), at, until: at + proposalMs };
+    const outcome = await this.#updateRecord((record) => withProposal(record, created, at), signal);
+    return outcome.kind === "changed" ? created : outcome.because;
   }
 
   /**
@@ -299,14 +308,14 @@ export class Users {
    */
   async takeProposal(
     id: string,
-    judge: (proposal: Proposal) => string,
+    checkProposal: (proposal: Proposal) => string,
     signal: AbortSignal,
   ): Promise<Proposal | Exclude<UsersOutcome, { kind: "changed" }>> {
     const at = this.#parts.clock.wall();
     let taken: Proposal | undefined;
-    const outcome = await this.#swap((record) => {
+    const outcome = await this.#updateRecord((record) => {
       taken = record.proposals.find((one) => one.id === id && at < one.until);
-      const because = taken ? judge(taken) : `no action with the id ${id} waits for a second user`;
+      const because = taken ? checkProposal(taken) : `no action with the id ${id} waits for a second user`;
       return because === ""
         ? { kind: "changed", record: withoutProposal(record, id, at), madeToken: false }
         : { kind: "refused", because };
@@ -314,7 +323,7 @@ export class Users {
     return outcome.kind === "changed" ? (taken as Proposal) : outcome;
   }
 
-  async #swap(
+  async #updateRecord(
     next: (record: UsersRecord) => ChangeResult,
     signal: AbortSignal,
   ): Promise<ChangeResult | { readonly kind: "failed" | "unknown"; readonly because: string }> {
@@ -336,7 +345,7 @@ export class Users {
     return changed as ChangeResult;
   }
 
-  #take(record: UsersRecord, text: string): void {
+  #applyRecord(record: UsersRecord, text: string): void {
     this.#record = record;
     this.#parts.disk.save(text).catch((error: Error) =>
       this.#parts.log("warning", "the record of users is not on this host's disk, and is lost at a restart", {
@@ -345,10 +354,10 @@ export class Users {
     );
   }
 
-  #read(text: string, what: string): UsersRecord | null {
+  #parseRecord(text: string, what: string): UsersRecord | null {
     if (text === "") return null;
     try {
-      return peopleRecord.parse(JSON.parse(text)) as unknown as UsersRecord;
+      return usersRecordSchema.parse(JSON.parse(text)) as unknown as UsersRecord;
     } catch (error) {
       this.#parts.log("alarm", `${what} of users cannot be read, and is ignored`, {
         because: (error as Error).message.slice(0, 300),

@@ -55,7 +55,7 @@ interface SecretsParts {
   readonly signTableAgain: (signal: AbortSignal) => Promise<boolean>;
 }
 
-const lookTimeoutMs = 1500;
+const callTimeoutMs = 1500;
 
 export function startSecrets(
   runtime: Runtime,
@@ -65,79 +65,80 @@ export function startSecrets(
 ): SecretsController {
   const { clock, store, log } = runtime;
   const { secrets, members } = parts;
-  let last: SecretsRecord | null = null;
-  let trouble = "";
+  let latestChange: SecretsRecord | null = null;
+  let syncError = "";
   /** The data planes that had not accepted change `number` at the last attempt. */
-  let settled: { readonly number: number; readonly waitsFor: readonly string[] } = {
+  let distributed: { readonly number: number; readonly waitsFor: readonly string[] } = {
     number: 0,
     waitsFor: [],
   };
 
-  const tell = (now: string) => {
-    if (now !== "" && now !== trouble) log("alarm", `this region does not have the current secrets: ${now}`);
-    trouble = now;
+  const setSyncError = (message: string) => {
+    if (message !== "" && message !== syncError)
+      log("alarm", `this region does not have the current secrets: ${message}`);
+    syncError = message;
   };
 
-  const takeLast = async () => {
-    const record = last;
-    if (record === null || record.number <= secrets.number) return tell("");
+  const applyLatestChange = async () => {
+    const record = latestChange;
+    if (record === null || record.number <= secrets.number) return setSyncError("");
     try {
       await secrets.apply(record);
-      tell("");
+      setSyncError("");
       log("info", `the secrets of "${record.did}" by ${record.by} are in ${secrets.directory} and in use`);
     } catch (error) {
-      tell((error as Error).message);
+      setSyncError((error as Error).message);
     }
   };
-  let taking: Promise<void> = Promise.resolve();
+  let applyQueue: Promise<void> = Promise.resolve();
   /** Applies changes sequentially. */
-  const take = () => {
-    taking = taking.then(takeLast);
-    return taking;
+  const enqueueApply = () => {
+    applyQueue = applyQueue.then(applyLatestChange);
+    return applyQueue;
   };
 
-  const hear = ({ key, value }: Pick<StoredRecord, "key" | "value">): Promise<void> => {
-    const read = readSecrets(value);
-    if (read === null) log("alarm", `ignored an invalid record: ${key} does not match its schema`);
-    else if (!secrets.isAuthentic(read))
+  const receiveChange = ({ key, value }: Pick<StoredRecord, "key" | "value">): Promise<void> => {
+    const record = readSecrets(value);
+    if (record === null) log("alarm", `ignored an invalid record: ${key} does not match its schema`);
+    else if (!secrets.isAuthentic(record))
       log("alarm", `ignored an invalid record: ${key} is not signed by a database host`);
-    else last = read;
-    return take();
+    else latestChange = record;
+    return enqueueApply();
   };
 
   const loginsOf = async (dataStore: string, member: string): Promise<MemberLogins[]> => {
     const unit = members.get(member);
     if (!unit) return [];
-    const silent = { isPrimary: false, isInForce: null, sessions: {} };
-    const seen = await unit.database.logins(lookTimeoutMs).catch(() => silent);
-    return [{ member, dataStore, ...seen }];
+    const unknownLogins = { isPrimary: false, isInForce: null, sessions: {} };
+    const logins = await unit.database.logins(callTimeoutMs).catch(() => unknownLogins);
+    return [{ member, dataStore, ...logins }];
   };
 
-  const everyLogins = async () => {
-    const each = topology.dataStores.flatMap(({ name, members }) =>
+  const collectLogins = async () => {
+    const queries = topology.dataStores.flatMap(({ name, members }) =>
       members.map((member) => loginsOf(name, member.name)),
     );
-    return (await Promise.all(each)).flat();
+    return (await Promise.all(queries)).flat();
   };
 
   /** Sends the secrets to the edges. While an old signing key is still accepted, also signs the table with the new one. */
-  const settle = async () => {
+  const distributeToEdges = async () => {
     if (secrets.number === 0) return;
-    const signal = clock.timeout(lookTimeoutMs);
+    const signal = clock.timeout(callTimeoutMs);
     const { number } = secrets;
     const edges = await parts.planes.trust(secrets.trust(), signal);
     const isSigned = !secrets.alsoBefore.includes("signing-key") || (await parts.signTableAgain(signal));
     const table = isSigned ? [] : ["the routing table still has a signature of the old key"];
-    settled = { number, waitsFor: [...edges, ...table] };
+    distributed = { number, waitsFor: [...edges, ...table] };
   };
 
   const waitsFor = (): readonly string[] => {
     if (secrets.hasSurplusKeys) return [`the witness ${region} has not deleted its keys yet`];
-    const awaited = awaitedBy(last, [...secrets.staged, ...secrets.alsoBefore]);
+    const awaited = awaitedBy(latestChange, [...secrets.staged, ...secrets.alsoBefore]);
     if (awaited === "certificates") return parts.certificates?.lag() ?? [];
     if (awaited === null) return [];
-    return settled.number === secrets.number
-      ? settled.waitsFor
+    return distributed.number === secrets.number
+      ? distributed.waitsFor
       : [`the edges of ${region} have not received secrets change ${secrets.number} yet`];
   };
 
@@ -146,37 +147,40 @@ export function startSecrets(
    * region's change may replace the list on disk.
    */
   const revoked = new Map<string, RevokedCertificate>();
-  const bringRevoked = async () => {
+  const publishLocalRevocations = async () => {
     for (const { serial, process } of secrets.locallyRevoked) revoked.set(serial, { serial, process });
-    if (revoked.size === 0 || trouble !== "") return;
+    if (revoked.size === 0 || syncError !== "") return;
     const body = { act: "revoke", name: "authority", certificates: [...revoked.values()] } as const;
     // Signing a revocation list takes a second on a busy machine.
-    const signal = clock.timeout(4 * lookTimeoutMs);
-    const outcome = await keeper.change({ ...body, after: secrets.number, by: `agent ${region}` }, signal);
+    const signal = clock.timeout(4 * callTimeoutMs);
+    const outcome = await controller.change(
+      { ...body, after: secrets.number, by: `agent ${region}` },
+      signal,
+    );
     if (outcome.kind === "answered" && ["", revokedAlready].includes(outcome.because)) revoked.clear();
   };
 
   runtime.listeners.add((record) => {
     if (record.key === recordKeys.secrets)
-      void runtime.spawn("distributing secrets", () => hear(record).then(settle));
+      void runtime.spawn("distributing secrets", () => receiveChange(record).then(distributeToEdges));
   });
   // Reads manual changes of the directory, and retries what failed before.
   runtime.every("reading the secrets", 3000, () =>
     secrets
       .reload()
-      .then(take)
-      .then(bringRevoked)
-      .then(settle)
-      .catch((error: Error) => tell(error.message)),
+      .then(enqueueApply)
+      .then(publishLocalRevocations)
+      .then(distributeToEdges)
+      .catch((error: Error) => setSyncError(error.message)),
   );
 
-  const keeper: SecretsController = {
+  const controller: SecretsController = {
     async view() {
       return {
         region,
         number: secrets.number,
-        last,
-        problem: trouble,
+        last: latestChange,
+        problem: syncError,
         folder: secrets.directory,
         secrets: secrets.metadata(),
         login: secrets.login,
@@ -185,7 +189,7 @@ export function startSecrets(
         staged: secrets.staged,
         isRestricted: secrets.isRestricted,
         waitsFor: waitsFor(),
-        members: await everyLogins(),
+        members: await collectLogins(),
       };
     },
     async change(body, signal) {
@@ -203,22 +207,22 @@ export function startSecrets(
       const found = await store.get(recordKeys.secrets, signal).catch((error: Error) => error);
       if (found instanceof Error)
         return refuse("HOLDFAST_REQUEST_UNAVAILABLE", `the control store does not answer: ${found.message}`);
-      if (found !== null) await hear(found);
-      const number = Math.max(secrets.number, last?.number ?? 0);
+      if (found !== null) await receiveChange(found);
+      const number = Math.max(secrets.number, latestChange?.number ?? 0);
       const conflict =
-        trouble === ""
-          ? whyOutdated(body.after, number, last)
-          : `${region} does not have the latest secrets change: ${trouble}`;
+        syncError === ""
+          ? whyOutdated(body.after, number, latestChange)
+          : `${region} does not have the latest secrets change: ${syncError}`;
       if (conflict !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", conflict);
-      const isFirst = role !== null && lacksPassword(role, await everyLogins());
+      const isFirst = role !== null && lacksPassword(role, await collectLogins());
       let next: Awaited<ReturnType<typeof secrets.prepareChange>>;
       try {
         const { act, name, by, certificates } = body;
-        const told = { number: number + 1, did: `${act} ${name}`, by };
+        const metadata = { number: number + 1, did: `${act} ${name}`, by };
         next = await secrets.prepareChange(
-          (contents, make, at) =>
-            changeSecrets(contents, { act, name, certificates, isFirst }, make, told.number, at),
-          told,
+          (contents, generators, at) =>
+            changeSecrets(contents, { act, name, certificates, isFirst }, generators, metadata.number, at),
+          metadata,
           topology.name,
         );
       } catch (error) {
@@ -231,10 +235,10 @@ export function startSecrets(
       if (outcome.kind === "unknown") return refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", failureOf(outcome));
       if (outcome.kind === "conflict")
         return refuse("HOLDFAST_REQUEST_CONFLICT", "another request changed the secrets concurrently");
-      await hear({ key: recordKeys.secrets, value: text });
-      await settle().catch(() => undefined);
+      await receiveChange({ key: recordKeys.secrets, value: text });
+      await distributeToEdges().catch(() => undefined);
       return { kind: "answered", number: next.record.number, because: "" };
     },
   };
-  return keeper;
+  return controller;
 }

@@ -38,21 +38,22 @@ type Change = Pick<SecretsBody, "act" | "name" | "certificates"> & {
 export function changeSecrets(
   contents: SecretsContents,
   { act, name, certificates = [], isFirst = false }: Change,
-  make: SecretGenerators,
+  generators: SecretGenerators,
   number: number,
   at: WallMs,
 ): Rotated {
   const { rotation } = contents;
-  const isDouble = rotation.alsoBefore.includes(name);
+  const hasPreviousValue = rotation.alsoBefore.includes(name);
   // No secret changes, only who can read it.
   if (act === "restrict")
     return { kind: "changed", contents: { ...contents, rotation: { ...rotation, number } } };
   if (act === "revoke") return revoke(contents, certificates, number, at);
-  if (act === "rotate" && isDouble)
+  if (act === "rotate" && hasPreviousValue)
     return { kind: "unchanged", because: `the old ${name} is not retired yet` };
-  if (act === "retire" && !isDouble)
+  if (act === "retire" && !hasPreviousValue)
     return { kind: "unchanged", because: `no old ${name} is valid any more` };
-  const changed = act === "rotate" ? rotate(contents, name, make, isFirst) : retire(contents, name, make);
+  const changed =
+    act === "rotate" ? rotate(contents, name, generators, isFirst) : retire(contents, name, generators);
   const isStaged = name in changed.rotation.next;
   const changedAt =
     act === "rotate" && !isStaged ? { ...rotation.changedAt, [name]: at } : rotation.changedAt;
@@ -96,28 +97,28 @@ export const otherLogin = (login: AppLogin): AppLogin => (login === "app" ? "app
 function rotate(
   contents: SecretsContents,
   name: SecretName,
-  make: SecretGenerators,
+  generators: SecretGenerators,
   isFirst: boolean,
 ): SecretsContents {
   const { postgres, rotation } = contents;
-  if (isRoleSecret(name)) return rotateRole(contents, name, make, isFirst);
+  if (isRoleSecret(name)) return rotateRole(contents, name, generators, isFirst);
   switch (name) {
     case "app": {
       const login = otherLogin(rotation.login);
       return {
         ...contents,
-        postgres: { ...postgres, [login]: make.password() },
+        postgres: { ...postgres, [login]: generators.password() },
         rotation: { ...rotation, login, alsoBefore: [...rotation.alsoBefore, name] },
       };
     }
     case "replicator":
-      return { ...contents, postgres: { ...postgres, replicator: make.password() } };
+      return { ...contents, postgres: { ...postgres, replicator: generators.password() } };
     case "holdfast":
-      return { ...contents, postgres: { ...postgres, admin: make.password() } };
+      return { ...contents, postgres: { ...postgres, admin: generators.password() } };
     case "token":
     case "signing-key":
     case "authority":
-      return rotateStaged(contents, name, make);
+      return rotateStaged(contents, name, generators);
     default:
       return name satisfies never;
   }
@@ -130,17 +131,17 @@ function isRoleSecret(name: SecretName): name is RoleSecret {
 function rotateRole(
   contents: SecretsContents,
   name: RoleSecret,
-  make: SecretGenerators,
+  generators: SecretGenerators,
   isFirst: boolean,
 ): SecretsContents {
   const { roles, rotation } = contents;
   const role = roleOf(name) ?? "";
   const before = rotation.logins[role] ?? role;
-  if (isFirst) return { ...contents, roles: { ...roles, [before]: make.password() } };
+  if (isFirst) return { ...contents, roles: { ...roles, [before]: generators.password() } };
   const login = otherRoleLogin(role, before);
   return {
     ...contents,
-    roles: { ...roles, [login]: make.password() },
+    roles: { ...roles, [login]: generators.password() },
     rotation: {
       ...rotation,
       logins: { ...rotation.logins, [role]: login },
@@ -152,19 +153,31 @@ function rotateRole(
 const otherRoleLogin = (role: string, login: string): string => (login === role ? secondLoginOf(role) : role);
 
 /** ROTATE-3 */
-function rotateStaged(contents: SecretsContents, name: StagedName, make: SecretGenerators): SecretsContents {
+function rotateStaged(
+  contents: SecretsContents,
+  name: StagedName,
+  generators: SecretGenerators,
+): SecretsContents {
   const { rotation } = contents;
   const next = rotation.next[name];
   // The first CA needs no staging: certificates are not required until every process has one.
-  if (name === "authority" && contents.authority === "") return { ...contents, authority: make.authority() };
+  if (name === "authority" && contents.authority === "")
+    return { ...contents, authority: generators.authority() };
   if (next === undefined) {
-    const made = { token: make.token, "signing-key": make.signingKey, authority: make.authority }[name]();
-    return { ...contents, rotation: { ...rotation, next: { ...rotation.next, [name]: made } } };
+    const generated = {
+      token: generators.token,
+      "signing-key": generators.signingKey,
+      authority: generators.authority,
+    }[name]();
+    return { ...contents, rotation: { ...rotation, next: { ...rotation.next, [name]: generated } } };
   }
   const { used, before } = {
     token: () => ({ used: { token: next }, before: contents.token }),
-    "signing-key": () => ({ used: { signingKey: next }, before: make.publicKeyOf(contents.signingKey) }),
-    authority: () => ({ used: { authority: next }, before: make.certificateOf(contents.authority) }),
+    "signing-key": () => ({
+      used: { signingKey: next },
+      before: generators.publicKeyOf(contents.signingKey),
+    }),
+    authority: () => ({ used: { authority: next }, before: generators.certificateOf(contents.authority) }),
   }[name]();
   return {
     ...contents,
@@ -182,12 +195,12 @@ function isStagedName(name: SecretName): name is StagedName {
   return stagedNames.some((one) => one === name);
 }
 
-function without(some: Rotation["next"], name: StagedName): Rotation["next"] {
-  return Object.fromEntries(Object.entries(some).filter(([other]) => other !== name));
+function without(values: Rotation["next"], name: StagedName): Rotation["next"] {
+  return Object.fromEntries(Object.entries(values).filter(([other]) => other !== name));
 }
 
 /** The old login keeps its rights and tables, and gets a new random password, which no service has. */
-function retire(contents: SecretsContents, name: SecretName, make: SecretGenerators): SecretsContents {
+function retire(contents: SecretsContents, name: SecretName, generators: SecretGenerators): SecretsContents {
   const { postgres, rotation } = contents;
   const alsoBefore = rotation.alsoBefore.filter((other) => other !== name);
   if (isStagedName(name)) {
@@ -198,12 +211,12 @@ function retire(contents: SecretsContents, name: SecretName, make: SecretGenerat
   const role = roleOf(name);
   if (role !== null) {
     const old = otherRoleLogin(role, rotation.logins[role] ?? role);
-    const roles = { ...contents.roles, [old]: make.password() };
+    const roles = { ...contents.roles, [old]: generators.password() };
     return { ...contents, roles, rotation: { ...rotation, alsoBefore } };
   }
   return {
     ...contents,
-    postgres: { ...postgres, [otherLogin(rotation.login)]: make.password() },
+    postgres: { ...postgres, [otherLogin(rotation.login)]: generators.password() },
     rotation: { ...rotation, alsoBefore },
   };
 }
@@ -212,17 +225,17 @@ function retire(contents: SecretsContents, name: SecretName, make: SecretGenerat
 export function rolesIn({ dataStores }: Topology): readonly string[] {
   const all = dataStores.flatMap(({ roles = [] }) => roles);
   const names = new Set(all.map(({ name }) => name));
-  const able = all.filter(
+  const eligible = all.filter(
     ({ name, login }) =>
       login && name !== defaultRole && !names.has(secondLoginOf(name)) && name.length <= 61,
   );
-  return [...new Set(able.map(({ name }) => name))];
+  return [...new Set(eligible.map(({ name }) => name))];
 }
 
 /** Returns false if no member reports its roles, because the role may then be in use. */
 export function lacksPassword(role: string, members: readonly MemberLogins[]): boolean {
-  const told = members.flatMap(({ roleSessions }) => (roleSessions ? [roleSessions] : []));
-  return told.length > 0 && !told.some((sessions) => Object.hasOwn(sessions, role));
+  const reports = members.flatMap(({ roleSessions }) => (roleSessions ? [roleSessions] : []));
+  return reports.length > 0 && !reports.some((sessions) => Object.hasOwn(sessions, role));
 }
 
 /** Returns a conflict message, or "" if `after` is the latest change. */

@@ -32,7 +32,7 @@ const secretsBodySchema = z.strictObject({
 
 const secretName = openEnum(...secretNames);
 
-const secretsAnswer = z.looseObject({
+const secretsResponse = z.looseObject({
   region: text,
   number: wholeNumber.describe(
     "number of the last change in the agent's secrets directory; 0: no command has changed it",
@@ -85,7 +85,7 @@ const secretsAnswer = z.looseObject({
   ),
 });
 
-const secretsChangeAnswer = z.looseObject({
+const secretsChangeResponse = z.looseObject({
   number: wholeNumber.describe("number of the last change"),
   because: text.describe("why nothing was changed; empty: the change was made"),
 });
@@ -94,7 +94,7 @@ export const secretsRoutes = {
   secrets: {
     ...readRoute,
     path: "/v1/secrets",
-    gives: secretsAnswer,
+    gives: secretsResponse,
     summary:
       "Which secrets this region has, by digest and age; the response contains no secret in clear text",
     needs: ["see-secrets"],
@@ -103,7 +103,7 @@ export const secretsRoutes = {
   changeSecrets: {
     ...writeRoute,
     path: "/v1/secrets",
-    gives: secretsChangeAnswer,
+    gives: secretsChangeResponse,
     summary: "Give all regions a new secret, or retire the previous one",
     needs: ["rotate-passwords", "change-trust"],
     takes: secretsBodySchema,

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { FileAuditCopy } from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { entryIn, flawsOf, lateIn, lineAfter } from "../../../src/core/auth/chain.ts";
+import { entryIn, findLaggingCopies, lineAfter, verifyAuditCopies } from "../../../src/core/auth/chain.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
 import { Audit, type AuditParts } from "../../../src/features/auth/audit.ts";
 import type { AuditNote } from "../../../src/ports/audit.ts";
@@ -81,7 +81,7 @@ test("agents that write at the same moment make one chain, with each act once", 
   const copies = [await copyOf(west, "west", 60), await copyOf(central, "central", 60)];
   assert.deepEqual(copies[0]?.lines, copies[1]?.lines);
   assert.equal(copies[0]?.lines.length, 60);
-  assert.deepEqual(flawsOf(copies, digest), []);
+  assert.deepEqual(verifyAuditCopies(copies, digest), []);
 });
 
 test("one changed byte in the copy of one region is found from another", async (t) => {
@@ -96,7 +96,7 @@ test("one changed byte in the copy of one region is found from another", async (
   const changed = async (next: string, entries = 5) => {
     writeFileSync(file, next);
     const again = await start("west");
-    const flaws = flawsOf([await copyOf(again, "west", entries), good], digest);
+    const flaws = verifyAuditCopies([await copyOf(again, "west", entries), good], digest);
     await stop(again);
     return flaws.map(({ region, n, kind }) => [region, n, kind]);
   };
@@ -130,7 +130,7 @@ test("a region that was away for longer than the store remembers gets the rest f
   const central = await start("central");
   const copies = [await copyOf(west, "west", 62), await copyOf(central, "central", 62)];
   assert.equal(copies[1]?.lines.length, 62);
-  assert.deepEqual(flawsOf(copies, digest), []);
+  assert.deepEqual(verifyAuditCopies(copies, digest), []);
 });
 
 test("a gap that no region can fill is told once", async (t) => {
@@ -163,11 +163,9 @@ test("a cut end is found, and so is a history that was written again with hashes
   const lines = chain("true");
   const copies = ["west", "central", "north"].map((region) => ({ region, lines }));
   const kinds = (changed: readonly string[]) =>
-    flawsOf([{ region: "west", lines: changed }, ...copies.slice(1)], digest).map(({ region, n, kind }) => [
-      region,
-      n,
-      kind,
-    ]);
+    verifyAuditCopies([{ region: "west", lines: changed }, ...copies.slice(1)], digest).map(
+      ({ region, n, kind }) => [region, n, kind],
+    );
   assert.deepEqual(kinds(lines), []);
   assert.deepEqual(kinds(lines.slice(0, 3)), [["west", 3, "cut"]]);
   assert.deepEqual(kinds([]), [["west", 0, "cut"]]);
@@ -186,7 +184,10 @@ test("a region that is merely behind is not called cut, and one that lost entrie
       { region: "north", lines, end: 4 },
       { region, lines: lines.slice(0, count), end },
     ];
-    return [flawsOf(copies, digest).map(({ kind }) => kind), lateIn(copies).map(({ because }) => because)];
+    return [
+      verifyAuditCopies(copies, digest).map(({ kind }) => kind),
+      findLaggingCopies(copies).map(({ because }) => because),
+    ];
   };
   assert.deepEqual(judge("west", 2, 2), [[], ["lacks entries 3 to 4, which north has"]]);
   // Its agent had them on its disk.
@@ -237,7 +238,7 @@ test("an agent that missed more than the store remembers never gives a number tw
   await copyOf(west, "west", 41);
   await central.audit.note(act("late"));
   const copies = [await copyOf(west, "west", 42), await copyOf(central, "central", 42)];
-  assert.deepEqual(flawsOf(copies, digest), []);
+  assert.deepEqual(verifyAuditCopies(copies, digest), []);
   assert.equal(copies[0]?.lines.filter((line) => line.includes('"on":"late"')).length, 1);
   const { records } = await store.list("audit/", AbortSignal.timeout(5000));
   assert.ok(records.every(({ key }) => 20 < Number(key.split("/")[1])));

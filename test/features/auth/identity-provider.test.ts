@@ -61,24 +61,24 @@ async function claimsFrom(told: JWTPayload, userinfo: JWTPayload | null, isSigne
 const email = { email: "a@example.com", email_verified: true };
 
 test("who the identity token names needs no userinfo", async () => {
-  const { name, groups, unsure } = await claimsFrom(email, null);
+  const { name, groups, groupsWarning } = await claimsFrom(email, null);
   assert.deepEqual([name, groups], ["a@example.com", []]);
-  assert.match(unsure, /userinfo: status 403/);
+  assert.match(groupsWarning, /userinfo: status 403/);
   await assert.rejects(claimsFrom({}, null), /userinfo: status 403/);
 });
 
 test("userinfo may be signed, and may write truth and a single group as texts", async () => {
   const told = await claimsFrom({}, { ...email, email_verified: "true", groups: "sre" }, true);
-  assert.deepEqual(told, { name: "a@example.com", groups: ["sre"], unsure: "" });
+  assert.deepEqual(told, { name: "a@example.com", groups: ["sre"], groupsWarning: "" });
 });
 
 test("groups that are left out because there are too many are not taken for none", async () => {
   const left = { _claim_names: { groups: "src1" }, _claim_sources: { src1: { endpoint: "https://graph" } } };
-  assert.match((await claimsFrom({ ...email, ...left }, {})).unsure, /too many/);
+  assert.match((await claimsFrom({ ...email, ...left }, {})).groupsWarning, /too many/);
 });
 
 test("groups in a claim of another name are not taken for no groups", async () => {
-  const { groups, unsure } = await claimsFrom({ ...email, "cognito:groups": ["sre"] }, {});
+  const { groups, groupsWarning } = await claimsFrom({ ...email, "cognito:groups": ["sre"] }, {});
   assert.deepEqual(groups, []);
-  assert.match(unsure, /only from the claim "groups".*cognito:groups/);
+  assert.match(groupsWarning, /only from the claim "groups".*cognito:groups/);
 });

@@ -66,13 +66,13 @@ export async function openRegion(root: string, name: string, store: Store, guard
     store,
     clock,
     log: say,
-    seal: recordSignerOf(secrets),
+    signer: recordSignerOf(secrets),
     admin: secrets.admin,
     disk: {
       load: () => readFileIfAny(join(folder, "people.json")),
       save: (text) => replaceFileAsync(join(folder, "people.json"), text),
     },
-    glass: { isEnded: (id) => audit.isGlassEnded(id), saw: () => undefined },
+    breakGlass: { isRevoked: (id) => audit.isGlassEnded(id), onUsed: () => undefined },
   });
   const access = createAccess({
     region: name,

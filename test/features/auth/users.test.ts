@@ -193,7 +193,7 @@ test("people come in from the copy on disk while the control store is away, and 
   assert.ok(record);
   await store.compareAndSwap("people", record.revision, null, AbortSignal.timeout(2000));
   const later = await openRegion(root, "west", store);
-  await later.people.look();
+  await later.people.reconcile();
   const back = await store.get("people", AbortSignal.timeout(2000));
   assert.deepEqual(JSON.parse(back?.value ?? ""), JSON.parse(record.value));
   await later.close();

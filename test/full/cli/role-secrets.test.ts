@@ -26,7 +26,7 @@ import { compileFor } from "../../../src/agent/process/stored-topology.ts";
 import { effectiveTopology } from "../../../src/cli/topology/effective-topology.ts";
 import { noUsers } from "../../../src/core/model/access/users.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
-import { sessionToken } from "../../../src/features/auth/sessions.ts";
+import { createSessionToken } from "../../../src/features/auth/sessions.ts";
 import { packTopology } from "../../../src/features/rollout/record.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { replaceFile } from "../../../src/host/files/atomic-file.ts";
@@ -305,7 +305,7 @@ async function assertStoreWritesIgnored(site: Installation) {
     at,
     until: expiry,
   } as const;
-  for (const bearer of [token, sessionToken(session, signer)])
+  for (const bearer of [token, createSessionToken(session, signer)])
     await assert.rejects(
       AgentClient.ask({ ...access, token: bearer }, (client) => client.me()),
       { code: "HOLDFAST_REQUEST_UNAUTHENTICATED" },

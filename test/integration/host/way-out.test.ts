@@ -10,7 +10,7 @@ import { afterEach, test } from "node:test";
 import { openChannel } from "../../../src/adapters/notify/open.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { ProviderExchange, ProviderResponse } from "../../../src/core/dns/provider-api.ts";
-import { findProvider } from "../../../src/features/auth/browser-login.ts";
+import { discoverProvider } from "../../../src/features/auth/browser-login.ts";
 import { claimsOf } from "../../../src/features/auth/identity-provider.ts";
 import { runExchange } from "../../../src/host/network/dns-provider.ts";
 import { externalFetch } from "../../../src/host/network/external-fetch.ts";
@@ -154,7 +154,7 @@ test("messages, names, people and spans leave by the proxy, and trust the author
   writeFileSync(credentialsFile, "a-token");
   const told = await runExchange({ kind: "cloudflare", credentialsFile, url: service.at }, oneQuestion());
   assert.equal(told.status, 200);
-  await findProvider({ issuer: service.at, clientId: "holdfast" });
+  await discoverProvider({ issuer: service.at, clientId: "holdfast" });
   const provider = { issuer: service.at, clientId: "holdfast", claim: "email", groups: {} };
   await assert.rejects(claimsOf(systemClock, provider, { idToken: "no token" }), /is not accepted/);
   const hosted = `${service.at.replace("//", "//123:key@")}/otlp/`;

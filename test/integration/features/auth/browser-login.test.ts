@@ -10,7 +10,7 @@ import { test } from "node:test";
 import { systemClock } from "../../../../src/adapters/system/clock.ts";
 import { logInAtProvider } from "../../../../src/cli/login/provider-login.ts";
 import type { PublicProvider } from "../../../../src/core/model/access/users.ts";
-import { beginLogin, findProvider, whyLoginFailed } from "../../../../src/features/auth/browser-login.ts";
+import { beginLogin, discoverProvider, whyLoginFailed } from "../../../../src/features/auth/browser-login.ts";
 import { claimsOf } from "../../../../src/features/auth/identity-provider.ts";
 import { browse, startProvider } from "../../../cli/identity-provider.ts";
 import { openRegion, openSharedStore } from "../../../features/auth/region.ts";
@@ -137,7 +137,7 @@ test("a provider that calls itself otherwise is told with its own name", async (
   const provider = await startProvider("holdfast");
   t.after(() => provider.close());
   const place = { issuer: provider.issuer.replace("127.0.0.1", "localhost"), clientId: "holdfast" };
-  const why = await findProvider(place).then(() => "", whyLoginFailed);
+  const why = await discoverProvider(place).then(() => "", whyLoginFailed);
   assert.equal(why, `the provider identifies itself as ${provider.issuer}: use exactly that as the issuer`);
 });
 
@@ -162,7 +162,7 @@ test("a page that answers in the provider's place is told with its address and s
   t.after(() => server.close());
   await once(server, "listening");
   const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const why = await findProvider({ issuer, clientId: "holdfast" }).then(() => "", whyLoginFailed);
+  const why = await discoverProvider({ issuer, clientId: "holdfast" }).then(() => "", whyLoginFailed);
   assert.match(why, /openid-configuration answered with status 403 and text\/html/);
 });
 
