@@ -1,25 +1,28 @@
-/** What a service's work answers, and what is kept of it and sent, now and at every repeat. */
+/** A handler's response, and the form in which it is stored and replayed. */
 
 import { shown } from "./content.ts";
 
-/** What the work returns: nothing is sent before it is committed. */
+/** The response that a handler returns. It is sent only after the commit. */
 export interface Answer {
   readonly status: number;
   readonly headers?: Readonly<Record<string, string | number | readonly string[] | undefined>>;
-  /** A text or bytes as they are; anything else as JSON. */
+  /** Strings and bytes are sent unchanged, and other values as JSON. */
   readonly body?: unknown;
-  /** Whether to commit and to remember. Default: yes, but from 500 on, and with 408, 425 and 429 ("come again"), all is undone and forgotten. */
+  /**
+   * Whether to commit the transaction and store the response. Defaults to true, except for 5xx, 408, 425 and
+   * 429, which roll back.
+   */
   readonly keep?: boolean;
 }
 
-/** An answer in bytes. Names of headers in lower case, each value on its own. */
+/** A serialized response, with lower-case header names and one entry per header value. */
 export interface Reply {
   readonly status: number;
   readonly headers: readonly (readonly [name: string, value: string])[];
   readonly body: Buffer;
 }
 
-/** Of this connection or this moment, or sent with each answer. */
+/** Hop-by-hop headers, and headers that are generated for each response. */
 const notKept: ReadonlySet<string> = new Set([
   "connection",
   "content-length",
@@ -54,14 +57,14 @@ export function replyOf(answer: Answer): Reply {
   return { status, headers: kept, body: Buffer.from(JSON.stringify(body, shown)) };
 }
 
-/** "Come again": a repeat would hear it for as long as it is remembered. */
+/** Storing these would make every retry fail until the key expires. */
 const passing: ReadonlySet<number> = new Set([408, 425, 429]);
 
 export function isKept({ keep, status }: Answer): boolean {
   return keep ?? (status < 500 && !passing.has(status));
 }
 
-/** The same answer, marked as one that was given before. */
+/** Adds the `Idempotency-Replayed` header. */
 export function again(reply: Reply): Reply {
   const others = reply.headers.filter(([name]) => name !== "idempotency-replayed");
   return { ...reply, headers: [...others, ["idempotency-replayed", "true"]] };

@@ -1,4 +1,6 @@
-/** The request's context carried into each framework's handlers: put it first, before parsers and routes. */
+/**
+ * Middleware that propagates the request context in each framework. Register it before parsers and routes.
+ */
 import { AsyncResource } from "node:async_hooks";
 import { type IncomingFields, runInContext } from "./context.ts";
 
@@ -13,7 +15,7 @@ interface Emitting extends Fielded {
 /** Express, and anything connect-like: `app.use(nodeContext)`. With `node:http` alone: `runInContext(request.headers, ...)`. */
 export function nodeContext(request: Emitting, _response: unknown, next: () => void): void {
   runInContext(request.headers, () => {
-    // Bodies come with the events of a socket, and what parsers call after the last of them would be in its context.
+    // The body arrives in socket events, so a parser's callback would otherwise run in the socket's context.
     if (request.emit !== undefined) request.emit = AsyncResource.bind(request.emit.bind(request));
     next();
   });
@@ -43,7 +45,7 @@ export function fastifyContext(app: FastifyLike, _options: unknown, done: () => 
       next();
     });
   });
-  // A body is parsed in the context of its socket, and everything after it would be.
+  // Restore the context after body parsing, which runs in the socket's context.
   app.addHook("preValidation", (request, _reply, next) => {
     const resource = resources.get(request);
     if (resource === undefined) next();
@@ -52,5 +54,5 @@ export function fastifyContext(app: FastifyLike, _options: unknown, done: () => 
   done();
 }
 
-// For the whole application, not only for what is registered beneath (as `fastify-plugin` does).
+// Apply the hooks to the whole application, as `fastify-plugin` does.
 Object.assign(fastifyContext, { [Symbol.for("skip-override")]: true });

@@ -1,21 +1,24 @@
 /**
- * What a request asks for, besides method and path: by this another request under the same key is known.
+ * Extracts a request's content, to detect an idempotency key that is reused for a different request.
  *
- * - What cannot be compared is refused, never left out: else a second file is answered with the first one's success.
- * - CONTENT-2. A form is the same form under another boundary, and JSON is the same with its names in another order: clients draw new
- *   ones for each repeat, and several languages give the names of a dictionary in no order at all.
+ * - Content that cannot be compared is refused. Ignoring it would replay the first upload's response for a
+ *   different file.
+ * - CONTENT-2. Multipart boundaries and the order of JSON keys are ignored. Clients generate a new boundary
+ *   for each retry, and several languages serialize keys in no fixed order.
  */
 import { createHash, type Hash } from "node:crypto";
 import { createReadStream } from "node:fs";
 
-/** As parsers of uploads leave it: `file` and `files` beside a body with the other fields. */
+/** A request after an upload parser, which puts `file` and `files` beside the body. */
 export interface ParsedRequest {
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   readonly file?: unknown;
   readonly files?: unknown;
 }
 
-/** A file of multer, express-fileupload or formidable. Their paths and stored names differ with each repeat. */
+/**
+ * A file of multer, express-fileupload or formidable. Their paths and stored names differ with each retry.
+ */
 interface UploadedFile {
   readonly buffer?: Uint8Array;
   readonly data?: Uint8Array;
@@ -28,9 +31,9 @@ interface UploadedFile {
   readonly name?: string;
 }
 
-/** Bytes of a form in which nothing was filled in. */
+/** The maximum size of a multipart form without values. */
 const emptyFormMax = 400;
-/** Hono gives the second kind as one of the first, once it has parsed it. */
+/** Hono re-encodes a URL-encoded form as multipart once it has parsed it. */
 const forms = /^(?:multipart\/|application\/x-www-form-urlencoded)/i;
 const sayIt = "return the request's content from `contentOf` of the route";
 
@@ -38,12 +41,12 @@ export function hasBody({ headers }: ParsedRequest): boolean {
   return headers["transfer-encoding"] !== undefined || 0 < Number(headers["content-length"] ?? 0);
 }
 
-/** Neither a body nor a field of one: `{}` is also what Express 4 has for a body that no parser took. */
+/** Treats `{}` as empty too, because Express 4 uses it for a body that no parser handled. */
 export function isEmpty(body: unknown): boolean {
   return body === undefined || body === null || (typeof body === "object" && Object.keys(body).length === 0);
 }
 
-/** The body as it was parsed, and each file beside it by its digest. */
+/** Returns the parsed body, and a digest of each uploaded file. */
 export async function contentOf(request: ParsedRequest, body: unknown): Promise<unknown> {
   const files = [...filesIn(request.file), ...filesIn(request.files)];
   if (0 < files.length) return [body, ...(await Promise.all(files.map(digestOf)))];
@@ -57,7 +60,9 @@ export async function contentOf(request: ParsedRequest, body: unknown): Promise<
   return body;
 }
 
-/** One, several, or several under each name. A function is the way to a file that nobody has read yet. */
+/**
+ * Accepts one file, an array, or arrays by field name. Ignores a function, which stands for an unread file.
+ */
 function filesIn(value: unknown): readonly UploadedFile[] {
   if (typeof value !== "object" || value === null) return [];
   const values = Object.values(value) as unknown[];
@@ -78,7 +83,7 @@ async function digestOf(file: UploadedFile): Promise<readonly string[]> {
   return [file.fieldname ?? "", name, hash.digest("hex")];
 }
 
-/** Bytes and texts as they are, anything else as JSON. */
+/** Hashes bytes and strings directly, and other values as JSON. */
 export function addTo(hash: Hash, content: unknown): void {
   if (content instanceof Uint8Array || typeof content === "string") hash.update(content);
   else if (content !== undefined && content !== null) hash.update(jsonOf(content));
@@ -92,10 +97,13 @@ function jsonOf(content: unknown): string {
   }
 }
 
-/** Kinds of objects that may show no field: numbers and texts are whole, and an error keeps to itself what it says. */
+/** Types that are accepted even without enumerable properties. */
 const plain: ReadonlySet<string> = new Set(["Object", "Array", "Error", "Number", "String", "Boolean"]);
 
-/** For `JSON.stringify`: refuses what it would leave out. A Map or a Blob has no field that it shows, and a stream is no value. */
+/**
+ * A `JSON.stringify` replacer that throws on values that JSON would silently drop, such as a Map, a Blob or a
+ * stream.
+ */
 export function shown(name: string, value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
   const kind = Object.prototype.toString.call(value).slice(8, -1);
@@ -107,7 +115,7 @@ export function shown(name: string, value: unknown): unknown {
   );
 }
 
-/** CONTENT-2. null: there is only one way to say it, or none that we know. */
+/** CONTENT-2. Returns the body's canonical form, or null if none is known. */
 export function essenceOf(body: unknown, contentType: string | null | undefined): string | Buffer | null {
   if (typeof body === "object" && body !== null && !(body instanceof Uint8Array))
     return JSON.stringify(body, inOrder);
@@ -116,7 +124,7 @@ export function essenceOf(body: unknown, contentType: string | null | undefined)
   if (forms.test(contentType ?? "")) return withoutBoundary(bytes);
   if (!/^application\/(?:[\w.-]+\+)?json\b/i.test(contentType ?? "")) return null;
   const text = bytes.toString();
-  // Numbers of so many digits are the same to JavaScript when they are not.
+  // Distinct numbers with this many digits can parse to the same JavaScript number.
   if (/\d{16}/.test(text)) return null;
   try {
     return JSON.stringify(JSON.parse(text), inOrder);
@@ -131,15 +139,15 @@ function inOrder(name: string, value: unknown): unknown {
   return Object.fromEntries(Object.entries(told).sort(([one], [other]) => (one < other ? -1 : 1)));
 }
 
-/** null: it does not begin with a boundary. */
+/** Returns null if the body does not start with a boundary. */
 function withoutBoundary(bytes: Buffer): Buffer | null {
-  // Not by the header: a framework that has parsed the form makes its bytes again, with a boundary of its own.
+  // Do not use the header's boundary: a framework that has parsed the form re-encodes it with a new one.
   const [boundary] = /^--[^\r\n]{1,70}(?=\r?\n|--)/.exec(bytes.toString("latin1", 0, 80)) ?? [];
   if (boundary === undefined) return null;
   const parts: Buffer[] = [];
   let from = 0;
   for (let at = 0; 0 <= at; at = bytes.indexOf(boundary, from)) {
-    // What stands between two parts, so that no two forms run together.
+    // A fixed separator keeps different forms distinct.
     parts.push(bytes.subarray(from, at), Buffer.from("\0--"));
     from = at + boundary.length;
   }

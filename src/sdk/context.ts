@@ -1,11 +1,13 @@
-/** What an edge told about the request at hand, wherever the service asks: mode, epoch, generation, region, level, traces. */
+/**
+ * The current request's context from the edge's headers: mode, epoch, generation, region, level and trace.
+ */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { shared } from "./shared.ts";
 import { readTrace, type Trace } from "./trace-context.ts";
 
 /**
- * Names of the fields, as edges spell them. An edge believes none of `x-holdfast-*` from clients, so they are true as far
- * as the service can only be reached through one.
+ * The edge's header names. An edge ignores `x-holdfast-*` from clients, so the values are trustworthy if the
+ * service is reachable only through edges.
  */
 export const edgeFields = {
   requestId: "x-request-id",
@@ -18,29 +20,29 @@ export const edgeFields = {
   flags: "x-holdfast-flags",
 } as const;
 
-/** What an edge says of a request. null: it did not, as an older one or none at all. */
+/** Request metadata from the edge. A field is null if the edge is too old to send it, or was bypassed. */
 export interface EdgeTold {
   readonly requestId: string | null;
-  /** The region that the edge chose: the one where this instance stands. */
+  /** The region that the edge chose, in which this instance runs. */
   readonly region: string | null;
   readonly edge: string | null;
-  /** Of the routing table by which the edge went. */
+  /** The generation of the routing table that the edge used. */
   readonly generation: number | null;
   /** Highest epoch of the table: `(epoch, generation)` orders tables. */
   readonly epoch: number | null;
   readonly mode: "rw" | "ro" | "static" | null;
-  /** 0: everything is on; the higher, the more is left out. */
+  /** The degradation level. At 0 all features are on. */
   readonly level: number | null;
   /** Features that the topology names for that level, on or off. */
   readonly flags: Readonly<Record<string, boolean>> | null;
 }
 
 export interface RequestContext extends EdgeTold {
-  /** W3C trace context of the request, or null without a sound one. */
+  /** The request's W3C trace context, or null if it is missing or invalid. */
   readonly trace: Trace | null;
 }
 
-/** Header fields as Node gives them, or as the web does. */
+/** Headers in Node's or the Fetch API's form. */
 export type IncomingFields =
   | Readonly<Record<string, string | readonly string[] | undefined>>
   | { get(name: string): string | null };
@@ -48,19 +50,19 @@ export type IncomingFields =
 const storage = shared("context", () => new AsyncLocalStorage<RequestContext>());
 const listeners = shared("listeners", () => new Set<(context: RequestContext) => void>());
 
-/** Of the request that is being served, or null outside of one. */
+/** Returns the current request's context, or null outside a request. */
 export function requestContext(): RequestContext | null {
   return storage.getStore() ?? null;
 }
 
-/** Calls `serve` with the context that the fields tell; everything that it begins sees it. */
+/** Runs `serve`, and all asynchronous work that it starts, in the context from these headers. */
 export function runInContext<T>(fields: IncomingFields, serve: () => T): T {
   const context = readContext(fields);
   for (const listener of listeners) listener(context);
   return storage.run(context, serve);
 }
 
-/** Hears every request's context as it begins. Returns how to stop. */
+/** Calls `listener` at the start of each request. Returns a function that unsubscribes. */
 export function onRequestContext(listener: (context: RequestContext) => void): () => void {
   listeners.add(listener);
   return () => void listeners.delete(listener);
@@ -84,7 +86,7 @@ function readContext(fields: IncomingFields): RequestContext {
 
 function readerOf(fields: IncomingFields): (name: string) => string | null {
   if (isWeb(fields)) return (name) => fields.get(name);
-  // A field that came twice is a list, but for those that we ask for: Node joins them.
+  // Node joins repeated values of the headers that are read here.
   return (name) => fields[name]?.toString() ?? null;
 }
 
@@ -96,10 +98,13 @@ function countOf(text: string | null): number | null {
   return text !== null && /^\d{1,15}$/.test(text) ? Number(text) : null;
 }
 
-/** The last texts that came: edges send the same one for hours. Bounded, in case they do not. */
+/** A bounded cache of parsed headers. Edges send the same value for hours. */
 const readFlags = new Map<string, Readonly<Record<string, boolean>> | null>();
 
-/** A dictionary of booleans (RFC 9651): `lite=?1, recommendations=?0, search`. null: it is none. */
+/**
+ * A dictionary of booleans (RFC 9651): `lite=?1, recommendations=?0, search`. Returns null if it is
+ * malformed.
+ */
 function flagsOf(text: string | null): Readonly<Record<string, boolean>> | null {
   if (text === null) return null;
   const known = readFlags.get(text);

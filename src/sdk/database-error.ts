@@ -1,20 +1,20 @@
-/** What an error of a database says, whichever driver or ORM has wrapped it. */
+/** Classifies database errors, whichever driver or ORM has wrapped them. */
 
-/** As much as drivers, ORMs and systems tell. */
+/** The fields that drivers, ORMs and system errors provide. */
 interface Told {
   readonly name?: unknown;
   readonly message?: unknown;
   readonly code?: unknown;
-  /** Prisma: SQLSTATE, and the code of an error at its start. */
+  /** Prisma's fields for the SQLSTATE and for initialization errors. */
   readonly originalCode?: unknown;
   readonly errorCode?: unknown;
 }
 
-/** Where they keep what they wrapped: standard, TypeORM, Sequelize, Prisma. */
+/** The fields that hold a wrapped error in JavaScript, TypeORM, Sequelize and Prisma. */
 const inside = ["cause", "driverError", "original", "meta", "driverAdapterError"] as const;
 const wrapsMax = 20;
 
-/** The error, and everything that it was made of. */
+/** Returns the error and all of its nested causes. */
 function causesOf(error: unknown): readonly Told[] {
   const found: object[] = [];
   const left = [error];
@@ -24,7 +24,7 @@ function causesOf(error: unknown): readonly Told[] {
     found.push(one);
     const fields = one as Readonly<Record<string, unknown>>;
     left.push(...inside.map((name) => fields[name]));
-    // Of each address that was tried.
+    // A failed connection has one error per address.
     if (one instanceof AggregateError) left.push(...one.errors);
   }
   return found;
@@ -36,7 +36,7 @@ function codesIn(errors: readonly Told[]): readonly string[] {
     .filter((code) => typeof code === "string");
 }
 
-/** The victim of a deadlock or the like: PostgreSQL rolled it back. P2034 is Prisma's word for it. */
+/** A deadlock or serialization failure, which PostgreSQL rolled back. Prisma reports it as P2034. */
 export function isConflict(error: unknown): boolean {
   return codesIn(causesOf(error)).some((code) => code === "40001" || code === "40P01" || code === "P2034");
 }
@@ -52,15 +52,15 @@ export function isReadOnly(error: unknown): boolean {
  */
 const gone =
   /^(?:08(?!P01)[0-9A-Z]{3}|57P0[1-5]|53300|25006|P10(?:01|02|08|17)|P20(?:24|37)|CONNECT(?:_TIMEOUT|ION_(?:CLOSED|ENDED|DESTROYED))|ECONN(?:REFUSED|RESET|ABORTED)|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH)$/;
-/** `pg`, its pool, Knex, Sequelize and PgBouncer say these without a code of their own. */
+/** `pg`, its pool, Knex, Sequelize and PgBouncer report these without a code of their own. */
 const goneText =
   /^(?:Connection (?:terminated|ended) |Client has encountered a connection error|timeout exceeded when trying to connect$|Query read timeout$|Knex: Timeout acquiring a connection|query_wait_timeout|server (?:conn crashed|login has been failing|closed the connection))|^ConnectionManager\.getConnection/;
-/** A service that this one asks: undici and `fetch`, axios, got, node-fetch. */
+/** Errors of outgoing HTTP calls: undici and `fetch`, axios, got, node-fetch. */
 const ofHttp = /^(?:UND_ERR_|ERR_BAD_|ERR_NETWORK)|^fetch failed$|^(?:AxiosError|FetchError|RequestError)$/;
 
 /**
- * Why the service has no database to write to now, as during a failover, where another try may find one; null: it is no such error.
- * A code, or a driver's text without addresses: clients may read it.
+ * Recognizes a transient loss of the primary, as during a failover. Returns a code or a driver's message
+ * without addresses, which is safe to show to clients. Returns null for other errors.
  */
 export function whyUnavailable(error: unknown): string | null {
   const causes = causesOf(error);

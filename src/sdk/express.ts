@@ -1,4 +1,4 @@
-/** Keys for Express: a handler for one route. And errors of the database. */
+/** The Express adapter: idempotent route handlers, and database error handling. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { ExpressRequest } from "./framework-types.ts";
 import type { Idempotency } from "./idempotency.ts";

@@ -1,4 +1,4 @@
-/** Keys for Fastify: a handler for one route. And errors of the database. */
+/** The Fastify adapter: idempotent route handlers, and database error handling. */
 import type { Reply } from "./answer.ts";
 import { contentOf as contentIn } from "./content.ts";
 import type { FastifyRequest } from "./framework-types.ts";
@@ -7,7 +7,7 @@ import { unavailableReply } from "./problem.ts";
 import type { AsyncRoute } from "./route.ts";
 import type { SqlSession } from "./session.ts";
 
-/** As much of Fastify's request and reply as we use. */
+/** The parts of Fastify's request and reply that the SDK uses. */
 interface FastifyRequestLike {
   readonly method: string;
   readonly originalUrl: string;
@@ -59,7 +59,7 @@ export function fastifyErrors(error: unknown, _request: unknown, reply: FastifyR
 
 function replyBy(reply: FastifyReplyLike, { status, headers, body }: Reply): FastifyReplyLike {
   reply.code(status);
-  // Fastify collects `set-cookie` by itself; of any other name the last one counts.
+  // Fastify accumulates `set-cookie`. For any other header, the last value wins.
   for (const [name, value] of headers) reply.header(name, value);
   reply.send(body);
   return reply;

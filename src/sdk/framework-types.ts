@@ -1,6 +1,6 @@
 /**
- * The requests of frameworks, so that a route knows them without a word of the service's. Types alone: nothing is loaded. Of a framework
- * that is not installed all types are `any`, and ours count.
+ * Infers each framework's request type for routes, with type-only imports. If a framework is not installed,
+ * its types resolve to `any` and the SDK's fallback applies.
  */
 // biome-ignore-all lint/suspicious/noTsIgnore: a service has one of them, and the others are missing.
 /** @ts-ignore */

@@ -1,4 +1,4 @@
-/** Keys for Hono: a handler for one route. And errors of the database. */
+/** The Hono adapter: idempotent route handlers, and database error handling. */
 import type { Answer } from "./answer.ts";
 import type { HonoContext } from "./framework-types.ts";
 import type { Idempotency } from "./idempotency.ts";
@@ -7,12 +7,15 @@ import { type AsyncRoute, BodyTooLarge, readBody } from "./route.ts";
 import type { SqlSession } from "./session.ts";
 import { performWeb, responseOf } from "./web.ts";
 
-/** As much of Hono's context as we use. */
+/** The parts of Hono's context that the SDK uses. */
 interface HonoContextLike {
   readonly req: { raw: Request; arrayBuffer(): Promise<ArrayBuffer> };
 }
 
-/** `app.post("/orders", idempotentHono(idempotency, { scopeOf, work }))`. The work may answer by `c.json(...)`. */
+/**
+ * `app.post("/orders", idempotentHono(idempotency, { scopeOf, work }))`. The handler may return
+ * `c.json(...)`.
+ */
 export function idempotentHono<
   Session extends SqlSession,
   Context extends HonoContextLike = HonoContext<HonoContextLike>,
@@ -32,7 +35,7 @@ export function idempotentHono<
   };
 }
 
-/** Leaves behind a request that can be read again: `c.req.json()` is for the work. */
+/** Reads the body and replaces the request, so that the handler can still call `c.req.json()`. */
 async function bytesOf({ req }: HonoContextLike, maxBytes: number): Promise<Buffer> {
   const { raw } = req;
   if (raw.bodyUsed) return Buffer.from(await req.arrayBuffer());

@@ -1,4 +1,7 @@
-/** The `Idempotency-Key` of a request, read as draft-ietf-httpapi-idempotency-key-header-07 says, and as most clients send it. */
+/**
+ * Parses `Idempotency-Key` as in draft-ietf-httpapi-idempotency-key-header-07, and in its common unquoted
+ * form.
+ */
 
 export type ReadKey =
   | { readonly kind: "key"; readonly key: string }
@@ -7,7 +10,7 @@ export type ReadKey =
 
 /** A String of RFC 9651 (structured fields), without parameters: none are defined. */
 const quoted = /^"((?:[\x20\x21\x23-\x5b\x5d-\x7e]|\\["\\])*)"$/;
-/** Sent without quotation marks by nearly everyone. No comma: Node joins a field that came twice by `, `. */
+/** Most clients omit the quotes. Commas are excluded, because Node joins repeated headers with them. */
 const bare = /^[\x21\x23-\x2b\x2d-\x7e]+$/;
 const lengthMax = 255;
 

@@ -1,4 +1,4 @@
-/** Requests under an `Idempotency-Key`, remembered in the service's own PostgreSQL, and forgotten after their time. */
+/** Stores responses by `Idempotency-Key` in the service's own PostgreSQL, and deletes expired keys. */
 import type { Reply } from "./answer.ts";
 import { apart } from "./join-work.ts";
 import { type Call, performer, type Work } from "./keys.ts";
@@ -7,41 +7,49 @@ import { giveBack, type SqlResult, type SqlSession, take, within } from "./sessi
 import { type Limits, runOnce } from "./transaction.ts";
 
 export interface IdempotencyOptions<Session extends SqlSession> {
-  /** A session of the service's own pool: `() => pool.connect()`. Leads to the writer, wherever it is. */
+  /** Acquires a connection to the primary from the service's pool: `() => pool.connect()`. */
   readonly connect: () => Promise<Session>;
   /** As in `idempotencyMigration(table)`. Default: `idempotency_keys`. */
   readonly table?: string;
   /**
-   * How long an answer is remembered, 1 minute to 31 days. Default: 24 hours. Shorter than clients go on repeating: what
-   * they repeat is done again; longer: the table is larger, by requests a second times seconds.
+   * How long a response is stored, from 1 minute to 31 days. Default: 24 hours. A retry after that runs the
+   * handler again. The table grows with the request rate times this duration.
    */
   readonly keepMs?: number;
-  /** How long a repeat waits for the first request, 0 to 60 s. Default: 3 s. Shorter: more 409; longer: more that wait. */
+  /** How long a retry waits for the original request before it gets a 409, from 0 to 60 s. Default: 3 s. */
   readonly waitMs?: number;
-  /** For the work. Default: 10 s. What takes longer is given up and rolled back. */
+  /** The handler's timeout, after which its transaction is rolled back. Default: 10 s. */
   readonly workWithinMs?: number;
-  /** For a session, and for each statement of ours. Default: 2 s. */
+  /** The timeout for acquiring a connection, and for each of the SDK's statements. Default: 2 s. */
   readonly statementWithinMs?: number;
-  /** For the COMMIT. Default: 2 s. Longer than standbys take; one that takes longer is unknown, never cancelled. */
+  /**
+   * The COMMIT timeout, which must exceed the standbys' latency. Default: 2 s. A slower commit is reported as
+   * unknown, and never cancelled.
+   */
   readonly commitWithinMs?: number;
-  /** Of one remembered answer. Default: 1 MiB. */
+  /** The maximum size of a stored response. Default: 1 MiB. */
   readonly answerMaxBytes?: number;
-  /** Of one request's body, where we read it. Default: 1 MiB, as much as an edge can send again. */
+  /**
+   * The maximum size of a request body that the SDK reads. Default: 1 MiB, the most that an edge can replay.
+   */
   readonly requestMaxBytes?: number;
-  /** Hears what nobody else does: that forgetting old keys failed. */
+  /** Called when the background deletion of expired keys fails. */
   readonly onTrouble?: (error: unknown) => void;
 }
 
 export interface Idempotency<Session extends SqlSession> {
   readonly requestMaxBytes: number;
-  /** Rejects only with what the work rejects with; then nothing is done and nothing remembered. */
+  /** Rejects only with the handler's error. Nothing is then committed or stored. */
   perform(call: Call, work: Work<Session>): Promise<Reply>;
-  /** Forgets keys that are past their time, and says how many. Done by itself once a minute while keys come. */
+  /**
+   * Deletes expired keys and returns their number. Runs automatically once a minute while keyed requests
+   * arrive.
+   */
   sweep(): Promise<number>;
 }
 
 const minuteMs = 60_000;
-/** 100 times 1,000 rows a minute: more than 1,600 keys a second would come faster than they are forgotten. */
+/** Deletes up to 100,000 rows a minute, which keeps up with about 1,600 keys a second. */
 const sweepRowsMax = 1_000;
 const sweepRoundsMax = 100;
 export function createIdempotency<Session extends SqlSession>(

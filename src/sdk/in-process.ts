@@ -1,12 +1,15 @@
-/** Keys in the memory of one process, for unit tests of a service: the same answers, without PostgreSQL and without a transaction. */
+/**
+ * An in-memory idempotency store for unit tests. It gives the same responses, without PostgreSQL or
+ * transactions.
+ */
 import { again, isKept, type Reply, replyOf } from "./answer.ts";
 import type { Idempotency } from "./idempotency.ts";
 import { performer } from "./keys.ts";
 import type { SqlSession } from "./session.ts";
 
 /**
- * `memoryIdempotency(() => session)`: each work gets what the function returns, such as a double of the test's own. What a work has
- * done there is not undone when it throws; its key is free again, as ever.
+ * `memoryIdempotency(() => session)` passes the function's result, such as a test double, to each handler. If
+ * a handler throws, its key is released, but its effects are not rolled back.
  */
 export function memoryIdempotency<Session extends SqlSession>(session: () => unknown): Idempotency<Session> {
   const kept = new Map<string, { readonly essence: string; readonly reply: Reply }>();
@@ -26,7 +29,7 @@ export function memoryIdempotency<Session extends SqlSession>(session: () => unk
       },
       { waitMs: 3_000, workWithinMs: 10_000 },
     ),
-    /** Forgets all of them, as between two tests. */
+    /** Deletes all keys, for example between tests. */
     async sweep() {
       const { size } = kept;
       kept.clear();

@@ -1,4 +1,7 @@
-/** One pool for the whole service, whose sessions inside a work are the work's own: so an ORM made once takes part in it. */
+/**
+ * Wraps a pool so that queries inside a handler join its transaction. A global ORM instance then takes part
+ * too.
+ */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { callbackify } from "node:util";
 import { whyUnavailable } from "./database-error.ts";
@@ -7,7 +10,7 @@ import { overlay } from "./overlay.ts";
 import { giveBack, type SqlSession, take } from "./session.ts";
 import { shared } from "./shared.ts";
 
-/** As much of a pool of `pg` as we use. */
+/** The parts of a `pg` pool that the SDK uses. */
 interface PoolLike {
   // biome-ignore lint/suspicious/noExplicitAny: `pg` has several forms of both, and all of them stay.
   connect(...asked: any[]): any;
@@ -20,27 +23,27 @@ type Connected = (error: unknown, session?: SqlSession, release?: (broken?: bool
 
 const works = shared("works", () => new AsyncLocalStorage<LentSession<SqlSession> | null>());
 
-/** `work` is called so that joined pools lead into its transaction, until that is over. */
+/** Runs `work` so that wrapped pools use its transaction until that finishes. */
 export function joinable<T>(lent: LentSession<SqlSession>, work: () => T): T {
   return works.run(lent, work);
 }
 
-/** Even within a work: a session of its own. */
+/** Acquires a separate connection, even inside a handler. */
 export function apart<T>(connect: () => T): T {
   return works.run(null, connect);
 }
 
 /**
- * `const db = drizzle(joinWork(pool))`, and the same for whatever else takes a pool of `pg`: what it does inside a work belongs to
- * the work's transaction; elsewhere, and after the work has answered, it has sessions of the pool. What has to stay even if the
- * work is undone uses `pool` itself.
+ * Use it as `db = drizzle(joinWork(pool))`, or with any library that takes a `pg` pool. Queries inside a
+ * handler run in its transaction. Other queries, including those after the handler returns, use ordinary pool
+ * connections. Use `pool` directly for writes that must survive a rollback.
  */
 export function joinWork<Pool extends PoolLike>(pool: Pool): Pool {
   const inWork = (): SqlSession | null => {
     const lent = works.getStore() ?? null;
     return lent === null || lent.isClosed ? null : lent.session;
   };
-  // Of an idle session that has ended. The pool has replaced it, and Node would end the service if nobody heard.
+  // The pool replaces a lost idle connection, but its unhandled `error` event would crash the service.
   pool.on?.("error", () => undefined);
   const connect = async (): Promise<SqlSession> => inWork() ?? guarded((await pool.connect()) as SqlSession);
   return overlay(pool, {
@@ -59,9 +62,9 @@ export function joinWork<Pool extends PoolLike>(pool: Pool): Pool {
 }
 
 /**
- * A session as ORMs may have it while the primary changes. One that ends in their hands goes back to the pool by itself, and once:
- * several of them forget it then, until the pool has none left, or give it back twice. Its error does not end the service. And
- * one that led to a standby is not used again, though it answers.
+ * Makes a connection safe for ORMs during a failover. A lost connection is released exactly once, because
+ * several ORMs leak it or release it twice. Its error does not crash the service. A connection to a standby
+ * is discarded, even though it still responds.
  */
 function guarded(session: SqlSession): SqlSession {
   let isBack = false;

@@ -1,11 +1,11 @@
 /**
- * Requests under an `Idempotency-Key`: done once, answered alike however often they are repeated, here or after a failover.
+ * Runs a request once per `Idempotency-Key`, and gives every retry the same response, even after a failover.
  *
- * - One key, one request: another one under the same key is refused (422) and never done.
- * - KEY-2. Repeats at one process share one try: however many come at once, one session is taken.
- * - KEY-3. Nobody works for those who have gone: after an outage most of a queue is from clients that gave up and ask again, and
- *   who works for them first never catches up.
- * - KEY-4. Nobody holds a session while waiting for another's work; after `waitMs` the request gets a 409.
+ * - A different request with the same key is refused (422), and never runs.
+ * - KEY-2. Concurrent retries in one process share one attempt, and therefore one connection.
+ * - KEY-3. Requests whose clients have disconnected are skipped. After an outage they make up most of the
+ *   queue, and a service that ran them first would never catch up.
+ * - KEY-4. A request holds no connection while it waits for another one. After `waitMs` it gets a 409.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Answer, again, type Reply } from "./answer.ts";
@@ -23,29 +23,34 @@ import {
 } from "./problem.ts";
 import type { Ended } from "./transaction.ts";
 
-/** A request, as far as keys are concerned. */
+/** The parts of a request that matter for idempotency. */
 export interface Call {
   readonly method: string;
-  /** With its query. */
+  /** The path, including the query string. */
   readonly path: string;
-  /** The field `Idempotency-Key` as it came. */
+  /** The raw `Idempotency-Key` header. */
   readonly key: string | null | undefined;
-  /** Bytes, or what a parser made of them, and of files that came with it: what makes this request another one. */
+  /** The raw or parsed body, including uploaded files. It distinguishes requests with the same key. */
   readonly body: unknown;
-  /** The field `Content-Type`: bytes that are a form or JSON are compared by what they say. */
+  /** The `Content-Type` header. Raw forms and JSON are compared in their canonical form. */
   readonly contentType?: string | null | undefined;
-  /** Whose key it is, such as the account: two accounts may use the same key, and neither sees the other's answer. */
+  /**
+   * The key's owner, such as an account. Two owners may use the same key without seeing each other's
+   * responses.
+   */
   readonly scope: string;
-  /** false: without a key the work is done, in a transaction, and not remembered. Default: 400. */
+  /** By default a request without a key gets a 400. If false, it runs in a transaction and is not stored. */
   readonly required?: boolean;
-  /** Whether somebody still waits for the answer: asked when there is a session. Default: always. */
+  /** Whether the client is still waiting. Checked once a connection is acquired. Defaults to true. */
   readonly isWanted?: () => boolean;
 }
 
-/** Everything that must be done once, with the session of the transaction. May not end the transaction. */
+/**
+ * The handler that must run once. It receives the transaction's session, and must not commit or roll back.
+ */
 export type Work<Session> = (session: Session) => Answer | Promise<Answer>;
 
-/** One try of the work, under a key or (null) without. */
+/** One attempt to run the handler. `keyRecord` is null for a request without a key. */
 export type Try<Session> = (
   remembered: Remembered | null,
   isWanted: () => boolean,
@@ -57,19 +62,19 @@ interface Waiting {
   readonly workWithinMs: number;
 }
 
-/** Between looks at a key that another process works under. */
+/** The polling interval for a key that another process has locked. */
 const lookMs = { first: 20, last: 100 };
 
 const always = () => true;
 
 interface UnderWay {
   readonly essence: string;
-  /** Of the first request and of those that wait for its answer. */
+  /** The `isWanted` checks of the first request and of its waiting retries. */
   readonly wanted: (() => boolean)[];
   readonly ended: Promise<Ended>;
 }
 
-/** Rejects only with what the work rejects with; then nothing is done and nothing remembered. */
+/** Rejects only with the handler's error. Nothing is then committed or stored. */
 export type Perform<Session> = (call: Call, work: Work<Session>) => Promise<Reply>;
 
 export function performer<Session>(
@@ -108,7 +113,7 @@ export function performer<Session>(
       const leftMs = Math.max(0, deadline - performance.now());
       const settled = await settledWithin(first.ended, leftMs);
       if (settled === null) return inFlight;
-      // KEY-2. Of another request we learn only that it ended: whether its key is taken, the table tells.
+      // KEY-2. A different request has finished. Only the table shows whether it consumed the key.
       if (first.essence !== essence) continue;
       const ended = await settled.value;
       return ended.kind === "answered" && ended.kept ? again(ended.reply) : tell(ended);
@@ -131,7 +136,7 @@ export function performer<Session>(
     }
   }
 
-  /** KEY-4. Looks again and again, and gives the session back in between. */
+  /** KEY-4. Polls the key, and releases the connection between attempts. */
   async function once(
     remembered: Remembered,
     deadline: number,
@@ -152,7 +157,7 @@ export function performer<Session>(
       case "reused":
         return reusedKey;
       case "in-flight":
-        // Not the client's business to come back: the edge holds it until the writer, or the next one, is well.
+        // The client need not retry: the edge holds the request until a primary can commit again.
         return ended.committing ? writerChanging("unknown", "the commit waits for its standbys") : inFlight;
       case "unavailable":
         return writerChanging(ended.applied, ended.because);
@@ -168,7 +173,10 @@ export function performer<Session>(
   return perform;
 }
 
-/** Without types, a number is a scope too, and the account of nobody is none: all who are not signed in would share their keys. */
+/**
+ * Accepts numbers from untyped callers. Rejects a missing scope, because all anonymous users would share
+ * their keys.
+ */
 function scopeIn({ scope }: Call): string {
   const given: unknown = scope;
   if (typeof given === "string" || typeof given === "number" || typeof given === "bigint")
@@ -178,7 +186,7 @@ function scopeIn({ scope }: Call): string {
   );
 }
 
-/** null: it has not ended in time. The value is a promise, kept or broken. */
+/** Returns the settled promise, whether fulfilled or rejected, or null on a timeout. */
 async function settledWithin<T>(promise: Promise<T>, ms: number): Promise<{ value: Promise<T> } | null> {
   const stop = new AbortController();
   const settled = promise.then(

@@ -1,10 +1,11 @@
 /**
- * The session of a transaction as the work has it: everything but the transaction's end, which belongs to the SDK.
+ * The session that a handler receives. It allows everything except finishing the SDK's transaction.
  *
- * - A transaction that the work or its ORM begins becomes a savepoint. Of several that are begun at once each waits for the
- *   one before: a savepoint within a savepoint would undo what another had reported as done.
- * - What would end the transaction itself is refused before it is sent.
- * - LENT-3. After the work has answered nothing of it reaches the session, which may serve another request by then.
+ * - A transaction that the handler or its ORM begins becomes a savepoint. Concurrent ones run sequentially,
+ *   because rolling back an outer savepoint would undo an inner one that reported success.
+ * - A statement that would finish the outer transaction is refused before it is sent.
+ * - LENT-3. After the handler returns, its queries no longer reach the connection, which may be serving
+ *   another request.
  */
 import { callbackify } from "node:util";
 import { overlay } from "./overlay.ts";
@@ -13,10 +14,10 @@ import { transactionWords } from "./transaction-words.ts";
 
 export interface LentSession<Session> {
   readonly session: Session;
-  /** Whether a transaction that the work began has not ended. */
+  /** Whether a transaction that the handler began is still open. */
   readonly isOpen: boolean;
   readonly isClosed: boolean;
-  /** After the work: LENT-3. */
+  /** Called when the handler returns (LENT-3). */
   close(): void;
 }
 
@@ -28,10 +29,10 @@ const ours = "leave COMMIT and ROLLBACK to the SDK";
 type Callback = (error: unknown, result?: unknown) => void;
 type Query = (...asked: readonly unknown[]) => unknown;
 
-/** `waitMs`: how long one transaction of the work may wait for another. */
+/** `waitMs` limits how long one of the handler's transactions waits for another. */
 export function lend<Session extends SqlSession>(session: Session, waitMs: number): LentSession<Session> {
   let isOver = false;
-  /** The transaction that the work has open. */
+  /** The transaction that the handler has open. */
   let open: { readonly ended: Promise<void>; end(): void } | null = null;
 
   function close(): void {
@@ -62,13 +63,13 @@ export function lend<Session extends SqlSession>(session: Session, waitMs: numbe
       throw new Error(
         `the handler may not end the transaction that it was given: ${ours}; to roll back, throw or return keep: false`,
       );
-    // A RELEASE that fails leaves it open: ORMs undo it then.
+    // A failed RELEASE leaves the savepoint open, and the ORM then rolls it back.
     const result = await session.query(text);
     close();
     return result;
   }
 
-  /** null: nothing that concerns us. */
+  /** Handles transaction control statements. Returns null for a query that may pass unchanged. */
   function instead(text: string): Promise<unknown> | null {
     if (isOver) return Promise.reject(new Error(late));
     const words = transactionWords(text);
@@ -115,7 +116,7 @@ export function lend<Session extends SqlSession>(session: Session, waitMs: numbe
   };
 }
 
-/** Of a text, of `{ text }`, or of a query object of `pg`, a cursor, or a stream. */
+/** Extracts the SQL from a string, `{ text }`, or a `pg` query, cursor or stream. */
 function textOf(asked: unknown): string {
   if (typeof asked === "string") return asked;
   const { text, cursor } = (asked ?? {}) as { text?: string; cursor?: { text?: string } };

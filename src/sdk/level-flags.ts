@@ -1,11 +1,14 @@
 /**
- * Degradation levels as feature flags: a provider for OpenFeature (`@openfeature/server-sdk`), without importing it.
+ * An OpenFeature provider that exposes degradation levels as flags. It does not import
+ * `@openfeature/server-sdk`.
  *
- * - FLAG-1. A flag is evaluated by the level of the request at hand, and outside of one by the level last heard of.
- * - FLAG-2. What a level does not name is as in the level below; a level beyond the highest is as the highest.
- * - FLAG-3. Levels are heard in the order of routing tables: what an edge with an older table says changes nothing.
- * - FLAG-4. A feature that the topology names is on or off as the edge says; what the service itself lists for its levels is for
- *   all other flags, and for values that are not on or off.
+ * - FLAG-1. A flag is evaluated at the current request's level, or outside a request at the last level
+ *   received.
+ * - FLAG-2. A level inherits unspecified flags from the level below. Levels above the highest one equal the
+ *   highest.
+ * - FLAG-3. Levels are ordered by routing table, so an edge with an older table changes nothing.
+ * - FLAG-4. The edge decides whether a feature of the topology is on. The service's own levels define all
+ *   other flags, and non-boolean values.
  */
 import { onRequestContext, type RequestContext, requestContext } from "./context.ts";
 
@@ -21,7 +24,7 @@ type Resolution<T> = Promise<{ value: T; variant: string; reason: string }>;
 // biome-ignore lint/suspicious/noExplicitAny: what OpenFeature hands to its handlers is its own affair.
 type Handler = (details?: any) => unknown;
 
-/** What OpenFeature asks of a provider's events. */
+/** The event emitter that OpenFeature requires of a provider. */
 interface FlagEvents {
   emit(event: string, details?: object): void;
   addHandler(event: string, handler: Handler): void;
@@ -37,10 +40,10 @@ export interface LevelFlags {
   readonly events: FlagEvents;
   /** The level outside of requests. */
   readonly level: number;
-  /** Called by OpenFeature. From here on levels are heard. */
+  /** Called by OpenFeature. Starts tracking the levels of requests. */
   initialize(): Promise<void>;
   onClose(): Promise<void>;
-  /** For a service that hears of its level in another way than by requests. */
+  /** Sets the level in a service that does not learn it from requests. */
   setLevel(level: number): void;
   resolveBooleanEvaluation(flag: string, fallback: boolean): Resolution<boolean>;
   resolveStringEvaluation(flag: string, fallback: string): Resolution<string>;
@@ -48,7 +51,7 @@ export interface LevelFlags {
   resolveObjectEvaluation<T>(flag: string, fallback: T): Resolution<T>;
 }
 
-/** OpenFeature turns `code` into its error code, and answers the caller's default value. */
+/** OpenFeature turns `code` into its error code, and returns the caller's default value. */
 class FlagError extends Error {
   readonly code: "FLAG_NOT_FOUND" | "TYPE_MISMATCH";
 
@@ -97,7 +100,7 @@ export function levelFlags(levels: Readonly<Record<number, Flags>> = {}): LevelF
     const [epoch, generation] = [context.epoch ?? 0, context.generation ?? 0];
     if (epoch < heardIn[0] || (epoch === heardIn[0] && generation < heardIn[1])) return;
     heardIn = [epoch, generation];
-    // The same text is the same object: nothing is compared for each request.
+    // Equal headers parse to the same cached object, so comparing identities is enough.
     const told = context.flags ?? noFlags;
     if (context.level !== level || told !== features) change(context.level, told);
   }
@@ -162,7 +165,7 @@ function flagEvents(): FlagEvents {
     emit(event, details = {}) {
       for (const handler of [...(handlers.get(event) ?? [])]) {
         try {
-          // OpenFeature's own handlers may be asynchronous; what they throw is not the service's request's concern.
+          // OpenFeature's handlers may be asynchronous. Their errors must not fail the request.
           Promise.resolve(handler(details)).catch(() => undefined);
         } catch {
           // As above.

@@ -1,19 +1,24 @@
-/** The memory of keys: one table in the service's own database, written in the same transaction as the work. */
+/**
+ * SQL for the idempotency table, which is in the service's database and is written in the handler's
+ * transaction.
+ */
 import { createHash } from "node:crypto";
 import type { Reply } from "./answer.ts";
 import { addTo } from "./content.ts";
 
-/** Of one key: what it is called in the table, and what its request was. Hexadecimal. */
+/** A key and the identity of its request. Hashes are hexadecimal. */
 export interface Remembered {
   readonly id: string;
   readonly key: string;
   readonly scope: string;
   readonly fingerprint: string;
-  /** The same for all requests that ask for the same, though their bytes differ (CONTENT-2). */
+  /** The canonical fingerprint, which equivalent requests share even if their bytes differ (CONTENT-2). */
   readonly essence: string;
 }
 
-/** Stands among the headers of a kept answer: version 0.2.0 knows no more of a request than its fingerprint, and sends this on. */
+/**
+ * The canonical fingerprint is stored as a response header. Version 0.2.0 does not know it, and passes it on.
+ */
 const essenceField = "idempotency-essence";
 
 /** A name, or schema and name, that needs no quotation marks. */
@@ -26,7 +31,10 @@ export function checkTable(table: string): string {
   );
 }
 
-/** SQL that makes the table; harmless where it is. Run it as the owner of the service's tables, before the service starts. */
+/**
+ * Returns idempotent SQL that creates the table. Run it as the owner of the service's tables, before the
+ * service starts.
+ */
 export function idempotencyMigration(table = "idempotency_keys"): string {
   const index = `${checkTable(table).split(".").at(-1)}_expires_at`;
   return `CREATE TABLE IF NOT EXISTS ${table} (
@@ -44,17 +52,17 @@ CREATE INDEX IF NOT EXISTS ${index} ON ${table} (expires_at);
 `;
 }
 
-/** One key in one scope. Lengths first, so that no two pairs run together. */
+/** Hashes a key with its scope. The length prefix keeps different pairs distinct. */
 export function idOf(scope: string, key: string): string {
   return createHash("sha256").update(`${scope.length}:${scope}${key}`).digest("hex");
 }
 
-/** Name of the transaction's lock: the first 64 bits of the id, as PostgreSQL's signed bigint. */
+/** The advisory lock's key: the first 64 bits of the id, as PostgreSQL's signed bigint. */
 export function lockOf(id: string): bigint {
   return BigInt.asIntN(64, BigInt(`0x${id.slice(0, 16)}`));
 }
 
-/** What was asked for: repeats of a request are alike to the byte. */
+/** Hashes a request's method, path and exact body. */
 export function fingerprintOf(method: string, path: string, body: unknown): string {
   const hash = createHash("sha256").update(`${method} ${path}\n`);
   addTo(hash, body);
@@ -62,10 +70,10 @@ export function fingerprintOf(method: string, path: string, body: unknown): stri
 }
 
 /**
- * Begins, and finds out in one round trip whether the key is free: first the lock, then, with a snapshot of its own (hence
- * READ COMMITTED), the row. All that is put into the text is digits and hexadecimal.
+ * Begins the transaction and checks the key in one round trip. It takes the lock first, and then reads the
+ * row with a new snapshot, which requires READ COMMITTED. The interpolated values are decimal or hexadecimal.
  *
- * A service that is stopped in mid-transaction would keep the key locked: PostgreSQL ends its session after `idleMaxMs`.
+ * PostgreSQL closes the session after `idleMaxMs`, so that a frozen service cannot keep the key locked.
  */
 export function beginText(table: string, id: string | null, idleMaxMs: number): string {
   const begin = `BEGIN ISOLATION LEVEL READ COMMITTED;
@@ -78,7 +86,9 @@ SELECT encode(fingerprint, 'hex') AS fingerprint, status, headers, encode(body, 
   FROM ${table} WHERE id = '\\x${id}' AND now() < expires_at`;
 }
 
-/** No row: the work ended the transaction that it was given (the setting is gone with it). */
+/**
+ * Returns no row if the handler finished the transaction, because that resets the transaction-local setting.
+ */
 export function keepText(table: string): string {
   return `INSERT INTO ${table} AS kept (id, scope, key, fingerprint, status, headers, body, expires_at)
 SELECT decode($1, 'hex'), $2, $3, decode($4, 'hex'), $5::int, $6, decode($7, 'base64'),
@@ -98,12 +108,12 @@ export function keepValues(remembered: Remembered, reply: Reply, keepMs: number)
 }
 
 /**
- * Confirms a remembered answer by a commit of its own, since only a commit waits for standbys: a mere SELECT could confirm
- * what this member still has but nobody else ever got. A message in the log costs no row, and no repeat waits for another.
+ * Confirms a stored response with a commit, because only a commit waits for standbys. A plain SELECT could
+ * return a row that was never replicated. A WAL message needs no row, so retries do not block each other.
  */
 export const confirmText = "SELECT pg_logical_emit_message(true, 'holdfast.idempotency', ''); COMMIT";
 
-/** Whether the one who holds the key has done its work and waits for standbys; asked before anyone hears "in flight". */
+/** Checks whether the key's holder has finished and is waiting for standbys. Runs before a 409 is sent. */
 export function committingText(id: string): string {
   const lock = BigInt.asUintN(64, lockOf(id));
   return `SELECT 1 FROM pg_locks JOIN pg_stat_activity USING (pid)

@@ -1,4 +1,4 @@
-/** Keys for `node:http`: a listener that answers one route's requests. */
+/** The `node:http` adapter: an idempotent request listener, and database error handling. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Reply } from "./answer.ts";
 import { contentOf as contentIn, hasBody, isEmpty } from "./content.ts";
@@ -15,7 +15,7 @@ interface ParsedMessage extends IncomingMessage {
   readonly originalUrl?: string;
 }
 
-/** Rejects with what the work rejects with, before anything is answered: what to say then is the service's to decide. */
+/** Rejects with the handler's error before anything is sent, so the service chooses the error response. */
 export function idempotentListener<Session extends SqlSession, Request extends IncomingMessage>(
   idempotency: Idempotency<Session>,
   route: AsyncRoute<Session, Request>,
@@ -52,15 +52,15 @@ export async function performMessage<Session extends SqlSession, Request extends
   return await idempotency.perform(call, (session) => work(session, { request, body }));
 }
 
-/** Parsers leave a body alone that is not of their kind; those of Express 4 say `{}` then. */
+/** Parsers skip bodies of other content types. In Express 4 they then set `body` to `{}`. */
 function isUnread(request: ParsedMessage): boolean {
   const { body } = request;
   return !request.readableDidRead && (body === undefined || (isEmpty(body) && hasBody(request)));
 }
 
 /**
- * `createServer(nodeErrors(async (request, response) => ...))`: errors of the database. What else is thrown before an answer has begun
- * is told on standard error, and answered with 500.
+ * Handles database errors: `createServer(nodeErrors(async (request, response) => ...))`. Any other error is
+ * logged to stderr, and gets a 500 unless the response has started.
  */
 export function nodeErrors(
   listener: (request: IncomingMessage, response: ServerResponse) => unknown,
@@ -85,7 +85,7 @@ export function sendReply(response: ServerResponse, { status, headers, body }: R
   for (const [name, value] of headers) values.set(name, [...(values.get(name) ?? []), value]);
   response.statusCode = status;
   for (const [name, each] of values) {
-    // Sessions and CORS may have said something before, and it still counts.
+    // Preserve values that session or CORS middleware has already set.
     const before = added.has(name) ? [response.getHeader(name) ?? []].flat().map(String) : [];
     const all = [...before, ...each];
     response.setHeader(name, all.length === 1 ? (all[0] as string) : all);

@@ -1,4 +1,4 @@
-/** An object as it is, but for some of its members: it passes every `instanceof`, and keeps its private fields. */
+/** Overrides some members of an object with a proxy. `instanceof` and private fields keep working. */
 export function overlay<T extends object>(target: T, own: Readonly<Record<PropertyKey, unknown>>): T {
   return new Proxy(target, {
     get(_target, name) {

@@ -7,9 +7,12 @@ export interface Problem {
   readonly code: string;
   readonly title: string;
   readonly detail: string;
-  /** Seconds; without: none is promised. */
+  /** Retry-After in seconds; omitted when unknown. */
   readonly retryAfterS?: number;
-  /** For the edge: held and repeated, whatever the method (`nothing-done`), or if that is safe (`writer-changing`). */
+  /**
+   * Tells the edge to hold and retry any request (`nothing-done`), or only an idempotent one
+   * (`writer-changing`).
+   */
   readonly retry?: "nothing-done" | "writer-changing";
 }
 
@@ -65,7 +68,7 @@ export function bodyTooLarge(maxBytes: number): Reply {
   });
 }
 
-/** `applied: "no"`: certainly nothing was done. `unknown`: only the same request under the same key can tell. */
+/** If `applied` is `unknown`, only a retry with the same key can determine the outcome. */
 export function writerChanging(applied: "no" | "unknown", because: string): Reply {
   return problemReply({
     status: 503,
@@ -78,8 +81,8 @@ export function writerChanging(applied: "no" | "unknown", because: string): Repl
 }
 
 /**
- * Of an error that a route has thrown; null: it is no error of the database. Statements before it may have been committed, so an
- * edge repeats only what is safe to repeat.
+ * Converts a database outage to a 503, and returns null for other errors. Earlier statements may have
+ * committed, so the edge retries only idempotent requests.
  */
 export function unavailableReply(error: unknown): Reply | null {
   const why = whyUnavailable(error);

@@ -1,31 +1,32 @@
-/** One route whose requests are done once: what every framework's adapter is given, and what its work is given. */
+/** The definition of an idempotent route, which all framework adapters share. */
 import type { Answer } from "./answer.ts";
 import type { SqlSession } from "./session.ts";
 
-/** What was asked for, besides the session. */
+/** The handler's input, besides the session. */
 export interface Asked<Request> {
-  /** The framework's own. */
+  /** The framework's request object. */
   readonly request: Request;
-  /** The body: bytes as they came, or what the framework's parser made of them. */
+  /** The raw body, or the result of the framework's parser. */
   readonly body: unknown;
 }
 
 export interface Route<Session extends SqlSession, Request, Result = Answer, Scope = string> {
   /**
-   * Whose key it is, such as the account that is signed in; not a token, which may be renewed between two repeats.
-   * `() => ""` shares keys, and so answers, among all callers.
+   * Returns the key's owner, such as the signed-in account. Do not use a token, which may be renewed between
+   * retries. `() => ""` shares keys and responses among all callers.
    */
   readonly scopeOf: (request: Request) => Scope;
   /**
-   * What makes two requests under one key the same, besides method and path: text, bytes, or values that JSON shows. Default: the
-   * body, and the files that a parser of uploads left in `file` and `files`. For whatever keeps an upload elsewhere.
+   * Returns the content that identifies a request, besides its method and path: a string, bytes or a JSON
+   * value. Defaults to the body and the uploads in `file` and `files`. Set it if uploads are stored
+   * elsewhere.
    */
   readonly contentOf?: (request: Request, body: unknown) => unknown;
-  /** false: a request without a key is done, and not remembered. Default: it gets 400. */
+  /** By default a request without a key gets a 400. If false, it runs and is not stored. */
   readonly required?: boolean;
   /**
-   * Everything that must be done once, with the session of the transaction. What it throws undoes all of it, and is
-   * answered by the framework as ever. It must not end the transaction.
+   * The handler that must run once, in the session's transaction. If it throws, the transaction is rolled
+   * back and the framework handles the error. It must not commit or roll back itself.
    */
   readonly work: (session: Session, asked: Asked<Request>) => Result | Promise<Result>;
 }
@@ -38,10 +39,10 @@ export type AsyncRoute<Session extends SqlSession, Request, Result = Answer> = R
   string | Promise<string>
 >;
 
-/** A body that is larger than what is taken. */
+/** Thrown when a request body exceeds the limit. */
 export class BodyTooLarge extends Error {}
 
-/** Reads to the end, however large it is, so that the refusal can be told; keeps no more than is taken. */
+/** Buffers at most `maxBytes`. Drains a larger body, so that the client can receive the error response. */
 export async function readBody(chunks: AsyncIterable<Uint8Array>, maxBytes: number): Promise<Buffer> {
   const kept: Uint8Array[] = [];
   let bytes = 0;

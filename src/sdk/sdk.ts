@@ -1,4 +1,6 @@
-/** What a service imports as `holdfast/sdk`: keys that make repeats harmless, what the edge told, levels as flags, traces. */
+/**
+ * The exports of `holdfast/sdk`: idempotency keys, request context, degradation flags and trace propagation.
+ */
 export type { Answer, Reply } from "./answer.ts";
 export { fastifyContext, honoContext, nodeContext } from "./carry-context.ts";
 export {

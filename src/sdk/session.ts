@@ -1,4 +1,4 @@
-/** A session with the service's own PostgreSQL as we need it: a client of `pg` fits, and no library is imported. */
+/** The database session that the SDK needs. A `pg` client satisfies it, but no driver is imported. */
 
 export interface SqlResult {
   // biome-ignore lint/suspicious/noExplicitAny: `pg` says the same of its rows.
@@ -9,9 +9,9 @@ export interface SqlResult {
 
 /** Taken from a pool for one transaction. */
 export interface SqlSession {
-  /** Several statements in one text, without values: one result each, as `pg` does. */
+  /** A query with several statements and no values returns one result per statement, as in `pg`. */
   query(text: string, values?: unknown[]): Promise<SqlResult | SqlResult[]>;
-  /** true: it is not to be used again. */
+  /** If `broken` is true, the pool discards the connection. */
   release(broken?: boolean): void;
   on?(event: "notice", listener: (notice: Notice) => void): unknown;
   /** `end` passes no argument. It shares this overload so that a session that declares only `error` fits too. */
@@ -26,24 +26,27 @@ interface Notice {
   readonly routine?: string | undefined;
 }
 
-/** The next query on that session fails, and says so. */
+/** The session's next query reports the error. */
 const ignore = (): void => undefined;
 
-/** A pool does not listen for `error` while we have a session, and an `error` that nobody hears ends the service. */
+/**
+ * Adds an `error` listener. A pool has none on a checked-out client, and an unhandled event crashes the
+ * service.
+ */
 export function take(session: SqlSession): void {
   session.on?.("error", ignore);
 }
 
 export function giveBack(session: SqlSession, isSound: boolean): void {
   session.release(!isSound);
-  // After the pool listens again.
+  // Remove the listener only after the pool has added its own.
   session.off?.("error", ignore);
 }
 
-/** A call that did not come back in time; what it was to do may still happen. */
+/** A timeout. The operation may still take effect. */
 export class TooLate extends Error {}
 
-/** Rejects with `TooLate` after `ms`. What comes later is heard by nobody. */
+/** Rejects with `TooLate` after `ms`, and ignores a later result. */
 export function within<T>(call: Promise<T>, ms: number, what: string): Promise<T> {
   return new Promise<T>((resolve, reject) => {
     const timer = setTimeout(() => reject(new TooLate(`${what}: no answer within ${ms} ms`)), ms);
@@ -51,7 +54,7 @@ export function within<T>(call: Promise<T>, ms: number, what: string): Promise<T
   });
 }
 
-/** null: too late. */
+/** Returns null on a timeout. */
 export async function withinOrNull<T>(value: T | Promise<T>, ms: number): Promise<T | null> {
   try {
     return await within(Promise.resolve(value), ms, "");
@@ -62,8 +65,8 @@ export async function withinOrNull<T>(value: T | Promise<T>, ms: number): Promis
 }
 
 /**
- * Listens for "WARNING: canceling wait for synchronous replication": the commit then stands on this member, perhaps
- * nowhere else, and PostgreSQL reports success. Told by the routine's name, since the text follows `lc_messages`.
+ * Detects "WARNING: canceling wait for synchronous replication". PostgreSQL then reports success for a commit
+ * that may exist only on this member. Matches the routine's name, because the text depends on `lc_messages`.
  */
 export class CommitDoubt {
   #because: string | null = null;
@@ -79,7 +82,7 @@ export class CommitDoubt {
     session.on?.("notice", this.#hear);
   }
 
-  /** null: none. */
+  /** The warning, or null if none was received. */
   get because(): string | null {
     return this.#because;
   }
@@ -89,7 +92,7 @@ export class CommitDoubt {
   }
 }
 
-/** SQLSTATE of an error of PostgreSQL, or a code of the system, or an empty text. */
+/** Returns the SQLSTATE or system error code, or "" if there is none. */
 export function codeOf(error: unknown): string {
   if (typeof error !== "object" || error === null || !("code" in error)) return "";
   return typeof error.code === "string" ? error.code : "";

@@ -1,4 +1,4 @@
-/** How old rows are that other regions write, in tables that every region writes. */
+/** Reports the replication lag of active-active tables. */
 import type { SqlResult } from "./session.ts";
 
 interface Asked {
@@ -6,8 +6,9 @@ interface Asked {
 }
 
 /**
- * All that the other regions had committed so many milliseconds ago is in this database. Infinity: one of them has not been heard since this database
- * began. Needs a session, or a pool, of the database whose tables are shared.
+ * Returns an age in milliseconds: everything that other regions committed before then is in this database.
+ * Returns Infinity if one region has not replicated since this database started. Takes a session or pool of
+ * the active-active database.
  */
 export async function sharedDataAge(database: Asked): Promise<number> {
   const answer = await database.query("SELECT holdfast_shared.age_ms() AS ms");

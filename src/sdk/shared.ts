@@ -1,6 +1,6 @@
 /**
- * One of a kind in the whole process: bundlers put a copy of this package into each part of a service, and `import` and `require` may
- * find two. What one of them begins the others have to see.
+ * Process-wide singletons. Bundlers, or mixing `import` and `require`, can load several copies of this
+ * package, which must share their state.
  */
 export function shared<T>(name: string, make: () => T): T {
   const all = globalThis as unknown as Record<symbol, T | undefined>;

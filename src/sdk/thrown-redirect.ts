@@ -2,7 +2,7 @@
 
 const isRedirect = (status: unknown) => [301, 302, 303, 307, 308].includes(status as number);
 
-/** null: `thrown` is something else. */
+/** Returns null if `thrown` is not a redirect. */
 export function redirectIn(thrown: unknown): Response | null {
   // React Router and Remix.
   if (thrown instanceof Response) return isRedirect(thrown.status) ? thrown : null;

@@ -1,16 +1,16 @@
-/** W3C Trace Context, read strictly: what is passed on is sound, or nothing is (sections 3.2 and 3.3). */
+/** A strict W3C Trace Context parser, so that only valid headers are propagated (sections 3.2 and 3.3). */
 
 export interface Trace {
   readonly traceparent: string;
-  /** null: none, or one that cannot be passed on. */
+  /** Null if the header is missing or invalid. */
   readonly tracestate: string | null;
 }
 
 const parent = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
 const nothing = /^0+$/;
-/** Section 3.3.1.5: at least 512 characters are to be passed on; of more, whole members. */
+/** At least 512 characters must be propagated, and truncation removes whole members (section 3.3.1.5). */
 const stateMax = 512;
-/** The first that are left out where it is too long (the same section). */
+/** Members longer than this are removed first (same section). */
 const longMember = 128;
 const membersMax = 32;
 const member =
@@ -21,7 +21,7 @@ export function readTrace(traceparent: string | null, tracestate: string | null)
   if (whole === undefined || version === "ff" || nothing.test(traceId ?? "") || nothing.test(parentId ?? ""))
     return null;
   if (version === "00" && more !== undefined) return null;
-  // Of a later version only what 00 knows is understood, and passed on as such (section 3.2.4).
+  // A later version is downgraded to the fields of version 00 (section 3.2.4).
   const known = version === "00" ? whole : `00-${traceId}-${parentId}-${flagsOf(flags ?? "00")}`;
   return { traceparent: known, tracestate: tracestate === null ? null : readState(tracestate) };
 }
@@ -30,7 +30,7 @@ function flagsOf(flags: string): string {
   return (Number.parseInt(flags, 16) & 1) === 1 ? "01" : "00";
 }
 
-/** Empty members are allowed and dropped; one that cannot be read spoils all of it (section 3.3.1.1). */
+/** Empty members are dropped. One malformed member invalidates the header (section 3.3.1.1). */
 function readState(text: string): string | null {
   const members = text
     .split(",")
@@ -41,7 +41,7 @@ function readState(text: string): string | null {
   return state === "" ? null : state;
 }
 
-/** By whole members: first long ones, from the end, then the last: the latest writer stands first. */
+/** Removes long members first, and then the oldest ones, which are at the end. */
 function shorten(members: readonly string[]): readonly string[] {
   const kept = [...members];
   while (stateMax < kept.join(",").length) {

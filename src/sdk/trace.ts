@@ -1,11 +1,11 @@
-/** The request's trace passed on to whatever the service asks in turn. */
+/** Propagates the current request's trace to outgoing requests. */
 import { edgeFields, requestContext } from "./context.ts";
 
 /**
- * What to add to an outgoing request: `traceparent`, `tracestate`, `x-request-id`, as far as the request at hand has them.
+ * Returns the current request's `traceparent`, `tracestate` and `x-request-id`, for an outgoing request.
  *
- * They are passed on as they came. We record no spans, so a parent id of our own would name one that nobody can find; a
- * service with a tracer has its tracer's fields, and those win.
+ * The values are unchanged: the SDK records no spans, so a new parent ID would refer to nothing. Headers from
+ * the service's own tracer take precedence.
  */
 export function traceHeaders(): Record<string, string> {
   const context = requestContext();
@@ -18,7 +18,10 @@ export function traceHeaders(): Record<string, string> {
   return headers;
 }
 
-/** `fetch` that passes the trace on. What the caller set stays; a `tracestate` is only added beside our `traceparent`. */
+/**
+ * A `fetch` that propagates the trace. It keeps the caller's headers, and adds `tracestate` only with its own
+ * `traceparent`.
+ */
 export async function tracedFetch(input: string | URL | Request, init: RequestInit = {}): Promise<Response> {
   const set = init.headers ?? (input instanceof Request ? input.headers : undefined);
   const headers = new Headers(set);

@@ -1,23 +1,25 @@
-/** Reads in a text of SQL whether it begins or ends a transaction, as people and ORMs write it. */
+/** Detects statements that begin or finish a transaction in SQL text. */
 
 export type TransactionWords =
-  /** None, or none that PostgreSQL takes within a transaction. */
+  /** No transaction control, or a statement that PostgreSQL rejects inside a transaction anyway. */
   | { readonly kind: "none" }
   | { readonly kind: "begin"; readonly isReadOnly: boolean }
   | { readonly kind: "commit" }
   | { readonly kind: "rollback" }
-  /** What cannot be had within the transaction of the SDK. */
+  /** A statement that cannot be emulated inside the SDK's transaction. */
   | { readonly kind: "refused"; readonly because: string };
 
-/** Nearly every text has none of these, or has them (`CASE ... END`) in a single statement that begins otherwise. */
+/**
+ * A fast path: most queries contain none of these keywords, or only inside one statement (`CASE ... END`).
+ */
 const mentions = /\b(?:begin|start|commit|end|rollback|abort|prepare)\b/i;
 const mayHide = /;|^\s*(?:--|\/\*)/;
 const begins = /^\s*(?:begin|start|commit|end|rollback|abort|prepare)\b/i;
-/** Comments, and texts and names in any kind of quotation marks. */
+/** Comments, string literals and quoted identifiers. */
 const opaque =
   /--[^\n]*|\/\*[\s\S]*?\*\/|\$((?:[A-Za-z_]\w*)?)\$[\s\S]*?\$\1\$|\b[eE]'[^'\\]*(?:(?:''|\\[\s\S])[^'\\]*)*'|'[^']*(?:''[^']*)*'|"[^"]*"/g;
 
-/** Reading 4 MB takes 0.8 s. A COMMIT at the end of more than this is told after the fact. */
+/** Scanning 4 MB takes 0.8 s. A COMMIT at the end of a longer query is detected only after it has run. */
 const textMax = 200_000;
 
 const none: TransactionWords = { kind: "none" };
@@ -26,7 +28,7 @@ export function transactionWords(text: string): TransactionWords {
   if (!begins.test(text) && (textMax < text.length || !mentions.test(text) || !mayHide.test(text)))
     return none;
   const plain = text.replace(opaque, (found) => (/^(?:--|\/\*)/.test(found) ? " " : "''"));
-  // The body of a function: what ends there is no transaction.
+  // The END of a function body does not finish a transaction.
   if (/\bbegin\s+atomic\b/i.test(plain)) return none;
   const statements = plain
     .split(";")

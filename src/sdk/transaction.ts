@@ -1,9 +1,11 @@
 /**
- * One try under one key: begin, look, work, remember, commit; in three round trips besides the work's own.
+ * One attempt for one key: begin, look up, run the handler, store and commit. It adds three round trips.
  *
- * - The work and its answer become durable in one commit, or neither does.
- * - TRANSACTION-2. Before COMMIT is sent nothing was done, for certain; a COMMIT without an answer is unknown, never assumed.
- * - TRANSACTION-3. A session that failed once is not used again: it may lead to a member that is no longer the writer.
+ * - The handler's writes and its response are committed atomically.
+ * - TRANSACTION-2. Nothing takes effect before COMMIT is sent. The outcome of a COMMIT without a response is
+ *   unknown, and never assumed.
+ * - TRANSACTION-3. A connection that has failed is discarded, because its member may no longer be the
+ *   primary.
  */
 import { type Answer, again, isKept, type Reply, replyOf } from "./answer.ts";
 import { isConflict, isReadOnly } from "./database-error.ts";
@@ -32,14 +34,14 @@ import {
 } from "./session.ts";
 
 export type Ended =
-  /** `kept`: committed, and remembered where there is a key. */
+  /** `kept` means that the transaction committed, and the response was stored if there is a key. */
   | { readonly kind: "answered"; readonly reply: Reply; readonly kept: boolean }
   /** The key belongs to another request. */
   | { readonly kind: "reused" }
-  /** Somebody else works under this key. `committing`: that work is done, and waits for standbys. */
+  /** Another request holds this key. `committing` means that it is only waiting for standbys. */
   | { readonly kind: "in-flight"; readonly committing: boolean }
   | { readonly kind: "unavailable"; readonly applied: "no" | "unknown"; readonly because: string }
-  /** A deadlock or the like: rolled back by PostgreSQL, worth another try. */
+  /** PostgreSQL rolled back after a deadlock or serialization failure. A retry may succeed. */
   | { readonly kind: "conflict"; readonly because: string }
   | { readonly kind: "too-long" };
 
@@ -52,10 +54,12 @@ export interface Limits {
   readonly answerMaxBytes: number;
 }
 
-/** Idle between two statements of one piece of work: beyond the work's own deadline, so that it comes second. */
+/** Added to the idle-in-transaction timeout, so that the handler's own timeout fires first. */
 const idleBeyondWorkMs = 2_000;
 
-/** Rejects only with what the work rejects with, and with our bugs; then nothing was kept. `remembered` null: no key. */
+/**
+ * Rejects only on the handler's error or a bug, and then commits nothing. `keyRecord` is null without a key.
+ */
 export async function runOnce<Session extends SqlSession>(
   connect: () => Promise<Session>,
   limits: Limits,
@@ -68,12 +72,12 @@ export async function runOnce<Session extends SqlSession>(
   try {
     session = await openWithin(connect, statementWithinMs);
   } catch (error) {
-    // No outage, and no other try would end otherwise.
+    // This is a programming error, so a retry would not help.
     if (error instanceof TypeError)
       throw new TypeError("`connect` failed: it must be a function such as () => pool.connect()", {
         cause: error,
       });
-    // A role, its password or a database that is not there.
+    // The role, password or database name is wrong.
     if (/^(?:28|3D)/.test(codeOf(error))) throw error;
     return { kind: "unavailable", applied: "no", because: `no session: ${messageOf(error)}` };
   }
@@ -89,15 +93,15 @@ export async function runOnce<Session extends SqlSession>(
     isSound = ended.kind !== "unavailable" && ended.kind !== "too-long";
     return ended;
   } catch (error) {
-    // TRANSACTION-2, TRANSACTION-3: an answer may still come to what was asked, so nothing more is asked.
+    // TRANSACTION-2, TRANSACTION-3: a response may still arrive, so send nothing more on this connection.
     if (error instanceof TooLate) return { kind: "unavailable", applied: "no", because: error.message };
-    // The work's own error, if its session still obeys; else the session was what failed.
+    // If ROLLBACK succeeds, the error was the handler's. Otherwise the connection has failed.
     try {
       await within(session.query("ROLLBACK"), statementWithinMs, "ROLLBACK");
     } catch {
       return { kind: "unavailable", applied: "no", because: messageOf(error) };
     }
-    // TRANSACTION-3. One that leads to a standby answers well, for as long as somebody keeps it.
+    // TRANSACTION-3. A connection to a standby would otherwise stay in the pool indefinitely.
     if (isReadOnly(error)) return { kind: "unavailable", applied: "no", because: messageOf(error) };
     isSound = true;
     if (isConflict(error)) return { kind: "conflict", because: messageOf(error) };
@@ -151,7 +155,7 @@ async function runIn<Session extends SqlSession>(
       return { kind: "in-flight", committing: 0 < (manyOf(looked)[0]?.rows.length ?? 0) };
     }
   }
-  // Half of the work's time: who waits for itself is told why.
+  // Half the handler's timeout, so that a self-deadlock gets a specific error first.
   const lent = lend(session, limits.workWithinMs / 2);
   let answer: Answer | null;
   try {
@@ -182,7 +186,7 @@ async function runIn<Session extends SqlSession>(
         "a statement of the handler has failed, so PostgreSQL commits nothing: return an error response, or run that statement in a nested transaction",
         { cause: error },
       );
-    // The work has caught the error, as that of a unique index, and refuses the request.
+    // The handler caught the error, such as a unique violation, and rejects the request.
     await rollBack(session, statementWithinMs);
     return { kind: "answered", reply, kept: false };
   }
@@ -225,11 +229,11 @@ async function commit(
     results = manyOf(await within(session.query(text), limits.commitWithinMs, "COMMIT"));
   } catch (error) {
     const code = codeOf(error);
-    // A deferred constraint, or the victim of a conflict: PostgreSQL says so only of what it rolled back.
+    // PostgreSQL reports a deferred constraint or a conflict only after it has rolled back.
     if (code.startsWith("23") || code === "40001" || code === "40P01") throw error;
     return { kind: "unavailable", applied: "unknown", because: messageOf(error) };
   }
-  // A COMMIT of a transaction that had failed is answered by success and the tag ROLLBACK.
+  // COMMIT in a failed transaction succeeds with the command tag ROLLBACK.
   if ((results.at(-1)?.command ?? "COMMIT") !== "COMMIT")
     throw Object.assign(new Error("the transaction had failed before its COMMIT, and was rolled back"), {
       code: failedTransaction,
@@ -246,7 +250,7 @@ function manyOf(result: SqlResult | SqlResult[]): readonly SqlResult[] {
   return Array.isArray(result) ? result : [result];
 }
 
-/** A session that comes too late is given back unused. */
+/** Releases a connection that arrives after the timeout. */
 async function openWithin<Session extends SqlSession>(
   connect: () => Promise<Session>,
   ms: number,

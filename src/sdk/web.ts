@@ -1,4 +1,7 @@
-/** Keys for handlers that speak the web's own words, `Request` and `Response`: Next.js route handlers, and Hono beneath. */
+/**
+ * The adapter for Fetch API handlers (`Request` and `Response`). Next.js route handlers and the Hono adapter
+ * use it.
+ */
 import type { Answer, Reply } from "./answer.ts";
 import type { Idempotency } from "./idempotency.ts";
 import { overlay } from "./overlay.ts";
@@ -51,7 +54,7 @@ export function idempotentWeb<
   };
 }
 
-/** `request`: what the route's own functions are given. */
+/** `request` is the object that the route's callbacks receive. */
 export async function performWeb<Session extends SqlSession, Incoming>(
   idempotency: Idempotency<Session>,
   { scopeOf, contentOf, required, work }: AsyncRoute<Session, Incoming, Answer | Response>,
@@ -82,7 +85,7 @@ export async function performWeb<Session extends SqlSession, Incoming>(
   return responseOf(await idempotency.perform(call, async (session) => answerOf(await respond(session))));
 }
 
-/** Of a request whose body was read: `request.json()` and its like still work, on the bytes. */
+/** Makes `request.json()` and similar methods work again after the body was consumed. */
 function unread<Incoming extends Request>(request: Incoming, body: Buffer): Incoming {
   const type = request.headers.get("content-type");
   const again = () =>
@@ -105,7 +108,7 @@ async function answerOf(result: Answer | Response): Promise<Answer> {
   return { status: result.status, headers, body: new Uint8Array(await result.arrayBuffer()) };
 }
 
-/** `export const GET = webErrors(async (request) => ...)`: errors of the database. */
+/** Handles database errors: `export const GET = webErrors(async (request) => ...)`. */
 export function webErrors<Given extends readonly unknown[]>(
   handler: (...asked: Given) => Response | Promise<Response>,
 ): (...asked: Given) => Promise<Response> {

@@ -1,6 +1,6 @@
 /**
- * HTTPS and SVCB records may carry addresses of their target, which browsers use before they ask for it (RFC 9460 section 7.3). For a
- * name that moves they would lead to the lost region, so they are left out.
+ * Removes address hints from HTTPS and SVCB records whose target follows the routing table. Browsers use the
+ * hints before resolving the target (RFC 9460 section 7.3), so a stale hint would send them to a lost region.
  */
 import { lowerCase, type WireName } from "./name.ts";
 import { readU16, types, u16 } from "./record.ts";
@@ -10,7 +10,7 @@ const keys = { mandatory: 0, ipv4hint: 4, ipv6hint: 6 } as const;
 const isHint = (key: number) => key === keys.ipv4hint || key === keys.ipv6hint;
 const aliasesMax = 8;
 
-/** `moving`: names whose addresses come from the routing table. `records`: those of the zone file. */
+/** `dynamicNames` get their addresses from the routing table. `records` come from the zone file. */
 export function withoutHints(
   records: readonly ZoneRecord[],
   moving: ReadonlySet<WireName>,

@@ -1,7 +1,7 @@
 /**
- * A question about a zone in, the records that answer it out (RFC 1034 section 4.3.2, RFC 4592, RFC 6672, RFC 4035 section 3.1).
+ * Authoritative lookup in a zone (RFC 1034 section 4.3.2, RFC 4592, RFC 6672, RFC 4035 section 3.1).
  *
- * Nothing outside the zone is ever told, and no name is looked up elsewhere.
+ * It never recurses, and returns no data from outside the zone.
  */
 import { compareNames, isWithin, moveName, parentOf, type WireName } from "./name.ts";
 import { type RecordSet, recordSet, types } from "./record.ts";
@@ -13,19 +13,21 @@ export interface OwnedSet {
 }
 
 export interface Answer {
-  /** `name-too-long`: where a DNAME record leads. */
+  /** `name-too-long` means that a DNAME substitution overflowed (YXDOMAIN). */
   readonly code: "found" | "no-such-name" | "name-too-long";
-  /** False for a referral: others know. */
+  /** False for a referral. */
   readonly isAuthoritative: boolean;
   readonly answers: readonly OwnedSet[];
   readonly authority: readonly OwnedSet[];
   readonly additional: readonly OwnedSet[];
 }
 
-/** Aliases that are followed within the zone. */
+/** The longest CNAME chain that is followed within the zone. */
 const aliasesMax = 8;
 
-/** `name`: within the zone. `withProofs`: whether it is also told why something is not there, if the zone is signed. */
+/**
+ * `name` must be within the zone. With `dnssecOk`, a signed zone adds NSEC records that prove nonexistence.
+ */
 export function answerFrom(zone: Zone, name: WireName, type: number, withProofs: boolean): Answer {
   const answers: OwnedSet[] = [];
   const proofs = new Set<WireName>();
@@ -47,7 +49,7 @@ export function answerFrom(zone: Zone, name: WireName, type: number, withProofs:
   let asked = name;
   for (let hops = 0; hops <= aliasesMax; hops++) {
     const cut = cutAbove(zone, asked);
-    // Records of a delegation itself come from the parent zone.
+    // The parent side of a zone cut is authoritative for DS.
     if (cut !== null && !(cut === asked && type === types.DS))
       return answers.length > 0 ? whole() : referral(zone, cut, withProofs);
     let node = zone.nodes.get(asked);
@@ -58,7 +60,7 @@ export function answerFrom(zone: Zone, name: WireName, type: number, withProofs:
         if (!answers.some(({ set }) => set === redirect)) answers.push({ name: encloser, set: redirect });
         const target = moveName(asked, encloser, redirect.data[0] as string);
         if (target === null) return { ...whole(), code: "name-too-long" };
-        // Without a signature: resolvers that validate make it from the DNAME record, which has one.
+        // The synthesized CNAME is unsigned. Validating resolvers derive it from the signed DNAME.
         node = new Map([[types.CNAME, recordSet(types.CNAME, redirect.ttlSeconds, [target])]]);
       } else {
         const wildcard = `\x01*${encloser}`;
@@ -107,7 +109,7 @@ function referral(zone: Zone, cut: WireName, withProofs: boolean): Answer {
   };
 }
 
-/** A delegation belongs to the zone below: the one above does not sign it. */
+/** The NS records of a delegation belong to the child zone, so the parent does not sign them. */
 function unsigned({ signatures: _signatures, ...set }: RecordSet): RecordSet {
   return set;
 }
@@ -116,14 +118,14 @@ function negativeSoa(zone: Zone): RecordSet {
   return { ...soaOf(zone), ttlSeconds: negativeTtlOf(zone) };
 }
 
-/** Where the name of a host stands in what these records carry. */
+/** The offset of the target name in each type's RDATA. */
 const hostAt: ReadonlyMap<number, number> = new Map([
   [types.NS, 0],
   [types.MX, 2],
   [types.SRV, 6],
 ]);
 
-/** Addresses that the client will need next, if the zone has them. */
+/** Returns in-zone addresses for the additional section. */
 function addressesFor(zone: Zone, sets: readonly OwnedSet[]): readonly OwnedSet[] {
   const hosts = new Set(
     sets.flatMap(({ set }) => {
@@ -145,7 +147,7 @@ function closestEncloser(zone: Zone, name: WireName): WireName {
   return above;
 }
 
-/** Whose NSEC record covers `name`, or is its own; empty: the zone is not signed. */
+/** Returns the owner of the NSEC record that matches or covers `name`, or "" in an unsigned zone. */
 function coveringName({ chain }: Zone, name: WireName): WireName {
   let [low, high] = [0, chain.length];
   while (low < high) {

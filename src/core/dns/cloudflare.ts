@@ -1,9 +1,9 @@
 /**
- * Cloudflare, API version 4.
+ * The Cloudflare DNS API, version 4.
  *
- * A batch is one transaction of its database, and the deletion of a record that is gone fails all of it. So the deletion of the old
- * mark makes Cloudflare refuse a late writer. Its name servers learn of each record by itself, so addresses are changed in place
- * where possible: a name is not empty in between.
+ * A batch is one transaction, which fails if it deletes a missing record. Deleting the old version marker
+ * therefore rejects a stale writer. Records propagate to Cloudflare's DNS servers individually, so addresses
+ * are updated in place where possible, and a name is never empty.
  */
 import { isSameIp } from "../model/traffic/network.ts";
 import {
@@ -19,7 +19,7 @@ import {
 } from "./provider-api.ts";
 
 const perPage = 1000;
-/** Of one request with the free plan; some are left for the marks. */
+/** The free plan's limit per request, minus a reserve for version markers. */
 const changesMax = 190;
 /** "Automatic": the only TTL of a record that is proxied. */
 const automaticTtl = 1;

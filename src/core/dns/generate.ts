@@ -6,7 +6,7 @@ export interface NumberRange {
   readonly step: number;
 }
 
-/** As in BIND, whose numbers have 32 bits with a sign. */
+/** BIND uses signed 32-bit numbers. */
 const numberMax = 2 ** 31 - 1;
 /** As in BIND. */
 const widthMax = 127;
@@ -23,7 +23,7 @@ export function countOf({ start, stop, step }: NumberRange): number {
   return Math.floor((stop - start) / step) + 1;
 }
 
-/** The first of the `${...}` that cannot be filled in; null: all can. */
+/** Returns the first invalid `${...}` modifier, if any. */
 export function wrongModifier(template: string): string | null {
   for (const [found] of template.matchAll(placeholder))
     if (found.startsWith("${") && parseModifier(found) === null) return found;
@@ -32,7 +32,7 @@ export function wrongModifier(template: string): string | null {
 
 /** `$` becomes the number, `${OFFSET,WIDTH,BASE}` the number in that form, `$$` a dollar sign. */
 export function fillIn(template: string, number: number): string {
-  // BIND goes on with an offset for each `$` behind it.
+  // BIND applies an offset to every later `$` too.
   let offset = 0;
   return template.replace(placeholder, (found) => {
     if (found.startsWith("\\")) return found;

@@ -1,8 +1,9 @@
 /**
- * Messages of the DNS as texts of one character a byte (RFC 1035 section 4, RFC 6891): questions read, answers written.
+ * Parses DNS queries and encodes responses, as strings with one character per byte (RFC 1035 section 4, RFC
+ * 6891).
  *
- * - Nothing is read twice: a question has no compressed name, and every length is checked against what is there. So
- *     the cost of a hostile message is that of its length.
+ * Question names may not be compressed, and every length is bounds-checked, so parsing a hostile message
+ * takes linear time.
  */
 import type { Answer, OwnedSet } from "./answer.ts";
 import { isWithin, lowerCase, type WireName } from "./name.ts";
@@ -38,7 +39,7 @@ export interface Option {
 export interface Edns {
   readonly udpBytes: number;
   readonly version: number;
-  /** DO: the client wants signatures. */
+  /** The DO bit, with which the client requests DNSSEC records. */
   readonly wantsProofs: boolean;
   readonly options: readonly Option[];
 }
@@ -53,15 +54,15 @@ export interface Query {
   readonly id: number;
   readonly flags: number;
   readonly question: Question;
-  /** Name, type and class as they came: an answer repeats them to the letter. */
+  /** The question section's bytes, which the response echoes exactly. */
   readonly asked: string;
   readonly edns: Edns | null;
-  /** Of the authority section: what an IXFR says that it has. */
+  /** The authority section. In an IXFR query it holds the client's current SOA. */
   readonly authority: readonly Resource[];
   readonly tsig: (Resource & { readonly at: number }) | null;
 }
 
-/** A record as it stands in a message. */
+/** A resource record in a message. */
 export interface Resource {
   readonly name: WireName;
   readonly type: number;
@@ -70,7 +71,9 @@ export interface Resource {
   readonly data: string;
 }
 
-/** `silence`: not even an error, since it is no question, or could begin a circle of them. */
+/**
+ * `silence` means that the message is dropped: it is not a query, and an error response could cause a loop.
+ */
 export type ParsedQuery =
   | { readonly kind: "query"; readonly query: Query }
   | { readonly kind: "error"; readonly code: number }
@@ -113,7 +116,7 @@ function readRecords(message: string, end: number, { base, before, count }: Head
   const authority: Resource[] = [];
   for (let index = 0; index < count; index++) {
     const found = readResource(message, at);
-    // A signature is the last that a message says.
+    // TSIG must be the last record.
     if (found === null || tsig !== null) return malformed;
     const { resource } = found;
     if (index < before) authority.push(resource);
@@ -129,19 +132,19 @@ function readRecords(message: string, end: number, { base, before, count }: Head
   return { kind: "query", query: { ...base, edns, authority, tsig } };
 }
 
-/** Where the name ends that begins at `at`; -1: it is none, or is compressed. */
+/** Returns the end offset of the name at `at`, or -1 if the name is invalid or compressed. */
 function endOfName(message: string, at: number): number {
   let end = at;
   for (;;) {
     const length = message.charCodeAt(end);
     if (length === 0) return end + 1 - at <= 255 ? end + 1 : -1;
-    // Not a number behind the end of the message.
+    // `length` is NaN past the end of the message.
     if (!(length < 64) || 255 < end - at) return -1;
     end += length + 1;
   }
 }
 
-/** Names of records may be compressed: a pointer leads backwards, so there is no circle. */
+/** Reads a possibly compressed name. Pointers must point backwards, which prevents loops. */
 export function readName(message: string, from: number): { name: WireName; end: number } | null {
   let name = "";
   let end = -1;
@@ -182,7 +185,7 @@ export function readResource(message: string, at: number): { resource: Resource;
   return { resource, end };
 }
 
-/** Bytes before the names that may be compressed in what a record carries, and how many names there are (RFC 3597 section 4). */
+/** The offset and count of the compressible names in each type's RDATA (RFC 3597 section 4). */
 const namesIn: ReadonlyMap<number, readonly [before: number, names: number]> = new Map([
   [types.NS, [0, 1]],
   [types.CNAME, [0, 1]],
@@ -191,7 +194,7 @@ const namesIn: ReadonlyMap<number, readonly [before: number, names: number]> = n
   [types.MX, [2, 1]],
 ]);
 
-/** With its names written out; as it stands there where they cannot be read. */
+/** Returns RDATA with its names decompressed, or unchanged if they are malformed. */
 function readData(message: string, type: number, from: number, end: number): string {
   const [before, names] = namesIn.get(type) ?? [0, 0];
   let at = from + before;
@@ -221,37 +224,39 @@ export function opcodeOf(flags: number): number {
 }
 
 export interface QueryOptions {
-  /** Whether it is a resolver that shall find out, and not a server that should know. */
+  /** The RD bit, for queries to a resolver. */
   readonly isForResolver?: boolean;
   readonly wantsProofs?: boolean;
 }
 
-/** A question of ours, to be sent. */
+/** Encodes an outgoing query. */
 export function writeQuestion(id: number, name: WireName, type: number, wish: QueryOptions = {}): string {
   const flags = wish.isForResolver ? bits.recursion : 0;
   const edns = writeEdns(1232, 0, wish.wantsProofs ?? false, "");
   return `${u16(id)}${u16(flags)}${u16(1)}${u32(0)}${u16(1)}${name}${u16(type)}${u16(1)}${edns}`;
 }
 
-/** To whom nothing else is said: the question with a code. */
+/** Encodes a response with only the question and an RCODE. */
 export function writeError({ id, flags, asked }: Query, code: number): string {
   const head = bits.response | (flags & bits.recursion) | code;
   return `${u16(id)}${u16(head)}${u16(1)}${u32(0)}\0\0${asked}`;
 }
 
-/** NOTIFY (RFC 1996): a zone has changed. `soa`: its record, as a message has it. */
+/** Encodes a NOTIFY (RFC 1996). `soa` is the zone's SOA record in wire format. */
 export function writeNotify(id: number, zone: WireName, soa: string): string {
   return `${u16(id)}${u16((4 << 11) | bits.authoritative)}${u16(1)}${u16(1)}${u32(0)}${zone}${u16(types.SOA)}\0\x01${soa}`;
 }
 
-/** What stands behind the question: made once, sent to everybody who asks the same. */
+/** The sections after the question. They are encoded once, and reused for identical queries. */
 export interface Body {
   readonly flags: number;
   readonly answers: number;
   readonly authority: number;
   readonly additional: number;
   readonly text: string;
-  /** The end of `text` that is left out if the client cannot take it all: addresses that it can also ask for. */
+  /**
+   * How many trailing bytes of `text` are optional addresses, which are dropped if the response is too large.
+   */
   readonly spareBytes: number;
 }
 
@@ -273,7 +278,7 @@ export function bodyOf(answer: Answer, name: WireName, withProofs: boolean): Bod
     authority: authority.length,
     additional: additional.length,
     text: [...answers, ...authority, ...additional].join(""),
-    // Without the addresses of a delegation nobody gets on.
+    // A referral's glue is not optional.
     spareBytes: answer.isAuthoritative ? additional.join("").length : 0,
   };
 }
@@ -287,7 +292,7 @@ export function writeSet(owner: string, set: RecordSetLike, withProofs: boolean)
 
 type RecordSetLike = OwnedSet["set"];
 
-/** Names share their ends with the question, which stands right behind the header. */
+/** Compresses a name against the question, which directly follows the header. */
 function compressed(name: WireName, asked: WireName): string {
   for (let at = 0; name.charCodeAt(at) !== 0; at += name.charCodeAt(at) + 1) {
     const end = name.slice(at);
@@ -297,7 +302,7 @@ function compressed(name: WireName, asked: WireName): string {
   return name;
 }
 
-/** The OPT record of an answer. `code`: of which the header has no room for the upper bits. */
+/** Encodes an OPT record, which carries the upper bits of the extended RCODE `code`. */
 export function writeEdns(udpBytes: number, code: number, wantsProofs: boolean, options: string): string {
   const flags = ((code >>> 4) << 24) | (wantsProofs ? 0x8000 : 0);
   return `\0\0\x29${u16(udpBytes)}${u32(flags)}${u16(options.length)}${options}`;

@@ -1,7 +1,7 @@
 /**
- * Names of the DNS as their bytes: `www.example` is `\x03www\x07example\0`, one character a byte.
+ * DNS names in wire format, with one character per byte: `www.example` is `\x03www\x07example\0`.
  *
- * Lower case, since names are compared without regard to it. Such a text is a key as it is, and what a question carries.
+ * Names are case-insensitive and stored in lower case, so they can be used directly as map keys.
  */
 
 export type WireName = string;
@@ -12,7 +12,10 @@ const labelMaxBytes = 63;
 
 export const rootName: WireName = "\0";
 
-/** `text`: with escapes as in zone files; without a dot at its end it stands below `origin`. null: no name. */
+/**
+ * Parses a name in zone file syntax. Without a trailing dot it is relative to `origin`. Returns null if it is
+ * invalid.
+ */
 export function parseName(text: string, origin: WireName = rootName): WireName | null {
   if (text === "@") return origin;
   if (text === ".") return rootName;
@@ -39,7 +42,7 @@ export function parseName(text: string, origin: WireName = rootName): WireName |
   return name.length <= nameMaxBytes ? name : null;
 }
 
-/** `\.` and `\046`, at the backslash. null: neither. */
+/** Reads an escape such as `\.` or `\046`, whose backslash is at `at`. Returns null if it is invalid. */
 export function readEscape(text: string, at: number): { character: string; end: number } | null {
   const digits = /^\d{3}/.exec(text.slice(at + 1, at + 4))?.[0];
   if (digits !== undefined)
@@ -52,7 +55,7 @@ function nameOfLabels(labels: readonly string[]): string {
   return labels.map((label) => String.fromCharCode(label.length) + lowerCase(label)).join("");
 }
 
-/** Of ASCII only: other bytes are no letters here (RFC 4343). */
+/** Folds only ASCII letters (RFC 4343). */
 export function lowerCase(bytes: string): string {
   return /[A-Z]/.test(bytes) ? bytes.replace(/[A-Z]/g, (letter) => letter.toLowerCase()) : bytes;
 }
@@ -64,7 +67,7 @@ export function labelsOf(name: WireName): readonly string[] {
   return labels;
 }
 
-/** For people, with a dot at its end. */
+/** Returns the presentation format, with a trailing dot. */
 export function formatName(name: WireName): string {
   const text = labelsOf(name).map((label) =>
     label.replace(/[^\x21-\x7e]|[.\\"();@$]/g, (sign) => {
@@ -75,12 +78,12 @@ export function formatName(name: WireName): string {
   return `${text.join(".")}.`;
 }
 
-/** The name without its first label; of the root: the root. */
+/** Removes the first label. The root is its own parent. */
 export function parentOf(name: WireName): WireName {
   return name === rootName ? name : name.slice(name.charCodeAt(0) + 1);
 }
 
-/** From its parent up to the zone itself. `name`: within the zone. */
+/** Lists the ancestors of `name` up to the zone's apex. `name` must be within the zone. */
 export function namesAbove(name: WireName, zone: WireName): readonly WireName[] {
   const names: WireName[] = [];
   for (let at = name; at !== zone; ) {
@@ -90,13 +93,13 @@ export function namesAbove(name: WireName, zone: WireName): readonly WireName[] 
   return names;
 }
 
-/** `a.old.example` from `old.example` to `new.example`: `a.new.example`. null: too long for a name. */
+/** DNAME substitution, such as `a.old.example` to `a.new.example`. Returns null if the result is too long. */
 export function moveName(name: WireName, from: WireName, to: WireName): WireName | null {
   const moved = name.slice(0, name.length - from.length) + to;
   return moved.length <= nameMaxBytes ? moved : null;
 }
 
-/** The zone's own name is within it too. */
+/** The apex counts as within the zone. */
 export function isWithin(name: WireName, zone: WireName): boolean {
   if (!name.endsWith(zone)) return false;
   let at = 0;

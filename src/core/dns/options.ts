@@ -1,14 +1,14 @@
-/** Options of EDNS that we understand: who asked for whom (client subnet), and who has asked before (cookies). */
+/** The supported EDNS options: client subnet, cookies and NSID. */
 import { type Option, writeOption } from "./message.ts";
 import { formatIpv6, readU32, u8, u32 } from "./record.ts";
 import type { Client } from "./views.ts";
 
 const optionCodes = { serverName: 3, clientSubnet: 8, cookie: 10 } as const;
 
-/** Eight bytes that only who knows our secret can make of a text. */
+/** Computes an 8-byte MAC with the server's secret. */
 export type CookieMac = (text: string) => string;
 
-/** RFC 7871 section 6: null: none; `malformed`: the option is not valid. */
+/** Parses the client subnet option (RFC 7871 section 6). Returns null if it is absent. */
 export function readSubnet(
   options: readonly Option[],
 ): (Client & { readonly value: string }) | null | "malformed" {
@@ -18,7 +18,7 @@ export function readSubnet(
   const size = value.startsWith("\0\x01") ? 4 : value.startsWith("\0\x02") ? 16 : 0;
   const given = value.slice(4);
   const isWhole = size > 0 && bits <= 8 * size && given.length === Math.ceil(bits / 8);
-  // What lies behind the told part is zero, or it would be told after all.
+  // Address bits beyond the prefix length must be zero.
   const rest = bits % 8 === 0 ? 0 : given.charCodeAt(given.length - 1) & (0xff >> (bits % 8));
   if (!isWhole || rest !== 0 || value.charCodeAt(3) !== 0) return "malformed";
   const bytes = Array.from(given.padEnd(size, "\0"), (character) => character.charCodeAt(0));
@@ -32,10 +32,12 @@ export function writeSubnet(value: string, scopeBits: number): string {
 
 export type Cookie =
   | { readonly kind: "none" | "malformed" }
-  /** `isOurs`: it came back from the address that got it. `option`: the option of the answer. */
+  /** `isOurs` means that the server cookie is valid for this address. `option` goes into the response. */
   | { readonly kind: "shown"; readonly isOurs: boolean; readonly option: string };
 
-/** RFC 9018 section 4.3: an hour old at most, five minutes ahead of our clock; beyond half an hour a new one is given. */
+/**
+ * A cookie may be an hour old or five minutes ahead, and is renewed after 30 minutes (RFC 9018 section 4.3).
+ */
 const cookieMaxSeconds = 3600;
 const renewedAfterSeconds = 1800;
 const aheadMaxSeconds = 300;
@@ -58,20 +60,20 @@ export function readCookie(
   return { kind: "shown", isOurs, option: writeOption(optionCodes.cookie, told) };
 }
 
-/** Laid out as RFC 9018 has it, so that edges that share a secret know one another's. */
+/** Uses the layout of RFC 9018, so that edges with the same secret accept each other's cookies. */
 function serverCookie(client: string, address: string, seconds: number, seal: CookieMac): string {
   const head = `\x01\0\0\0${u32(seconds)}`;
   return head + seal(client + head + address);
 }
 
-/** NSID (RFC 5001): which of several servers with one address it was. */
+/** NSID (RFC 5001) identifies one of several servers that share an address. */
 export function writeServerName(options: readonly Option[], name: string): string {
   return options.some(({ code }) => code === optionCodes.serverName)
     ? writeOption(optionCodes.serverName, name)
     : "";
 }
 
-/** For a response to a resolver that tells what it knows: never more than this fits into one packet (DNS flag day 2020). */
+/** The largest UDP payload that avoids fragmentation (DNS flag day 2020). */
 export const udpMaxBytes = 1232;
 
 export function udpBytesFor(offered: number | undefined): number {

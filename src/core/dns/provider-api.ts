@@ -1,14 +1,15 @@
 /**
- * What the HTTP interfaces of DNS providers have in common: records, changes, and requests as values.
+ * Types that the HTTP APIs of DNS providers share.
  *
- * A talk is a generator that yields requests and receives their answers, so this code needs no socket and no credentials.
+ * An exchange is a generator that yields requests and receives responses, so this code needs no socket or
+ * credentials.
  */
 
 export interface ProviderRequest {
   readonly method: "GET" | "POST";
-  /** With its query. */
+  /** The path, including the query string. */
   readonly path: string;
-  /** Empty: none. */
+  /** Empty for a request without a body. */
   readonly body: string;
 }
 
@@ -28,9 +29,9 @@ export interface ProviderRecord {
   readonly text: string;
   /** Empty at Route 53, whose records have none. */
   readonly id: string;
-  /** Route 53: an alias, or chosen by a routing policy. Only people change such records. */
+  /** A Route 53 alias or routing policy record. Holdfast never changes these. */
   readonly isSpecial: boolean;
-  /** Cloudflare: clients get addresses of Cloudflare, which sets the TTL itself. */
+  /** A record that Cloudflare proxies. Cloudflare then serves its own addresses and TTL. */
   readonly isProxied: boolean;
 }
 
@@ -38,12 +39,12 @@ export type Listing =
   | { readonly kind: "found"; readonly records: readonly ProviderRecord[] }
   | { readonly kind: "failed"; readonly because: string };
 
-/** All addresses of one name and family, as they are to be. */
+/** The desired addresses of one name and address family. */
 export interface AddressSet {
   readonly name: string;
   readonly type: "A" | "AAAA";
   readonly ttlSeconds: number;
-  /** Empty: the name has none of this family. */
+  /** Empty if the name has no address of this family. */
   readonly addresses: readonly string[];
 }
 
@@ -56,7 +57,7 @@ export interface MarkChange {
   readonly name: string;
   readonly ttlSeconds: number;
   readonly text: string;
-  /** Must still be there, or the provider refuses the whole change. */
+  /** The current marker records. The provider refuses the whole change if they no longer exist. */
   readonly before: readonly ProviderRecord[];
 }
 
@@ -66,15 +67,15 @@ export interface ProviderApi {
   readonly leastTtlSeconds: number;
   /** Lists the domain's own records and all below it. */
   list(domain: string): ProviderExchange<Listing>;
-  /** How much of one request a change takes, beside the mark: 1 is all that the provider allows. */
+  /** The fraction of the provider's per-request limit that this change uses. */
   shareOf(set: SetChange): number;
-  /** One request, of which the provider does all or nothing. */
+  /** Builds one atomic request. */
   write(mark: MarkChange, sets: readonly SetChange[]): ProviderRequest;
-  /** Why the provider refused a change; empty: it is done. */
+  /** Returns the provider's error message, or "" on success. */
   refusalIn(answer: ProviderResponse): string;
 }
 
-/** Pages of a listing, of 300 records and more. */
+/** Each page of a listing has at least 300 records. */
 export const pagesMax = 50;
 export const tooLong = {
   kind: "failed",

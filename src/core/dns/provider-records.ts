@@ -1,9 +1,9 @@
 /**
- * Names at a provider that takes changes over HTTP only. UPDATE-1 to UPDATE-4 hold as for other servers: a change replaces the mark
- * that was read before it, in one request that happens as a whole or not at all.
+ * Synchronizes records at a DNS provider with an HTTP API. UPDATE-1 to UPDATE-4 apply: each atomic request
+ * replaces the version marker that was read before it.
  *
- * At Cloudflare nothing can be required to be absent. When two edges write the first mark at the same time, both are accepted, and
- * the edge with the newer table replaces both when it looks again.
+ * Cloudflare cannot require that a record is absent, so two edges may both create the first marker. The edge
+ * with the newer table replaces both at its next check.
  */
 
 import { isSameIp } from "../model/traffic/network.ts";
@@ -28,7 +28,7 @@ export function providerApi(kind: keyof typeof apis, zoneId: string): ProviderAp
   return apis[kind](zoneId);
 }
 
-/** Names and their addresses, as they are to be. */
+/** The managed names, and the zone with their desired addresses. */
 export interface DesiredRecords {
   readonly names: readonly WireName[];
   readonly from: Zone;
@@ -37,16 +37,16 @@ export interface DesiredRecords {
 export type ProviderDiff =
   | {
       readonly kind: "found";
-      /** Usually one. */
+      /** The version marker records, usually one. */
       readonly marks: readonly ProviderRecord[];
-      /** null: no edge has written there yet. */
+      /** Null if no edge has written to this provider yet. */
       readonly newest: TableVersionMarker | null;
-      /** What is not as it is to be. */
+      /** The record sets that differ from the desired state. */
       readonly changes: readonly SetChange[];
     }
   | { readonly kind: "failed"; readonly because: string };
 
-/** Changes nothing. */
+/** Compares the provider's records with the desired ones, without changing them. */
 export function* diffRecords(api: ProviderApi, wanted: DesiredRecords): ProviderExchange<ProviderDiff> {
   const { origin } = wanted.from;
   const listing = yield* api.list(textOf(origin));
@@ -73,10 +73,10 @@ export function* diffRecords(api: ProviderApi, wanted: DesiredRecords): Provider
   return { kind: "found", marks, newest: tables.toSorted(compareVersionMarkers).at(-1) ?? null, changes };
 }
 
-/** Other edges write the same names. The one that comes second looks again. */
+/** Other edges write the same records, and the loser of a race retries. */
 const roundsMax = 8;
 
-/** Why the provider does not have this table, or a newer one; empty: it has. */
+/** Returns "" once the provider has this routing table or a newer one, and otherwise an error message. */
 export function* syncRecords(
   api: ProviderApi,
   wanted: DesiredRecords,
@@ -92,7 +92,7 @@ export function* syncRecords(
     const ahead = newest === null ? -1 : compareVersionMarkers(newest, mark);
     if (0 < ahead || (ahead === 0 && !newest?.isUnfinished && marks.length === 1)) return "";
     const seen = marks.map(({ id, text }) => `${id} ${text}`).join();
-    // Refused although no other edge has written: the reason is another one.
+    // The marker is unchanged since the last refusal, so a race was not the cause.
     if (refusedAt === seen) return `the change is refused: ${refusal}`;
     const name = textOf(versionMarkerNameOf(wanted.from.origin));
     const part = fitting(api, changes);
@@ -108,7 +108,10 @@ export function* syncRecords(
   return "other edges keep changing the DNS records concurrently";
 }
 
-/** UPDATE-4. Those first that lead elsewhere: people wait for them, and not for another TTL. */
+/**
+ * UPDATE-4. Selects the changes that fit into one request. Address changes come before TTL changes, because
+ *   clients wait for them.
+ */
 function fitting(api: ProviderApi, changes: readonly SetChange[]): readonly SetChange[] {
   const isMoved = ({ before, addresses }: SetChange) =>
     before.length !== addresses.length ||
@@ -133,7 +136,7 @@ function addressSets({ names, from }: DesiredRecords, leastTtlSeconds: number): 
       const addresses = data.map((each) => formatData(types[type], each));
       return { name: textOf(name), type, ttlSeconds: Math.max(leastTtlSeconds, ttlSeconds), addresses };
     });
-    // A name without any address would be an empty answer: it stays as it is.
+    // Never remove all addresses of a name.
     return sets.some(({ addresses }) => addresses.length > 0) ? sets : [];
   });
 }

@@ -1,8 +1,9 @@
 /**
- * How many answers a network may get that never showed a cookie: a forged question must not flood its victim.
+ * Response rate limiting per source network, for clients without a valid cookie. It prevents reflection
+ * attacks.
  *
- * - Beyond the rate every second question is answered by an empty, truncated message, no longer than itself. A real
- *     client asks again over TCP; the victim of a forged address gets no more than the attacker sent.
+ * Above the limit, every second query gets an empty, truncated response that is no larger than the query. A
+ * real client retries over TCP, and a spoofed victim receives no more than the attacker sent.
  */
 import type { InstantMs } from "../model/time.ts";
 
@@ -17,7 +18,7 @@ export class RateLimit {
   readonly #at = new Float64Array(buckets);
   #refused = 0;
 
-  /** 0: no limit. */
+  /** A rate of 0 disables the limit. */
   constructor(perSecond: number) {
     this.#perSecond = perSecond;
     this.#left.fill(perSecond);
@@ -37,7 +38,9 @@ export class RateLimit {
   }
 }
 
-/** Of the first 24 bits of IPv4, and of the first 56 of IPv6 as far as they are written (FNV-1a). */
+/**
+ * Hashes the network part of the address's text with FNV-1a: three octets of IPv4, or four groups of IPv6.
+ */
 function bucketOf(address: string): number {
   const isNew = address.includes(":");
   let separators = isNew ? 4 : 3;

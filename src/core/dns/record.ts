@@ -1,4 +1,4 @@
-/** Records of the DNS: their types, and what they carry as text and as bytes (one character a byte). */
+/** DNS record types, and their RDATA in presentation and wire format (one character per byte). */
 import { parseIp } from "../model/traffic/network.ts";
 import { formatName, parseName, readEscape, type WireName } from "./name.ts";
 
@@ -43,9 +43,9 @@ export const types = {
 export interface RecordSet {
   readonly type: number;
   readonly ttlSeconds: number;
-  /** What each carries, in the order of its bytes; no two are the same. */
+  /** Each record's RDATA, sorted and without duplicates. */
   readonly data: readonly string[];
-  /** What the RRSIG records of the set carry. Absent: the zone is not signed. */
+  /** The RDATA of the set's RRSIG records, if the zone is signed. */
   readonly signatures?: readonly string[];
 }
 
@@ -77,7 +77,7 @@ type Part = "u8" | "u16" | "u32" | "span" | "name" | "string" | "text" | "ip4" |
 
 type Several = "string..." | "hex..." | "base64..." | "params...";
 
-/** What is written for each type, in order. The last part may take several words where it says so with `...`. */
+/** Each type's RDATA fields, in order. A last field with `...` takes all remaining tokens. */
 const shapes: Readonly<Record<string, readonly (Part | Several)[]>> = {
   A: ["ip4"],
   AAAA: ["ip6"],
@@ -117,7 +117,7 @@ export function typeName(type: number): string {
   return Object.entries(types).find(([, value]) => value === type)?.[0] ?? `TYPE${type}`;
 }
 
-/** What a record carries, from its words in a zone file, escapes included. null: they do not fit the type. */
+/** Parses RDATA from zone file tokens. Returns null if they are invalid for the type. */
 export function parseData(type: number, words: readonly string[], origin: WireName): string | null {
   if (words[0] === "\\#") return parseGeneric(words.slice(1));
   const shape = shapes[typeName(type)];
@@ -153,12 +153,14 @@ const partNames: Readonly<Record<Part | Several, string>> = {
   "params...": "[KEY=VALUE...]",
 };
 
-/** What a zone file says behind the type, such as `NUMBER NAME`. */
+/** Describes a type's RDATA syntax, such as `NUMBER NAME`. */
 export function describeData(type: number): string {
   return shapes[typeName(type)]?.map((part) => partNames[part]).join(" ") ?? "\\# LENGTH HEX";
 }
 
-/** For people, as far as they need it: addresses, names, the serial number of an SOA record, DS; else hexadecimal. */
+/**
+ * Formats RDATA for display: addresses, names, DS and the SOA serial. Other types are shown in hexadecimal.
+ */
 export function formatData(type: number, data: string): string {
   const bytes = Array.from(data, (character) => character.charCodeAt(0));
   switch (type) {
@@ -182,7 +184,7 @@ function hexText(bytes: readonly number[]): string {
   return bytes.map((byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
-/** The longest row of zeros is left out (RFC 5952). */
+/** Compresses the longest run of zeros (RFC 5952). */
 export function formatIpv6(bytes: readonly number[]): string {
   const words = Array.from({ length: 8 }, (_, at) =>
     (((bytes[2 * at] as number) << 8) | (bytes[2 * at + 1] as number)).toString(16),
@@ -268,7 +270,7 @@ function characterString(text: string): string | null {
   return bytes === null || 255 < bytes.length ? null : u8(bytes.length) + bytes;
 }
 
-/** As several strings if it is too long for one: their readers join them (RFC 7208 section 3.3). */
+/** Splits text into 255-byte strings, which readers concatenate (RFC 7208 section 3.3). */
 function longString(text: string): string | null {
   const bytes = withoutEscapes(text);
   if (bytes === null) return null;
@@ -296,7 +298,7 @@ function hexBytes(text: string): string | null {
   return text.replace(/../g, (pair) => String.fromCharCode(Number.parseInt(pair, 16)));
 }
 
-/** Of IPv4 four bytes, of IPv6 sixteen; null: not an address of that family. */
+/** Returns 4 or 16 bytes, or null if the text is not an address of that family. */
 export function addressBytes(text: string, family: 4 | 6): string | null {
   const words = parseIp(text);
   if (words === null || text.includes("%") || text.includes(":") !== (family === 6)) return null;

@@ -1,4 +1,4 @@
-/** Answers of others, read: what a resolver or another name server says. */
+/** Parses responses from resolvers and other DNS servers. */
 import { type Resource, readName, readResource } from "./message.ts";
 import { readU16, types } from "./record.ts";
 
@@ -13,7 +13,7 @@ export interface Reply {
   readonly tsig: (Resource & { readonly at: number }) | null;
 }
 
-/** null: it cannot be read. */
+/** Returns null for a malformed response. */
 export function readReply(message: string): Reply | null {
   if (message.length < 12 || (readU16(message, 2) & 0x8000) === 0) return null;
   let at = 12;

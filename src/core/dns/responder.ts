@@ -1,10 +1,11 @@
 /**
- * A message in, the message that answers it out: all that a name server does but to send and to receive.
+ * The logic of an authoritative DNS server, without I/O: it maps a query message to its response.
  *
- * - What is outside our zones is refused, and nobody is asked: there is no way to use it as a resolver.
- * - Over UDP an answer is 1232 bytes at most, ANY is answered over TCP only, and unknown clients are limited (`rate-limit.ts`).
- * - Answers about names that are there are kept until the next table: a question that comes again to the letter costs a
- *     look into a map. What depends on who asks (cookies, client subnet, keys) is never among them.
+ * - Queries outside the served zones are refused, so it cannot be used as a resolver.
+ * - UDP responses have at most 1232 bytes, ANY requires TCP, and clients without a cookie are rate-limited
+ *   (`rate-limit.ts`).
+ * - Responses for existing names are cached until the next routing table. Responses that depend on the client
+ *   (cookies, client subnet, TSIG) are never cached.
  */
 import type { InstantMs } from "../model/time.ts";
 import { answerFrom } from "./answer.ts";
@@ -25,12 +26,12 @@ import { types, u16 } from "./record.ts";
 import type { ScopedView, ZoneViews } from "./views.ts";
 
 export interface ResponderOptions {
-  /** What NSID tells. */
+  /** The server's NSID. */
   readonly name: string;
   readonly seal: CookieMac;
-  /** Of UDP to one network without a cookie; 0: no limit. */
+  /** The UDP rate limit per network for clients without a cookie. 0 disables it. */
   readonly answersPerSecond: number;
-  /** A question that is signed: judges it, and signs what `answer` tells. */
+  /** Verifies a query's TSIG signature, and signs the result of `answer`. */
   readonly respondToSignedQuery: (
     message: string,
     query: Query,
@@ -43,29 +44,29 @@ export interface QuerySource {
   readonly address: string;
   readonly isTcp: boolean;
   readonly now: InstantMs;
-  /** Wall clock: how old a cookie is. */
+  /** Wall-clock time, for the age of cookies. */
   readonly nowSeconds: number;
 }
 
-/** Answers that are kept: some 300 bytes each. */
+/** Each cached response takes about 300 bytes. */
 const cachedMax = 50_000;
 
 interface CachedResponse {
   readonly answer: string;
-  /** For who has had too many. */
+  /** The truncated response for rate-limited clients. */
   readonly truncate: string;
 }
 
 export class Responder {
   readonly #options: ResponderOptions;
   readonly #limit: RateLimit;
-  /** null: it is ours, and nothing is known of it yet. */
+  /** A null value marks a configured zone that is not loaded yet. */
   #zones: ReadonlyMap<WireName, ZoneViews | null> = new Map();
-  /** By what is asked, in lower case; behind it whether signatures are wanted. */
+  /** Keyed by the lower-case question and the DO bit. */
   #bodies = new Map<string, Body>();
-  /** Whole messages over UDP, and what is answered, both without their number. */
+  /** Maps whole UDP queries to their responses, both without the message ID. */
   #messages = new Map<string, CachedResponse>();
-  /** Answers by their codes, as counted so far. */
+  /** Counters by outcome. */
   readonly counts = { answered: 0, refused: 0, malformed: 0, limited: 0 };
 
   constructor(options: ResponderOptions) {
@@ -79,7 +80,7 @@ export class Responder {
     this.#messages = new Map();
   }
 
-  /** The zone that a name is in. undefined: none of ours. */
+  /** Returns the zone that contains `name`, or undefined if this server has none. */
   zoneOf(name: WireName): ZoneViews | null | undefined {
     for (let at = name; ; at = parentOf(at)) {
       const views = this.#zones.get(at);
@@ -88,7 +89,7 @@ export class Responder {
     }
   }
 
-  /** null: silence is the best answer. */
+  /** Returns null if the query is to be dropped. */
   answer(message: string, source: QuerySource): string | null {
     const cached = source.isTcp ? undefined : this.#messages.get(message.slice(2));
     if (cached !== undefined) {
@@ -169,12 +170,12 @@ export class Responder {
     const views = question.class === 1 ? this.zoneOf(question.name) : undefined;
     if (!views) {
       this.counts.refused++;
-      // "Ask another server": a zone of which nothing is known is not an empty one.
+      // SERVFAIL makes the resolver try another server. An unloaded zone must not look empty.
       return { body: empty(views === null ? codes.failed : codes.refused), scopeBits: 0 };
     }
     const { type, name } = question;
     this.counts.answered++;
-    // Zones are fetched by those who may, over TCP: `transfer.ts`.
+    // Only authorized secondaries may transfer zones, over TCP (`transfer.ts`).
     if (type === types.AXFR || type === types.IXFR) return { body: empty(codes.refused), scopeBits: 0 };
     if (type === types.ANY && !source.isTcp) return { body: truncated, scopeBits: 0 };
     const view: ScopedView = views.common
@@ -182,7 +183,7 @@ export class Responder {
       : views.see(client ?? { address: source.address, bits: 128 });
     const answer = answerFrom(view.zone, name, type, withProofs);
     const body = bodyOf(answer, name, withProofs);
-    // Names that are not there are without number.
+    // NXDOMAIN is not cached, because there are unboundedly many such names.
     if (views.common && answer.code === "found" && type !== types.ANY) {
       if (cachedMax <= this.#bodies.size) this.#bodies.clear();
       this.#bodies.set(key, body);
@@ -197,7 +198,7 @@ function empty(flags: number): Body {
 
 const truncated = empty(bits.truncated | bits.authoritative);
 
-/** `edns`: the OPT record, or nothing. */
+/** `edns` is the OPT record, or "". */
 function write(query: Query, body: Body, limitBytes: number, edns: string): string {
   const { flags, answers, authority, additional, text } = fitted(
     body,
@@ -233,7 +234,7 @@ function fitted(body: Body, mostBytes: number): Body {
   return { ...body, additional: 0, text: text.slice(0, text.length - spareBytes) };
 }
 
-/** To whom nothing can be repeated: a header alone. */
+/** Responds to a query whose question could not be parsed. */
 function errorTo(message: string, code: number): string {
   const flags = ((message.charCodeAt(2) << 8) | message.charCodeAt(3)) & 0x7900;
   return message.slice(0, 2) + u16(bits.response | flags | code) + "\0".repeat(8);

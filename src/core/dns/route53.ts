@@ -1,8 +1,8 @@
 /**
  * Amazon Route 53, API version 2013-04-01.
  *
- * A change batch happens as a whole or not at all, and a DELETE must state the record as it is. So the DELETE of the old mark
- * makes Route 53 refuse a late writer.
+ * A change batch is atomic, and a DELETE must match the current record. Deleting the old version marker
+ * therefore rejects a stale writer.
  */
 import {
   isBelow,
@@ -15,7 +15,7 @@ import {
 } from "./provider-api.ts";
 
 const version = "2013-04-01";
-/** Of one request. Those of an UPSERT count twice; some are left for the mark. */
+/** The limits per request, minus a reserve for the version marker. An UPSERT counts twice. */
 const [valuesMax, charactersMax] = [990, 31_000];
 
 export function route53(zoneId: string): ProviderApi {
@@ -88,7 +88,7 @@ function recordsIn(set: string): readonly ProviderRecord[] {
   }));
 }
 
-/** Route 53 writes signs of a name as octal numbers: `\052` is `*`. */
+/** Route 53 escapes special characters in octal: `\052` is `*`. */
 function nameIn(text: string): string {
   return text
     .replace(/\\(\d{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8)))
@@ -102,7 +102,7 @@ interface WrittenSet {
   readonly texts: readonly string[];
 }
 
-/** Only addresses, marks and names of ours are written: they have no sign that XML would escape. */
+/** Addresses, markers and managed names contain no character that needs XML escaping. */
 function change(action: string, { name, type, ttlSeconds, texts }: WrittenSet): string {
   const records = texts.map((text) => `<ResourceRecord><Value>${text}</Value></ResourceRecord>`).join("");
   const set = `<Name>${name}.</Name><Type>${type}</Type><TTL>${ttlSeconds}</TTL><ResourceRecords>${records}</ResourceRecords>`;

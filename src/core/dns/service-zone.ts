@@ -1,12 +1,12 @@
 /**
- * A delegated zone and a routing table in, the zone that is served out.
+ * Compiles the served zone from its configuration and a routing table.
  *
- * - The regions of a name are chosen by the rules of an edge (`traffic/choose.ts`): nobody is sent where a request would
- *   not be served.
- * - A name of a service is never empty: with nobody left all regions that may serve it are named, since one that comes back
- *   is found at once.
- * - A region that may not serve it is never named (SAFE-14).
- * - The serial number follows epoch and generation of the table: a later table never has a lower one.
+ * - Regions are chosen by the edge's rules (`traffic/choose.ts`), so clients are not sent where their
+ *   requests would fail.
+ * - A service's name always has addresses. If no region is healthy, all permitted ones are returned, so that
+ *   clients find the first to recover.
+ * - A region that may not serve the service is never returned (SAFE-14).
+ * - The serial follows the table's epoch and generation, so it never decreases.
  */
 
 import type { RegionName } from "../model/id.ts";
@@ -30,46 +30,51 @@ export interface ZonePlan extends Pick<DnsZone, "domain" | "servers" | "regions"
 
 interface NamedService {
   readonly service: string;
-  /** Regions that may serve it, for tables that do not know it yet. */
+  /** The regions that may serve the service, used while the routing table does not list it. */
   readonly allow: readonly RegionName[];
-  /** Regions in which it runs while all is well. */
+  /** The regions in which the service normally runs. */
   readonly runsIn: readonly RegionName[];
 }
 
-/** Who asks, as far as it changes the answer. */
+/** The properties of a client that affect the response. */
 export interface View {
-  /** The nearest region first; empty: nothing is known. */
+  /** Preferred regions, nearest first. Empty if unknown. */
   readonly near: readonly RegionName[];
-  /** By limits on whose requests may be served where; null: no limit speaks of them. */
+  /** The regions that sovereignty rules allow for this client, or null if no rule applies. */
   readonly allowed: (service: string) => AllowedRegions | null;
-  /** Regions that people do not get into, as this edge sees it: named last. */
+  /** Regions that this edge considers unreachable. They are ranked last. */
   readonly shut: ReadonlySet<RegionName>;
-  /** 0 or more, below 1: which region it is where weights differ. null: all of them. */
+  /** A number in [0, 1) that selects one region if weights differ. Null selects all regions. */
   readonly draw: number | null;
 }
 
-/** What secondaries get, and everybody while nothing makes a difference. */
-/** An entry of `View.shut` for a region that is known not to serve a service. Even an unreachable region is named before it. */
+/**
+ * An entry of `View.avoided` for a region that is known not to serve a service. Even an unreachable region
+ * ranks before it.
+ */
 export function withdrawnKey(region: RegionName, service: string): string {
   return `${region}/${service}`;
 }
 
-export const plainView: View = { near: [], allowed: () => null, shut: new Set(), draw: null };
+/** The view of secondaries, and of all clients when no rule distinguishes them. */ export const plainView: View = { near: [], allowed: () => null, shut: new Set(), draw: null };
 
-/** For what changes with the topology only. */
+/** The TTL of records that change only with the topology. */
 const steadyTtlSeconds = 300;
-/** Refresh and retry are short, since a NOTIFY may be lost; a secondary goes on for two weeks with nobody alive. */
+/**
+ * SOA refresh, retry and expire. The first two are short because a NOTIFY may be lost. A secondary keeps
+ * serving for two weeks without a primary.
+ */
 const soaSpans = [60, 15, 1_209_600] as const;
-/** How long a name that was asked for too early stays hidden. */
+/** How long resolvers cache the absence of a name. */
 const negativeTtlSeconds = 5;
 
 /** All that a zone is made of. */
 export interface ZoneSource {
   readonly plan: ZonePlan;
-  /** Of the zone file. */
+  /** The zone file's records. */
   readonly records: readonly ZoneRecord[];
   readonly table: RoutingTable;
-  /** What the serial number rises by besides (`edge/dns/served-zone.ts`). */
+  /** Added to the serial (`edge/dns/served-zone.ts`). */
   readonly more: number;
 }
 
@@ -89,7 +94,7 @@ export function compileZone(source: ZoneSource, view: View): Zone {
   const others = records.filter(
     ({ name, type }) =>
       type !== types.SOA &&
-      // What we say ourselves is not said twice; an alias beside anything else is no zone.
+      // Generated addresses replace the file's, and a CNAME cannot coexist with other records.
       !(ours.has(name) && (type === types.A || type === types.AAAA || type === types.CNAME)) &&
       !(type === types.DNAME && aboveOurs.has(name)),
   );
@@ -97,7 +102,7 @@ export function compileZone(source: ZoneSource, view: View): Zone {
   return zoneOf(origin, [...found, ...withoutHints(withoutHidden(others, origin), moving)]);
 }
 
-/** Below a DNAME record there is nothing (RFC 6672 section 2.4). */
+/** A DNAME occludes all names below it (RFC 6672 section 2.4). */
 function withoutHidden(records: readonly ZoneRecord[], origin: WireName): readonly ZoneRecord[] {
   const redirects = new Set(records.filter(({ type }) => type === types.DNAME).map(({ name }) => name));
   if (redirects.size === 0) return records;
@@ -108,13 +113,13 @@ export function originOf({ domain }: Pick<ZonePlan, "domain">): WireName {
   return parseName(`${domain}.`) as WireName;
 }
 
-/** Names that lead to services. */
+/** Names that point to services. */
 export function serviceNamesOf(plan: Pick<ZonePlan, "domain" | "names">): readonly WireName[] {
   const origin = originOf(plan);
   return Object.keys(plan.names).flatMap((label) => parseName(label, origin) ?? []);
 }
 
-/** Whether regions share this service's people unequally. */
+/** Whether the service's regions have different weights. */
 export function isWeighted(plan: ZonePlan, { service }: NamedService, table: RoutingTable): boolean {
   const weights = (table.services[service]?.targets ?? [])
     .filter(({ region, weight, isTrial }) => weight > 0 && !isTrial && hasEntrance(plan, region))
@@ -123,8 +128,8 @@ export function isWeighted(plan: ZonePlan, { service }: NamedService, table: Rou
 }
 
 /**
- * Room for a million tables in each epoch, or 65,536 if the zone has secondaries, in case generations begin at 0 again. After 4096 failovers it goes in a circle, as serial
- * numbers do (RFC 1982). `more`: what the zone file and `ZoneSource.more` add.
+ * Allows a million tables per epoch, or 65,536 if the zone has secondaries, in case generations restart at 0.
+ * The serial wraps around after 4096 failovers (RFC 1982).
  */
 export function serialFor({ epoch, generation }: Pick<RoutingTable, "epoch" | "generation">, more: number) {
   return (epoch * 2 ** 20 + generation + more) % 2 ** 32;
@@ -136,7 +141,8 @@ function soaRecord({ plan, records, table, more }: ZoneSource): ZoneRecord {
   if (written !== undefined) {
     const numbers = written.data.length - 20;
     const serial = serialFor(table, readU32(written.data, numbers) + more);
-    // Written for names that do not move: a copy that misses a NOTIFY would lead to a lost region for hours.
+    // Cap the file's timers, which were chosen for static records. A secondary that missed a NOTIFY would
+    // otherwise point to a lost region for hours.
     const [refresh, retry] = [4, 8].map((at, index) =>
       Math.min(readU32(written.data, numbers + at), soaSpans[index] as number),
     ) as [number, number];

@@ -1,30 +1,30 @@
 /**
- * A zone in, the same zone signed out (RFC 4034, RFC 4035; Ed25519 as RFC 8080 has it, RSA as RFC 5702).
+ * Signs a zone with DNSSEC (RFC 4034, RFC 4035), using Ed25519 (RFC 8080) or RSA (RFC 5702).
  *
- * - Edges with one key and one clock make the same signatures to the letter: nobody can tell by them who has answered.
- * - What did not change is not signed again: a new table costs a signature for the SOA record and one for each set that differs.
+ * - Signatures are deterministic, so edges with the same key and validity period produce identical ones.
+ * - Signatures are cached. A new routing table costs one for the SOA record, and one for each changed RRset.
  */
 import { compareNames, isWithin, labelsOf, parentOf, type WireName } from "./name.ts";
 import { type RecordSet, recordSet, types, u8, u16, u32 } from "./record.ts";
 import { cutAbove, negativeTtlOf, type Zone, type ZoneNode } from "./zone.ts";
 
 export interface Signer {
-  /** What DNSKEY records carry: the first signs. */
+  /** DNSKEY RDATA. The first key signs. */
   readonly keys: readonly string[];
   readonly sign: (bytes: string) => string;
-  /** Seconds since 1970. */
+  /** The signatures' inception and expiration, in Unix seconds. */
   readonly from: number;
   readonly until: number;
 }
 
 const keyTtlSeconds = 300;
-/** Sets of a large zone, and of what clients see differently. */
+/** Enough for the RRsets of a large zone and its views. */
 const keptMax = 100_000;
 
-/** Both make the same signature of the same bytes each time. */
+/** Both algorithms are deterministic. */
 export const algorithms = { rsaSha256: 8, ed25519: 15 } as const;
 
-/** Zone key and secure entry point in one: 257. */
+/** Encodes DNSKEY RDATA. Flags 257 mean zone key and secure entry point. */
 export function keyData(algorithm: number, publicKey: string): string {
   return `${u16(257)}\x03${u8(algorithm)}${publicKey}`;
 }
@@ -40,7 +40,7 @@ export function keyTagOf(data: string): number {
   return (sum + (sum >>> 16)) & 0xffff;
 }
 
-/** What the parent's DS record carries. `digest`: SHA-256 of bytes. */
+/** Encodes the RDATA of the parent's DS record. `digest` computes SHA-256. */
 export function delegationData(origin: WireName, key: string, digest: (bytes: string) => string): string {
   return u16(keyTagOf(key)) + u8(algorithmOf(key)) + u8(2) + digest(origin + key);
 }

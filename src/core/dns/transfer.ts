@@ -1,15 +1,15 @@
-/** Whole zones for secondaries (RFC 5936), and what changed since the one that they have (RFC 1995), as messages. */
+/** Encodes zone transfers for secondaries: AXFR (RFC 5936) and IXFR (RFC 1995). */
 import { bits, type Query, writeSet } from "./message.ts";
 import { readU32, types, u16, u32 } from "./record.ts";
 import { serialOf, soaOf, type Zone } from "./zone.ts";
 
-/** Older zones kept to answer with differences: their number, and the records in all of them (some 100 bytes each). */
+/** Limits on the history for IXFR: versions, and their total records (about 100 bytes each). */
 const rememberedMax = 64;
 const recordsMax = 200_000;
 /** Below the 64 KiB of a message, so that a signature fits as well. */
 const messageMaxBytes = 48_000;
 
-/** One zone through its changes, the newest last. */
+/** The recent versions of one zone, oldest first. */
 export class ZoneHistory {
   readonly #zones = new Map<number, readonly string[]>();
   #newest: Zone | null = null;
@@ -19,12 +19,15 @@ export class ZoneHistory {
     return this.#newest;
   }
 
-  /** The next zone is given as a whole, whatever a secondary has. */
+  /** Forces a full transfer of the next version. */
   forget(): void {
     this.#isForgotten = true;
   }
 
-  /** True: its serial number is another one, and secondaries want to know. What has a known number stays as it is. */
+  /**
+   * Returns true if the serial changed, so secondaries must be notified. An unchanged serial keeps its
+   * content.
+   */
   add(zone: Zone): boolean {
     const serial = serialOf(zone);
     if (this.#newest !== null && serialOf(this.#newest) === serial) return false;

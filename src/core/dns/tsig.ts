@@ -1,4 +1,4 @@
-/** Messages signed with a key that both sides have (RFC 8945): who may fetch a zone, and whose words about one are believed. */
+/** TSIG (RFC 8945): shared-key signatures that authenticate zone transfers and updates. */
 import type { Query, Resource } from "./message.ts";
 import { readName } from "./message.ts";
 import { parseName, type WireName } from "./name.ts";
@@ -15,7 +15,7 @@ export interface TsigKey {
 /** HMAC of bytes with a key's secret. */
 export type Mac = (key: TsigKey, bytes: string) => string;
 
-/** RFC 8945 section 10: clocks may be so far apart. */
+/** The allowed clock skew (RFC 8945 section 10). */
 const fudgeSeconds = 300;
 const errors = { badSignature: 16, badKey: 17, badTime: 18 } as const;
 
@@ -34,9 +34,9 @@ export function parseTsigKey(text: string): TsigKey | null {
 }
 
 export interface SignedBefore {
-  /** MAC of the question, or of the message before in a row of them. */
+  /** The MAC of the query, or of the previous message in a multi-message response. */
   readonly mac: string;
-  /** True for all but the first message of a row. */
+  /** True for all but the first message of a response. */
   readonly isFollowing: boolean;
 }
 
@@ -60,10 +60,10 @@ export function signMessage(
 
 export type TsigVerification =
   | { readonly kind: "valid"; readonly key: TsigKey; readonly mac: string }
-  /** `answer`: what to say instead of an answer. */
+  /** `answer` appends the TSIG error record to a response. */
   | { readonly kind: "invalid"; readonly answer: (message: string) => string };
 
-/** `message`: a question with a signature at its end. */
+/** Verifies the TSIG record at the end of a query. */
 export function verifyQuery(
   message: string,
   { tsig, id }: Query,
@@ -99,7 +99,9 @@ export function verifyQuery(
   return { kind: "valid", key, mac: read.mac };
 }
 
-/** Whether an answer is signed by who has the key, for the question that bore `mac`. `at`: where its TSIG record begins. */
+/**
+ * Verifies a response to the query that was signed with `mac`. `tsig.at` is the offset of its TSIG record.
+ */
 export function hasValidSignature(
   answer: string,
   tsig: Resource & { readonly at: number },

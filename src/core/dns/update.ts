@@ -1,12 +1,14 @@
 /**
- * A zone that others serve, changed by RFC 2136: all or nothing, and only if nobody newer was there before.
+ * Dynamic updates (RFC 2136) of a zone on an external server. They are atomic, and never overwrite a newer
+ * version.
  *
- * - UPDATE-1. A TXT record beside the names says by which table they go. It is a prerequisite of every change: a writer that was
- *   stopped and goes on later is refused by the server itself, and nothing is changed.
- * - UPDATE-2. Each change takes a name's addresses away and gives it others in one message: it is never empty.
- * - UPDATE-3. Nothing else in the zone is touched.
- * - UPDATE-4. What one request cannot hold comes in several. All but the last leave the mark unfinished: older writers are refused from
- *   the first one on, and any edge with the same table goes on if the writer dies.
+ * - UPDATE-1. A TXT record, the version marker, identifies the routing table behind the records. It is a
+ *   prerequisite of every update, so the server itself rejects a stale writer.
+ * - UPDATE-2. One message both removes and adds a name's addresses, so the name is never empty.
+ * - UPDATE-3. No other record in the zone is changed.
+ * - UPDATE-4. A large update is split into several requests. All but the last leave the marker unfinished.
+ *   Older writers are rejected from the first request on, and any edge with the same table can finish the
+ *   update.
  */
 import type { RoutingTable } from "../model/routing.ts";
 import type { Resource } from "./message.ts";
@@ -15,13 +17,13 @@ import { types, u8, u16, u32 } from "./record.ts";
 import type { Zone } from "./zone.ts";
 
 export interface TableVersionMarker extends Pick<RoutingTable, "epoch" | "generation"> {
-  /** UPDATE-4. Absent: all names are as in the table. */
+  /** Set while a split update is incomplete (UPDATE-4). */
   readonly isUnfinished?: boolean;
 }
 
 const updateFlags = 5 << 11;
 const classes = { in: 1, none: 254, any: 255 } as const;
-/** Of the record that says by which table the names go. */
+/** The label of the version marker. */
 const markLabel = "\x09_holdfast";
 export const markTtlSeconds = 60;
 
@@ -31,12 +33,12 @@ export function versionMarkerNameOf(origin: WireName): WireName {
   return markLabel + origin;
 }
 
-/** null: nobody of ours was there yet, or what stands there is not ours. */
+/** Returns null if there is no TXT record, or Holdfast did not write it. */
 export function readVersionMarker(answers: readonly Resource[]): TableVersionMarker | null {
   return parseMark(answers.find(({ type }) => type === types.TXT)?.data.slice(1) ?? "");
 }
 
-/** null: not a mark of ours. */
+/** Returns null if the text is not a version marker. */
 export function parseMark(text: string): TableVersionMarker | null {
   const found = /^epoch=(\d{1,15}) generation=(\d{1,15})( unfinished)?$/.exec(text);
   if (found === null) return null;
@@ -55,13 +57,13 @@ function markData(mark: TableVersionMarker): string {
 
 export interface Update {
   readonly id: number;
-  /** The zone as its server knows it: ours, or one above it. */
+  /** The zone's name on the server: the managed domain or one of its ancestors. */
   readonly zone: WireName;
-  /** Names and their records, as they are to be from now on. */
+  /** The names to update with their records in `from`. */
   readonly names: readonly WireName[];
   readonly from: Zone;
   readonly mark: TableVersionMarker;
-  /** What stands there now; null: nothing. */
+  /** The server's current marker, if any. */
   readonly before: TableVersionMarker | null;
 }
 
@@ -105,7 +107,7 @@ function record(name: WireName, type: number, ofClass: number, ttl: number, data
   return `${name}${u16(type)}${u16(ofClass)}${u32(ttl)}${u16(data.length)}${data}`;
 }
 
-/** Negative: `one` is older. */
+/** Returns a negative number if `one` is older. */
 export function compareVersionMarkers(one: TableVersionMarker, other: TableVersionMarker): number {
   return one.epoch - other.epoch || one.generation - other.generation;
 }

@@ -1,8 +1,7 @@
 /**
- * Who asks in, the zone that they see and for whom it holds out (RFC 7871).
+ * Selects a client's view of a zone, and the scope of the response (RFC 7871).
  *
- * Clients see different zones where networks are near to regions, where limits say whose requests may be served where, and where
- * weights differ. Each is made when it is asked for first, and kept.
+ * Views differ by proximity rules, sovereignty rules and weights. Each view is built on first use and cached.
  */
 import type { RegionName } from "../model/id.ts";
 import type { RoutingTable } from "../model/routing.ts";
@@ -19,34 +18,34 @@ import {
 } from "./service-zone.ts";
 import type { Zone } from "./zone.ts";
 
-/** An address, or the part of it that a resolver tells. */
+/** A client's address, or the subnet that its resolver reports. */
 export interface Client {
   readonly address: string;
-  /** Of 32 for IPv4, of 128 for IPv6. */
+  /** The prefix length, up to 32 for IPv4 and 128 for IPv6. */
   readonly bits: number;
 }
 
 export interface ScopedView {
   readonly zone: Zone;
-  /** For how much of the client's address the answer holds; 0: for everybody. */
+  /** The prefix length for which the response is valid. 0 means all clients. */
   readonly scopeBits: number;
 }
 
 export interface ZoneViews {
   readonly origin: WireName;
-  /** What secondaries get. */
+  /** The view for secondaries. */
   readonly plain: Zone;
-  /** What everybody sees, where nothing makes a difference; else null. */
+  /** The view for all clients, or null if views differ between clients. */
   readonly common: Zone | null;
   see(client: Client): ScopedView;
 }
 
-/** Shares are as exact as one in so many; each is a zone of its own. */
+/** The resolution of weighted shares. Each draw is a separate view. */
 const draws = 64;
-/** Further views are computed for each question, so that no client can fill the memory with networks. */
+/** Further views are not cached, so that queries from many networks cannot exhaust memory. */
 const keptMax = 1024;
 
-/** `sign`: what becomes of each zone before it is served. */
+/** `sign` is applied to each view before it is served. */
 export function viewsOf(
   source: ZoneSource,
   sign: (zone: Zone) => Zone,
@@ -89,7 +88,7 @@ export function viewsOf(
 
 type LimitOfClient = (address: string) => AllowedRegions | null;
 
-/** Of a request only the client and the host are known here: every other limit is the edge's to keep. */
+/** DNS knows only the client's address and the host name. The edge enforces all other sovereignty rules. */
 function limitsOf(plan: ZonePlan, table: RoutingTable, origin: WireName) {
   const of: (readonly [string, LimitOfClient])[] = [];
   const networks: Network[] = [];
@@ -105,7 +104,7 @@ function limitsOf(plan: ZonePlan, table: RoutingTable, origin: WireName) {
   return { of, networks };
 }
 
-/** `known`: how many bits of the address the client gives. */
+/** `prefixBits` is the number of known bits of the address. */
 function isInside({ words, bits }: Network, address: readonly number[], known: number): boolean {
   return bits <= known && bits <= commonBits(words, address);
 }
@@ -126,7 +125,7 @@ function commonBits(one: readonly number[], other: readonly number[]): number {
   return 128;
 }
 
-/** 0, 32, 16, 48, ...: so that few questions in a row are shared as well as many. */
+/** Yields 0, 32, 16, 48, ..., so that even a short run of queries is spread evenly. */
 function reversed(index: number): number {
   let found = 0;
   for (let bit = 1; bit < draws; bit <<= 1) found = (found << 1) | (index & bit ? 1 : 0);

@@ -1,4 +1,4 @@
-/** The text of a zone file in (RFC 1035 section 5), its records or its first mistakes out. */
+/** Parses a zone file (RFC 1035 section 5) into records, and reports its first errors. */
 import { countOf, fillIn, parseRange, wrongModifier } from "./generate.ts";
 import { formatName, isWithin, parseName, type WireName } from "./name.ts";
 import { describeData, parseData, parseTtl, readU32, typeNamed, types } from "./record.ts";
@@ -11,9 +11,9 @@ export interface ZoneRecord {
 }
 
 export interface ZoneFileProblem {
-  /** The included file; absent: the zone file itself. */
+  /** Set if the problem is in an included file. */
   readonly file?: string;
-  /** From 1. */
+  /** The 1-based line number. */
   readonly line: number;
   readonly message: string;
 }
@@ -30,14 +30,14 @@ export type ReadIncluded = (
   | { readonly kind: "found"; readonly text: string }
   | { readonly kind: "failed"; readonly because: string };
 
-/** Longer than any that people write; what is generated belongs into several zones. */
+/** Exceeds any hand-written file. Larger generated data should be split into several zones. */
 export const zoneFileMaxBytes = 16 * 1024 * 1024;
 const problemsMax = 20;
-/** Characters of a mistake that its message repeats. */
+/** The most characters of input that an error message quotes. */
 const quotedMax = 80;
-/** Files within files; a circle of them ends here. */
+/** The maximum `$INCLUDE` depth, which also stops cycles. */
 const depthMax = 8;
-/** Of all `$GENERATE` lines together: more than the addresses of a /16. */
+/** The limit for all `$GENERATE` lines together. It exceeds the addresses of a /16. */
 const generatedMax = 100_000;
 /** For files without $TTL and SOA record. */
 const usualTtlSeconds = 300;
@@ -47,12 +47,12 @@ const noBreakSpace = "\xc2\xa0";
 
 interface Entry {
   readonly line: number;
-  /** Whether it begins with a space: then it belongs to the name before. */
+  /** An indented entry inherits the previous owner name. */
   readonly isIndented: boolean;
   readonly words: readonly string[];
 }
 
-/** Rare ones, whose text has a form of its own. */
+/** Rare types whose presentation format is not implemented. */
 const otherTypes: Readonly<Record<string, number>> = {
   X25: 19,
   ISDN: 20,
@@ -83,7 +83,7 @@ interface Start {
   readonly origin: WireName;
   readonly name: WireName | null;
   readonly depth: number;
-  /** Absent: the zone file itself. */
+  /** Set inside an included file. */
   readonly file?: string;
 }
 
@@ -96,7 +96,7 @@ class ZoneFileReader implements ZoneFile {
   readonly problems: ZoneFileProblem[] = [];
   readonly #zone: WireName;
   readonly #include: ReadIncluded;
-  /** null: no `$TTL` yet, and no SOA record. */
+  /** The default TTL, or null before the first `$TTL` or SOA record. */
   #ttl: number | null = null;
   #generated = 0;
 
@@ -155,20 +155,20 @@ class ZoneFileReader implements ZoneFile {
     }
   }
 
-  /** What is wrong with the record; empty: nothing. */
+  /** Returns an error message, or "" on success. */
   #take(name: WireName, words: readonly string[], origin: WireName): string {
     const record = readRecord(name, words, origin, this.#ttl);
     if (typeof record === "string") return record;
     if (record === null) return "";
     if (!isWithin(name, this.#zone))
       return `${formatName(name)} does not belong to this zone: BIND ignores such a line, so remove it`;
-    // Before there was $TTL, the last number of the SOA record was the usual TTL.
+    // Without `$TTL`, the SOA minimum is the default TTL, as in older zone files.
     if (record.type === types.SOA) this.#ttl ??= minimumIn(record.data);
     this.records.push(record);
     return "";
   }
 
-  /** What is wrong; empty: nothing. */
+  /** Returns an error message, or "" on success. */
   #generate(written: string, [owner = "", ...rest]: readonly string[], origin: WireName): string {
     const range = parseRange(written);
     if (range === null) return "the range must be START-STOP or START-STOP/STEP, such as 1-254";
@@ -176,7 +176,7 @@ class ZoneFileReader implements ZoneFile {
     if (generatedMax < generated)
       return `with this line $GENERATE makes ${generated} records in this zone, at most ${generatedMax} are allowed`;
     this.#generated = generated;
-    // BIND wants all that a record carries as one word, so quotes are around it.
+    // BIND requires the RDATA to be a single token, so it is quoted.
     const data = rest.join(" ").replaceAll('\\"', '"');
     const wrong = wrongModifier(owner) ?? wrongModifier(data);
     if (wrong !== null)
@@ -195,7 +195,7 @@ class ZoneFileReader implements ZoneFile {
     return "";
   }
 
-  /** What is wrong; empty: nothing. */
+  /** Returns an error message, or "" on success. */
   #readIncluded(file: string, start: Start): string {
     if (file === "") return "the name of a file is missing";
     if (depthMax <= start.depth) return `more than ${depthMax} files include one another`;
@@ -206,14 +206,14 @@ class ZoneFileReader implements ZoneFile {
   }
 }
 
-/** Made by the server before from its own keys: edges sign the zone themselves. */
+/** The previous server's DNSSEC records are dropped, because edges sign the zone themselves. */
 const signingTypes: ReadonlySet<string> = new Set([
   ...["RRSIG", "NSEC", "NSEC3", "NSEC3PARAM", "DNSKEY", "CDS", "CDNSKEY", "ZONEMD"],
-  // BIND's notes about its own signing.
+  // BIND's private signing state.
   "TYPE65534",
 ]);
 
-/** A text: what is wrong with it. null: it is not needed. */
+/** Returns the record, an error message, or null for a record that is dropped. */
 function readRecord(
   name: WireName,
   words: readonly string[],
@@ -260,7 +260,7 @@ function unknownType(written: string): string {
     : `${what}: write it as TYPE${other} \\# LENGTH HEX, as dig +unknownformat does`;
 }
 
-/** Lines, and lines that brackets make one. */
+/** Splits the text into entries, joining lines within parentheses. */
 function entriesOf(text: string, tell: (line: number, message: string) => void): readonly Entry[] {
   const entries: Entry[] = [];
   let words: string[] = [];
@@ -274,7 +274,7 @@ function entriesOf(text: string, tell: (line: number, message: string) => void):
       isIndented = /^[ \t]/.test(line);
     }
     for (const [token] of line.matchAll(
-      // Not \s: to JavaScript 0xa0 is a space, and here it is the second half of letters.
+      // Avoid \s: it matches 0xa0, which can be a UTF-8 continuation byte here.
       /;.*|[()]|"(?:\\.|[^"\\])*"?|(?:\\.|"(?:\\.|[^"\\])*"|[^ \t\v\f;()"\\])+|\\/g,
     )) {
       if (token.startsWith(";")) break;

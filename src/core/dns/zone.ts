@@ -1,19 +1,19 @@
-/** A zone as it is served: every name with its records, found in one look. */
+/** A served zone, indexed by name and record type. */
 import { parentOf, type WireName } from "./name.ts";
 import { type RecordSet, readU32, recordSet, types } from "./record.ts";
 import type { ZoneRecord } from "./zone-file.ts";
 
-/** Type -> its records. Empty: nothing stands here, but below it something does. */
+/** RRsets by type. An empty map is an empty non-terminal. */
 export type ZoneNode = ReadonlyMap<number, RecordSet>;
 
 export interface Zone {
   readonly origin: WireName;
   readonly nodes: ReadonlyMap<WireName, ZoneNode>;
-  /** Names that have an NSEC record, in canonical order; empty: the zone is not signed. */
+  /** Names that have an NSEC record, in canonical order. Empty in an unsigned zone. */
   readonly chain: readonly WireName[];
 }
 
-/** Of several TTLs in one set the shortest holds (RFC 2181 section 5.2). */
+/** If the TTLs in an RRset differ, the lowest applies (RFC 2181 section 5.2). */
 export function zoneOf(origin: WireName, records: readonly ZoneRecord[]): Zone {
   const found = new Map<WireName, Map<number, { ttl: number; data: string[] }>>();
   for (const { name, type, ttlSeconds, data } of records) {
@@ -36,7 +36,7 @@ export function soaOf(zone: Zone): RecordSet {
   return zone.nodes.get(zone.origin)?.get(types.SOA) as RecordSet;
 }
 
-/** The five numbers at the end of an SOA record's data begin here from its end. */
+/** The size of the five numbers at the end of SOA RDATA. */
 const soaNumbersBytes = 20;
 
 export function serialOf(zone: Zone): number {
@@ -44,14 +44,14 @@ export function serialOf(zone: Zone): number {
   return readU32(data, data.length - soaNumbersBytes);
 }
 
-/** For how long it may be kept that something is not there (RFC 2308 section 5). */
+/** The negative caching TTL (RFC 2308 section 5). */
 export function negativeTtlOf(zone: Zone): number {
   const { ttlSeconds, data } = soaOf(zone);
   const soa = data[0] as string;
   return Math.min(ttlSeconds, readU32(soa, soa.length - 4));
 }
 
-/** Where a name server of others answers: `name` itself or one above it, below the zone's own name. */
+/** Returns the highest delegation point at or above `name`, excluding the apex. */
 export function cutAbove(zone: Zone, name: WireName): WireName | null {
   let found: WireName | null = null;
   for (let at = name; at !== zone.origin; at = parentOf(at))

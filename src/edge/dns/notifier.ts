@@ -17,7 +17,10 @@ export class Notifier {
   readonly #sourceHost: string;
   #nextId = 1;
 
-  /** `from`: where the edge listens. Secondaries refuse a NOTIFY that does not come from their primary. */
+  /**
+   * `sourceHost` is where the edge listens. Secondaries refuse a NOTIFY that does not come from their
+   * primary.
+   */
   constructor(sourceHost: string) {
     this.#sourceHost = localHost(sourceHost);
   }

@@ -1,4 +1,7 @@
-/** What a person can do about the last words of a service that has ended, for troubles that a new database and a shared machine bring. */
+/**
+ * Maps a service's last output to advice, for failures that a new database or a shared machine typically
+ * causes.
+ */
 
 const locks = /already running|another .*(instance|server)|\block\b/i;
 
@@ -34,12 +37,12 @@ const mends: readonly (readonly [RegExp, (command: string) => string])[] = [
   ],
 ];
 
-/** Whether an instance has ended because another one runs in the same folder. */
+/** Whether an instance exited because another one runs in the same directory. */
 export function isAboutLock(lastWords: string): boolean {
   return locks.test(lastWords);
 }
 
-/** Empty: nothing is known. */
+/** Returns "" if no advice matches. */
 export function adviceOn(lastWords: string, command: string): string {
   return mends.find(([pattern]) => pattern.test(lastWords))?.[1](command) ?? "";
 }

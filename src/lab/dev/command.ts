@@ -1,4 +1,4 @@
-/** The command of users in one region: how it is started, and what it finds in its environment. */
+/** Builds the arguments and environment of the user's command in one region. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { findTool } from "../net/tool.ts";
@@ -12,12 +12,14 @@ export interface CommandContext {
   readonly login: Login;
   /** Databases besides that of `login`. */
   readonly further: readonly string[];
-  /** Of the files beside it (`project-files.ts`). */
+  /** Variables from the project's files (`project-files.ts`). */
   readonly variables: Variables;
   readonly pidFile: string;
 }
 
-/** Names that clients of PostgreSQL and many frameworks read, whether a file beside the service mentions them or not. */
+/**
+ * Variables that PostgreSQL clients and many frameworks read, even if the project's files do not set them.
+ */
 const usual: Variables = Object.fromEntries(
   [
     ...["HOST", "PORT", "USER", "PASSWORD", "DATABASE"].map((part) => `PG${part}`),
@@ -29,7 +31,7 @@ const usual: Variables = Object.fromEntries(
   ].map((name) => [name, ""]),
 );
 
-/** `npm start` comes as words. One word with blanks is a line for the shell: `'flask run --port $PORT'`. */
+/** A single argument that contains whitespace runs in a shell, such as `'flask run --port $PORT'`. */
 export function argvOf(command: readonly string[]): Pick<ProcessSpec, "command" | "args"> {
   const [first = "", ...rest] = command;
   return rest.length === 0 && /\s/.test(first)
@@ -37,12 +39,12 @@ export function argvOf(command: readonly string[]): Pick<ProcessSpec, "command" 
     : { command: first, args: rest };
 }
 
-/** Looked for before three regions are started for it. */
+/** Checked early, to fail before the three regions are started. */
 export function isFound(command: string, folder: string): boolean {
   return command.includes("/") ? existsSync(resolve(folder, command)) : findTool(command) !== null;
 }
 
-/** What is set here wins over `.env` in the frameworks that we know. */
+/** In the frameworks that we know, these variables take precedence over `.env`. */
 export function environmentOf({
   region,
   port,
@@ -62,7 +64,7 @@ export function environmentOf({
     FLASK_RUN_PORT: text,
     UVICORN_PORT: text,
     ASPNETCORE_URLS: `http://127.0.0.1:${text}`,
-    // Rails refuses to start beside the file of another instance.
+    // Rails refuses to start if it finds another instance's PID file.
     PIDFILE: pidFile,
     PGSSLMODE: "disable",
     SPRING_DATASOURCE_URL: `jdbc:postgresql://${host}:${login.port}/${encodeURIComponent(database)}`,
@@ -73,7 +75,7 @@ export function environmentOf({
   };
 }
 
-/** Holds the address of a further database. */
+/** Returns the name of the variable with an additional database's URL. */
 export function variableOf(database: string): string {
   return `DATABASE_URL_${database.toUpperCase().replace(/\W/g, "_")}`;
 }

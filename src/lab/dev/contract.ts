@@ -1,4 +1,4 @@
-/** Tries a service against what it must do to survive a lost region, and says what would hurt in an outage. */
+/** Checks a service against the requirements for surviving a regional outage, and reports what would fail. */
 import { type Dirent, readdirSync, statSync } from "node:fs";
 import { connect } from "node:net";
 import { join, relative } from "node:path";
@@ -13,7 +13,7 @@ import { jobFindings } from "./sql-findings.ts";
 import type { Finding, Verdict } from "./verdict.ts";
 import { Visitor } from "./visitor.ts";
 
-/** Where frameworks and people have it. */
+/** Conventional health check paths. */
 const healthPaths = [
   "/healthz",
   "/health",
@@ -27,13 +27,13 @@ const healthPaths = [
 const healthMaxChars = 500;
 const slowStartMs = 10_000;
 const slowMs = 2000;
-/** Edges keep a longer body only once (`client-limits.ts`). */
+/** Edges cannot replay a longer body (`client-limits.ts`). */
 const wholeBody = "1 MiB";
-/** As service managers wait, at least. */
+/** Service managers allow at least this long for a shutdown. */
 const endWithinMs = 10_000;
-/** Edges and agents ask for health about once a second. */
+/** Edges and agents check health about once a second. */
 const goesOnMs = 3000;
-/** More questions in a row make a route as slow as a far region. */
+/** More sequential queries make a route noticeably slow in a distant region. */
 const waitsMax = 5;
 /** Shows jobs that run every few seconds, such as the polling of a scheduler. */
 const idleMs = 5000;
@@ -150,7 +150,7 @@ function judgeRoute({ name, firstMs, isEndless, keepsKeys }: Route): readonly Fi
   ];
 }
 
-/** How often a route waits for its database: each time costs a round trip in regions without the primary. */
+/** Counts each route's database round trips, which cross regions wherever the primary is not local. */
 async function waits(dev: Dev, routes: readonly Route[], region: string): Promise<readonly Finding[]> {
   const found: Finding[] = [];
   const visitor = visitorIn(dev, region);
@@ -172,14 +172,14 @@ async function waits(dev: Dev, routes: readonly Route[], region: string): Promis
   return found;
 }
 
-/** null: it has none that differs from a page that is not there. */
+/** Returns null if no candidate path can be distinguished from a nonexistent one. */
 async function findHealthPath(dev: Dev, region: string): Promise<string | null> {
   const visitor = visitorIn(dev, region);
   try {
     const absent = await visitor.ask(pageAt("/no-such-path-anywhere"));
     for (const path of healthPaths) {
       const { status, text } = await visitor.ask(pageAt(path));
-      // Some answer every path with their first page, or with a list.
+      // Some services respond to every path with their home page or a listing.
       const isOwn = absent.status !== 200 || (text !== absent.text && text.length < healthMaxChars);
       if (status === 200 && isOwn) return path;
     }
@@ -193,12 +193,15 @@ function pageAt(path: string): RequestTemplate {
   return { method: "GET", path, headers: {}, body: null };
 }
 
-/** Past all edges. */
+/** Creates a client that bypasses the edges. */
 function visitorIn(dev: Dev, region: string): Visitor {
   return new Visitor(dev.places.doors[region]?.http ?? 0, 0, dev.options.headers);
 }
 
-/** A service that asks its database for its health is taken out everywhere at once when that fails over. */
+/**
+ * Detects a health check that depends on the database. It would fail in every region at once during a
+ * failover.
+ */
 function watchHealth(dev: Dev, path: string): { stop(): readonly Finding[] } {
   const bad = new Map<string, number>();
   const everyMs = 250;
@@ -246,7 +249,7 @@ const sessionsUnchecked = note(
   "not checked: logins. Sessions in an instance's memory are unprotected, and their users are logged out when its region is lost. Keep sessions in the database, or in a signed cookie",
 );
 
-/** A cookie that another instance replaces stands for something that only the first one knows. */
+/** If a second instance replaces the first one's cookie, the session is probably stored in memory. */
 async function sessions(dev: Dev, routes: readonly Route[]): Promise<readonly Finding[]> {
   const [first, second] = dev.places.layout.regions.map(({ ports }) => ports.service);
   const page = routes.find(({ shape, isEndless }) => !isWrite(shape) && !isEndless);
@@ -280,7 +283,7 @@ const leftOut =
   /^(node_modules|vendor|target|dist|build|out|coverage|__pycache__|log|logs|tmp|cache|venv)$|^\.|\.(log|pyc|pid|lock|map)$/;
 const filesMax = 20_000;
 
-/** What it writes beside its code is there for one region alone. */
+/** Finds files that the service wrote to its own directory. Other regions would not have them. */
 function files(dev: Dev): readonly Finding[] {
   const { folder } = dev.options;
   const found: string[] = [];
@@ -290,7 +293,7 @@ function files(dev: Dev): readonly Finding[] {
     try {
       entries = readdirSync(path, { withFileTypes: true });
     } catch {
-      // Of another user.
+      // The directory belongs to another user.
     }
     for (const entry of entries) {
       if (leftOut.test(entry.name) || filesMax < ++seen) continue;
@@ -316,7 +319,7 @@ function files(dev: Dev): readonly Finding[] {
   ];
 }
 
-/** A deploy ends instances on purpose, region by region. What is under way may end well. */
+/** Checks that in-flight requests complete after SIGTERM, as a rolling deployment requires. */
 async function ending(dev: Dev, routes: readonly Route[], region: string): Promise<readonly Finding[]> {
   const path = routes.find(({ shape }) => isWrite(shape))?.shape.path ?? "/";
   const service = dev.world.one(region, "service");

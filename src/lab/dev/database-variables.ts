@@ -1,6 +1,8 @@
-/** The variables by which a service finds its PostgreSQL: which names it expects there, and the same variables for another server. */
+/**
+ * Reads a service's database settings from its environment variables, and rewrites them for another server.
+ */
 
-/** Where a database is, and as whom to log in. */
+/** A database's address and credentials. */
 export interface Login {
   readonly host: string;
   readonly port: number;
@@ -21,7 +23,7 @@ const words =
 const single =
   /^(?:\w+_)?(?:DB|DATABASE|POSTGRES|POSTGRESQL|PG|PSQL|SQL|TYPEORM)_?(HOST|HOSTNAME|SERVER|ADDRESS|PORT|USER|USERNAME|PASSWORD|PASS|PWD|DB|DATABASE|NAME|DBNAME)$/i;
 
-/** Such as `DB_CLIENT=pg`, by which a service that knows several databases chooses this one. */
+/** Such as `DB_CLIENT=pg`, which selects PostgreSQL in a service that supports several engines. */
 const choice = /^(?:\w+_)?(?:DB|DATABASE)\w*=(?:pg|pgsql|postgres|postgresql)$/i;
 
 const partOf: Readonly<Record<string, Part>> = {
@@ -47,7 +49,7 @@ export function urlOf(login: Login): string {
   return urlTo(login, "postgresql://");
 }
 
-/** Those of `variables` that lead to a PostgreSQL, with the values that lead to `login`. */
+/** Returns the PostgreSQL-related variables, rewritten to point to `login`. */
 export function redirectVariables(login: Login, variables: Variables): Variables {
   const found: Record<string, string> = {};
   for (const [name, value] of Object.entries(variables)) {
@@ -64,7 +66,7 @@ export function redirectVariables(login: Login, variables: Variables): Variables
 export function namesIn(variables: Variables): Partial<Pick<Login, "role" | "password" | "database">> {
   const found: Partial<Record<Part, string>> = {};
   const take = (part: Part | undefined, value = "") => {
-    // `${DB_USER}` was not filled in.
+    // Skip unexpanded references such as `${DB_USER}`.
     if (part !== undefined && value !== "" && !value.includes("$")) found[part] ??= value;
   };
   for (const value of Object.values(variables)) {
@@ -78,7 +80,7 @@ export function namesIn(variables: Variables): Partial<Pick<Login, "role" | "pas
   return { ...(role && { role }), ...(password && { password }), ...(database && { database }) };
 }
 
-/** Another kind of database that the variables name, such as `mysql`; null: none. */
+/** Finds a variable that names another database engine, such as `mysql`. */
 export function otherEngineIn(
   variables: Variables,
 ): { readonly name: string; readonly engine: string } | null {

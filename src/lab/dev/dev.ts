@@ -1,8 +1,7 @@
 /**
- * A service of users in three regions of this machine, and what a fault does to it.
+ * Runs a user's service in three regions on this machine, for failure drills.
  *
- * The first region starts alone, so that what the command does to its database (migrations) is done once. The others follow when it
- * answers.
+ * The first region starts alone, so that migrations run only once. The others start when it responds.
  */
 
 import { randomBytes } from "node:crypto";
@@ -37,23 +36,23 @@ import { Visitor } from "./visitor.ts";
 export interface DevOptions {
   readonly command: readonly string[];
   readonly folder: string;
-  /** Of a `holdfast.yaml` beside the service; null: there is none. */
+  /** The topology from the project's `holdfast.yaml`, if it has one. */
   readonly own: Topology | null;
-  /** Port of the edge in front. */
+  /** The port of the front edge. */
   readonly port: number;
   readonly healthPath: string | null;
-  /** Besides those that `docker-compose.yml` names. */
+  /** SQL dumps to load, in addition to those in `docker-compose.yml`. */
   readonly dumps: readonly string[];
-  /** Requests to send; empty: those that can be found. */
+  /** The requests to send. If empty, routes are discovered. */
   readonly requests: readonly RequestTemplate[];
   readonly headers: Readonly<Record<string, string>>;
   readonly perSecond: number;
-  /** During faults, between the primary and the instances of other regions. */
+  /** The round-trip time between the primary and other regions' instances during a fault. */
   readonly roundTripMs?: number | undefined;
   /** Whether each member gets a volume that can hang. Needs root. */
   readonly withDisks?: boolean;
   readonly say: (text: string) => void;
-  /** A line that the service has printed. */
+  /** Receives each line that the service prints. */
   readonly show: (region: string, line: string) => void;
   readonly signal: AbortSignal;
 }
@@ -63,7 +62,7 @@ const startWithinMs = 300_000;
 const sayEveryMs = 15_000;
 const settleMs = 1500;
 
-/** What a person can mend; it needs no stack. */
+/** An error that the user can fix. It is printed without a stack trace. */
 export class DevError extends Error {}
 
 export class Dev {
@@ -75,16 +74,16 @@ export class Dev {
   readonly visitors: readonly Visitor[];
   readonly #logs: ReadonlyMap<string, ServiceLog>;
   #observer: Observer | null = null;
-  /** Region -> how long its instance took until it answered for the first time. */
+  /** Each region's time from start to first response. */
   readonly startMs = new Map<string, number>();
   #found: FoundRoutes | null = null;
   readonly startedAt = Date.now();
-  /** Instances that ended by themselves. */
+  /** Instances that exited unexpectedly. */
   ended: Story["ended"][number][] = [];
-  /** Region -> prefix of its command, for a network or folders of its own. */
+  /** Each region's command prefix for a private network or private directories. */
   readonly #apart = new Map<string, readonly string[]>();
   readonly #withFolders = new Set<string>();
-  /** Regions whose instance may end now. */
+  /** Regions whose instance is currently expected to exit. */
   readonly mayEnd = new Set<string>();
 
   private constructor(options: DevOptions, prepared: Prepared) {
@@ -122,7 +121,7 @@ export class Dev {
     );
   }
 
-  /** Resolves when the service answers in all regions. If that fails, ends everything and rejects. */
+  /** Resolves when the service responds in all regions. On failure, stops all processes and rejects. */
   static async start(options: DevOptions): Promise<Dev> {
     const { folder, say, command } = options;
     const { command: program = "" } = wordsOfCommand(command);
@@ -173,7 +172,7 @@ export class Dev {
     ]);
     say(`${first} answers; starting ${others.join(" and ")}`);
     await Promise.all(others.map((region) => this.#startService(region)));
-    // Some open their port first, and find out then that another instance is there.
+    // Some services open their port first, and only then detect another instance and exit.
     let apart: number;
     do {
       apart = this.#withFolders.size;
@@ -183,7 +182,7 @@ export class Dev {
     await this.#untilFrontAnswers();
   }
 
-  /** Some services migrate in their first request, as those in PHP do. */
+  /** Some services, often in PHP, run migrations on their first request. */
   async #askFirst(region: string): Promise<void> {
     const visitor = new Visitor(this.places.doors[region]?.http ?? 0, 0, this.options.headers);
     await visitor.ask({ method: "GET", path: "/", headers: {}, body: null }, { withinMs: firstWithinMs });
@@ -206,12 +205,12 @@ export class Dev {
     );
   }
 
-  /** Through the edge in front, as a person would. */
+  /** The database URL through the front edge. */
   get databaseUrl(): string {
     return urlOf(this.login);
   }
 
-  /** Of all databases of the service. */
+  /** The URLs of all of the service's databases. */
   get databaseUrls(): readonly string[] {
     return (this.topology.dataStores[0]?.databases ?? []).map(({ name }) =>
       urlOf({ ...this.login, database: name }),
@@ -243,7 +242,7 @@ export class Dev {
     return (await (await this.ask(region, ""))?.json()) as ServiceProxyState | undefined;
   }
 
-  /** What the service can be asked. Looked for once, and again while nothing is found. */
+  /** Discovers the service's routes. A non-empty result is cached. */
   async routes(): Promise<FoundRoutes> {
     if (this.#found !== null && this.#found.routes.length > 0) return this.#found;
     const [visitor] = this.visitors;
@@ -259,7 +258,7 @@ export class Dev {
     return this.#found;
   }
 
-  /** Development servers compile a page when it is asked for first, and each instance does. */
+  /** Warms up every instance, because development servers compile a page on its first request. */
   async #warm(routes: readonly Route[]): Promise<void> {
     const reads = routes.filter(({ shape, isEndless }) => !isWrite(shape) && !isEndless);
     await Promise.all(
@@ -332,7 +331,7 @@ export class Dev {
   #onEnd(region: string, how: string): void {
     if (this.mayEnd.has(region)) return;
     const ended = { region, how, lastWords: this.#logs.get(region)?.lastWords ?? "" };
-    // It is started again in a moment, and finds them then.
+    // The instance is restarted shortly, and then uses the private directories.
     if (isAboutLock(ended.lastWords) && this.#giveFolders(region)) return;
     this.ended.push(ended);
     this.options.say(
@@ -340,7 +339,7 @@ export class Dev {
     );
   }
 
-  /** False: it has them already, or there are none to give. */
+  /** Returns false if the region already has private directories, or none can be created. */
   #giveFolders(region: string): boolean {
     const { folder, say } = this.options;
     const place = this.places.layout.regions.find(({ name }) => name === region);
@@ -379,7 +378,7 @@ export class Dev {
     }
   }
 
-  /** Until its routing table says where the service is. */
+  /** Waits until the front edge has a routing table with the service. */
   async #untilFrontAnswers(): Promise<void> {
     const { signal } = this.options;
     for (const until = performance.now() + 30_000; performance.now() < until; ) {
@@ -400,7 +399,7 @@ export class Dev {
     }
   }
 
-  /** From here on, `troubles` are new ones. */
+  /** Resets `troubles`, so that it reports only later errors. */
   forgetTroubles(): void {
     for (const log of this.#logs.values()) log.forgetTrouble();
   }
@@ -423,7 +422,6 @@ export class Dev {
     return (store && regionIn(store, member)) ?? member;
   }
 
-  /** That of the primary first. */
   #regionsByLead(): readonly string[] {
     const names = this.places.layout.regions.map(({ name }) => name);
     const leader = this.regionOf(this.lease?.holder ?? "");
@@ -431,7 +429,7 @@ export class Dev {
   }
 }
 
-/** Tells the words of one search for rows from those of the others. */
+/** Creates an ID that distinguishes one run's row markers from those of other runs. */
 export function makeRun(): string {
   return randomBytes(2).toString("hex");
 }

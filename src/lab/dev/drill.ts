@@ -1,4 +1,4 @@
-/** Uses a service of users, breaks a region meanwhile, and judges what that did. */
+/** Sends traffic to a user's service, injects a regional fault, and evaluates the result. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { runFault, untilRedundant } from "../drill.ts";
@@ -14,13 +14,13 @@ import { Visitor } from "./visitor.ts";
 
 export type DevFault = Story["fault"];
 
-/** Long enough for the usual speed of each route to show. */
+/** Long enough to measure each route's baseline latency. */
 const beforeMs = 2500;
 /** An edge knows the usual latency a second after 20 responses. */
 const baselineVisits = 50;
 const slowLinkMs = 8000;
 const afterMs = 2000;
-/** As between two continents. */
+/** A typical intercontinental round trip. */
 const defaultFarMs = 80;
 
 const actions = {
@@ -130,7 +130,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
   }
 }
 
-/** Their sessions at the database pass through their doors. */
+/** Delays the database traffic of every region but the primary's, in its service proxy. */
 export async function delayOthers(dev: Dev, primary: string, ms: number): Promise<void> {
   const { regions } = dev.places.layout;
   await Promise.all(regions.map(({ name }) => dev.ask(name, `/delay/${name === primary ? 0 : ms}`)));

@@ -1,4 +1,4 @@
-/** Fills the database of a service from a dump: SQL text as `pg_dump` writes it, also compressed. Needs no psql. */
+/** Loads a plain or gzipped SQL dump into the service's database, without psql. */
 import { gunzipSync } from "node:zlib";
 import type pg from "pg";
 import { readBounded } from "../../host/files/bounded-file.ts";
@@ -8,7 +8,7 @@ import { partsOf, type SqlPart } from "./sql-text.ts";
 /** A longer text does not fit into one string of Node. */
 const bytesMax = 400 * 2 ** 20;
 
-/** Returns what was left out, each with its place. Rejects with the place of the first statement that failed. */
+/** Returns a message for each skipped statement. Rejects with the location of the first other failure. */
 export async function loadDump(file: string, databaseUrl: string): Promise<readonly string[]> {
   const bytes = readBounded(file, bytesMax);
   if (bytes.subarray(0, 5).toString("latin1") === "PGDMP")
@@ -28,7 +28,7 @@ export async function loadDump(file: string, databaseUrl: string): Promise<reado
     } catch (error) {
       const { code = "", message } = error as { code?: string; message: string };
       const place = `${file}:${part.line}: ${message}`;
-      // Owners and rights of roles that are not here, and what only a superuser may say.
+      // Skip ownership and grants for missing roles, and statements that need a superuser.
       if (
         !/^(alter .* owner to|grant|revoke|comment on extension|set)\b/is.test(part.text) ||
         !code.startsWith("42")
@@ -40,7 +40,7 @@ export async function loadDump(file: string, databaseUrl: string): Promise<reado
   return left;
 }
 
-/** The protocol's own COPY, which `pg` leaves to whoever sends it. */
+/** Implements the COPY IN subprotocol, which `pg` leaves to its caller. */
 function copyIn(client: pg.Client, { text, rows = "" }: SqlPart): Promise<void> {
   return new Promise((resolve, reject) => {
     let failed: Error | null = null;

@@ -1,10 +1,12 @@
-/** Finds the error in an answer whose status says that all is well: many services show people a page about it, with status 200. */
+/**
+ * Detects error messages in successful responses, because many services render an error page with status 200.
+ */
 
 const textMax = 120;
 const isError =
   /\berror (?:has |was )?(?:occurr?ed|happened|encountered)|\b(?:internal|fatal|database|connection|server|query|sql) error\b|uncaught \w*(?:error|exception)|SQLSTATE|(?:something|things?) went wrong|try again later|temporarily unavailable|\b(?:could not|cannot|can't|unable to|failed to) connect\b/i;
 
-/** In the service's own words; null: it speaks of none. */
+/** Returns the service's error text, or null if the body has none. */
 export function errorInPage(text: string, type: string): string | null {
   const found = type.includes("json")
     ? inJson(text)
@@ -25,12 +27,12 @@ function inJson(text: string): string | null {
     const isNone = !error || (Array.isArray(error) && error.length === 0);
     return isNone ? null : wordsOf(error);
   } catch {
-    // Longer than what was read.
+    // The body was truncated.
     return null;
   }
 }
 
-/** Of `"x"`, `{"message":"x"}` and `[{"message":"x"}]`: x. */
+/** Extracts `x` from `"x"`, `{"message":"x"}` or `[{"message":"x"}]`. */
 function wordsOf(error: unknown): string {
   const [first] = [error].flat();
   const { message } = (typeof first === "object" && first !== null ? first : {}) as { message?: unknown };
@@ -41,7 +43,7 @@ function inLines(lines: readonly string[]): string | null {
   return lines.find((line) => isError.test(line))?.trim() ?? null;
 }
 
-/** What a browser shows, one line for each element. */
+/** Extracts the visible text, one line per element. */
 function linesOf(html: string): readonly string[] {
   return html
     .replace(/<!--[\s\S]*?-->|<(script|style|template)\b[\s\S]*?<\/\1>/gi, "")

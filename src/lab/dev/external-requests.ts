@@ -1,4 +1,4 @@
-/** Requests of others through the edge in front: a browser, or a test of the user's own. Its access log has them all. */
+/** Reads other clients' requests, such as a browser's or a test suite's, from the front edge's access log. */
 import { readFileSync } from "node:fs";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { routeOf } from "./request-template.ts";
@@ -18,10 +18,10 @@ interface Line {
   readonly code: string | null;
 }
 
-/** Those that have ended since `since`, by CLOCK_MONOTONIC. */
+/** Returns the requests that finished after `since`, a CLOCK_MONOTONIC instant. */
 export function externalRequestsSince(file: string, since: number): readonly Visit[] {
   const toMonotonic = monotonicNow() - Date.now();
-  // The last line may still be on its way.
+  // The last line may be incomplete.
   return readFileSync(file, "utf8")
     .split("\n")
     .slice(0, -1)
@@ -29,7 +29,7 @@ export function externalRequestsSince(file: string, since: number): readonly Vis
       const line = JSON.parse(text) as Line;
       const { method, path, status, durationMs, region, heldMs, code } = line;
       const endedAt = Date.parse(line.time) + toMonotonic;
-      // Who left early has not waited for an answer, and WebSockets have none.
+      // Aborted requests and WebSockets have no response to evaluate.
       const isOther = isVisitor(line.client) || ["gone", "switched"].includes(line.outcome);
       if (isOther || method === null || path === null || endedAt < since) return [];
       return [

@@ -1,4 +1,4 @@
-/** Links and forms of a page, as far as it takes to use a service like a visitor. */
+/** Extracts links and forms from a page, for crawling a service. */
 import { formType, type RequestTemplate } from "./request-template.ts";
 
 interface Field {
@@ -13,18 +13,18 @@ export interface Form {
   readonly fields: readonly Field[];
 }
 
-/** What no visitor does by chance, and what may cost money or reach people. */
+/** Actions that the crawler avoids, because they may delete data, cost money or contact users. */
 const isDelicate =
   /log-?out|sign-?out|delete|destroy|remove|unsubscribe|pay|checkout|charge|mail|invite|sms|notify|webhook|admin/i;
 
-/** Paths of the same service, without those of files. */
+/** Returns same-origin paths, excluding static files. */
 export function linksIn(html: string, page: string): readonly string[] {
   const found = [...html.matchAll(/<a\b[^>]*?\bhref\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s>]+))/gi)];
   const paths = found.flatMap(([, a, b, c]) => pathTo(unescaped(a ?? b ?? c ?? ""), page) ?? []);
   return [...new Set(paths)].filter((path) => !isDelicate.test(path) && !/\.\w{2,5}$/.test(path));
 }
 
-/** The same of a JSON answer, which is where many APIs name their collections. Those with a place for an id are left out. */
+/** Returns the paths in a JSON response, where many APIs list their collections. Skips URL templates. */
 export function linksInJson(text: string, page: string): readonly string[] {
   const found = [...text.matchAll(/"((?:https?:\/)?\/[^"\s{}]*)"/g)];
   const paths = found.flatMap(([, link = ""]) => pathTo(link.replace(thisMachine, ""), page) ?? []);
@@ -59,7 +59,7 @@ export function formsIn(html: string, page: string): readonly Form[] {
   });
 }
 
-/** null: the form only searches, uploads files, logs in, or does something delicate. */
+/** Returns null for search, upload and login forms, and for sensitive actions. */
 export function templateOf({ method, action, fields }: Form, page: string): RequestTemplate | null {
   const isOther = fields.some(({ type }) => ["file", "password"].includes(type));
   const isDelicateHere =
@@ -78,7 +78,7 @@ export function templateOf({ method, action, fields }: Form, page: string): Requ
   };
 }
 
-/** What the service has put into the form that leads to `action`, such as a token against forgery. */
+/** Returns the hidden fields, such as a CSRF token, of the form that posts to `action`. */
 export function hiddenFieldsIn(
   html: string,
   page: string,
@@ -113,7 +113,7 @@ function unescaped(text: string): string {
     .replace(/&gt;/g, ">");
 }
 
-/** null: it leads elsewhere. */
+/** Returns null for a fragment or an external link. */
 function pathTo(link: string, page: string): string | null {
   const here = "http://here.invalid";
   if (link.startsWith("#") || !URL.canParse(link, here + page)) return null;

@@ -1,4 +1,4 @@
-/** Where everything of `holdfast dev` is: its regions, the edge in front of them, and the topology that describes both. */
+/** Plans the regions, ports, front edge and topology of `holdfast dev`. */
 import { basename, join } from "node:path";
 import { findFreePorts } from "../../adapters/adapters.ts";
 import { type DatabaseSpec, defaultRole } from "../../core/model/database/postgres.ts";
@@ -8,7 +8,7 @@ import { composeTopology } from "../compose.ts";
 import { type LabLayout, layOutRegions, type RegionLayout, regionNames } from "../layout.ts";
 import type { ServiceProxyConfig } from "./service-proxy.ts";
 
-/** The region of the edge in front. It has no agent, and no fault hits it. */
+/** The region of the front edge. It has no agent, and is never a fault's target. */
 export const frontRegion = "clients";
 
 export interface DevLayout {
@@ -25,14 +25,14 @@ export interface DevLayout {
 
 export interface LayoutOptions {
   readonly root: string;
-  /** Folder of the service. */
+  /** The service's directory. */
   readonly folder: string;
-  /** What a `holdfast.yaml` beside the service says; null: there is none. */
+  /** The topology from the project's `holdfast.yaml`, if it has one. */
   readonly own: Topology | null;
   readonly front: number;
   readonly healthPath: string | null;
   readonly client: { readonly role: string; readonly database: string };
-  /** Unguessable: marks processes, and begins paths that doors answer. */
+  /** A random ID that marks processes, and prefixes the service proxies' control paths. */
   readonly id: string;
 }
 
@@ -91,7 +91,7 @@ export async function planLayout(options: LayoutOptions): Promise<DevLayout> {
     },
     // Long enough for a failover, and for a service that connects again after it.
     rules: { holdMaxMs: 15_000, ...ownService?.rules },
-    // Each client keeps its region, as people do who live near it.
+    // Pins each client to one region, like a user who lives near it.
     traffic: { balance: { regions: "shared" }, affinity: { client: {} } },
     comment: "Written by `holdfast dev`: a service in three regions of one machine.",
     regions: [
@@ -128,7 +128,9 @@ function serviceIn(own: Topology | null): Service | undefined {
   return own?.services.find(({ dataStores }) => dataStores.length > 0) ?? own?.services[0];
 }
 
-/** Those that the service names, and one part of each that every region writes; else the first one. */
+/**
+ * Returns the service's data stores and one part of each active-active store. Falls back to the first store.
+ */
 function storesIn(own: Topology | null): readonly DataStore[] {
   const all = own?.dataStores ?? [];
   const named = (serviceIn(own)?.dataStores ?? []).flatMap((wanted) =>
@@ -139,8 +141,8 @@ function storesIn(own: Topology | null): readonly DataStore[] {
 }
 
 /**
- * The databases of the service in a `holdfast.yaml`. The first is that of DATABASE_URL; null: the file does not name it. A further data
- * store without `databases` gets one with its own name.
+ * Lists the service's databases in a `holdfast.yaml`. The first is for DATABASE_URL, and is null if the file
+ * names none. Any other data store without `databases` gets one named after the store.
  */
 export function databasesIn(own: Topology | null): readonly [DatabaseSpec | null, ...DatabaseSpec[]] {
   const [main, ...stores] = storesIn(own);
@@ -152,7 +154,7 @@ export function databasesIn(own: Topology | null): readonly [DatabaseSpec | null
   return [first, ...new Map([...beside, ...others].map((one) => [one.name, one])).values()];
 }
 
-/** Names of the databases in the topology of `planLayout`, but for that of DATABASE_URL. */
+/** Lists the databases in the topology of `planLayout`, except the one for DATABASE_URL. */
 export function furtherDatabases({ dataStores }: Topology): readonly string[] {
   return (dataStores[0]?.databases ?? []).slice(1).map(({ name }) => name);
 }
@@ -178,14 +180,14 @@ function composedRegion({ name, dir, ports, member }: RegionLayout) {
   };
 }
 
-/** Three names: those of the user's own regions first. */
+/** Returns three region names, preferring the user's own. */
 function regionsOf(own: Topology | null): readonly string[] {
   const named =
     own?.regions.filter(({ role, agent }) => role !== "witness" && agent).map(({ name }) => name) ?? [];
   return [...named, ...regionNames.filter((name) => !named.includes(name))].slice(0, regionNames.length);
 }
 
-/** As names of a topology are: lower-case letters, digits, hyphens. */
+/** Converts a directory name to a valid topology name: lower-case letters, digits and hyphens. */
 function nameFrom(folder: string): string {
   const name = folder
     .toLowerCase()

@@ -7,14 +7,14 @@ import type { Address } from "./relay.ts";
 
 export interface Listener extends Address {
   readonly pid: number;
-  /** It is in a network of its own. */
+  /** Whether the process is in a private network namespace. */
   readonly isApart: boolean;
-  /** Of its socket. */
+  /** The socket's file descriptor. */
   readonly descriptor: string;
   readonly inode: string;
 }
 
-/** In the order of their ports. */
+/** Returns the marked processes' listeners, sorted by port. */
 export function listenersOf(mark: string): readonly Listener[] {
   const here = linkOf("/proc/self/ns/net");
   return markedWith(mark)
@@ -32,7 +32,7 @@ export function listenersOf(mark: string): readonly Listener[] {
     .sort((a, b) => a.port - b.port);
 }
 
-/** It listens on ports of other servers, in the network of the service (`relay-main.ts`). */
+/** The relay (`relay-main.ts`) listens in the service's namespace, on the ports of other servers. */
 function isRelay(pid: number): boolean {
   try {
     return /\/relay-main\.\w+\0/.test(readFileSync(`/proc/${pid}/cmdline`, "utf8"));
@@ -42,8 +42,8 @@ function isRelay(pid: number): boolean {
 }
 
 /**
- * Whether it still has its socket. A connection would show in the service's log, and each read of /proc/net/tcp walks the kernel's
- * whole table of connections while all traffic of the region waits.
+ * Whether the process still has its socket. A connection would show in the service's log, and each read of
+ * /proc/net/tcp walks the kernel's whole table of connections while all traffic of the region waits.
  */
 export function isListening({ pid, descriptor, inode }: Listener): boolean {
   return linkOf(`/proc/${pid}/fd/${descriptor}`) === `socket:[${inode}]`;
@@ -63,9 +63,12 @@ function socketsOf(pid: number): ReadonlyMap<string, string> {
   }
 }
 
-/** In the network of that process. Columns: `sl local_address rem_address st ... inode`; state 0A is LISTEN. */
+/**
+ * Lists the listeners in the process's namespace. Columns: `sl local_address rem_address st ... inode`; state
+ * 0A is LISTEN.
+ */
 function listening(pid: number): readonly (Address & { readonly inode: string })[] {
-  // A host without IPv6 has no `tcp6`, and a process that has ended nothing.
+  // `tcp6` is missing without IPv6, and both are missing once the process has exited.
   const paths = ["tcp", "tcp6"]
     .map((table) => `/proc/${pid}/net/${table}`)
     .filter((path) => existsSync(path));

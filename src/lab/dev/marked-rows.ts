@@ -1,13 +1,16 @@
-/** Finds in any database the rows that hold words of ours, whatever its tables are. */
+/** Finds the rows that contain a drill's markers, in a database with any schema. */
 
 import type pg from "pg";
 import { openSession } from "../sql-session.ts";
 
-/** Looking through more would take minutes. */
+/** Scanning a larger table would take minutes. */
 const tableMaxBytes = 512 * 2 ** 20;
 const withinMs = 60_000;
 
-/** Words of one run: `hf3k9n17z`. In lower case and short, since services change what they store, and cut it off. */
+/**
+ * Generates markers such as `hf3k9n17z`. They are short and lower-case, because services normalize and
+ * truncate input.
+ */
 export function markersOf(run: string): {
   readonly word: (number: number) => string;
   readonly pattern: string;
@@ -15,7 +18,7 @@ export function markersOf(run: string): {
   return { word: (number) => `hf${run}n${number}z`, pattern: `hf${run}n[0-9]+z` };
 }
 
-/** Word -> rows that hold it. Rejects if a database does not answer. */
+/** Counts the rows that contain each marker. Rejects if a database does not respond. */
 export async function countRows(
   databaseUrls: readonly string[],
   pattern: string,

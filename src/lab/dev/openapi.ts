@@ -1,7 +1,7 @@
-/** Requests from the description that a service gives of itself: OpenAPI 3, or Swagger 2. */
+/** Generates requests from a service's OpenAPI 3 or Swagger 2 document. */
 import type { RequestTemplate } from "./request-template.ts";
 
-/** Where frameworks serve it: FastAPI, Spring, NestJS, ASP.NET, and what people choose. */
+/** The document's default paths in FastAPI, Spring, NestJS and ASP.NET, and other common ones. */
 export const openApiPaths = [
   "/openapi.json",
   "/swagger.json",
@@ -17,7 +17,7 @@ export const openApiPaths = [
 type Json = Readonly<Record<string, unknown>>;
 const depthMax = 5;
 
-/** Without routes that need an id: it is not known yet which ones there are. */
+/** Skips routes with path parameters, because no valid IDs are known yet. */
 export function templatesIn(document: unknown): readonly RequestTemplate[] {
   const root = objectOf(document);
   const prefix = typeof root.basePath === "string" ? root.basePath.replace(/\/$/, "") : serverPath(root);
@@ -44,7 +44,7 @@ export function templatesIn(document: unknown): readonly RequestTemplate[] {
   );
 }
 
-/** `POST /photos`: routes that take files. */
+/** Lists the routes that accept file uploads, such as `POST /photos`. */
 export function uploadsIn(document: unknown): readonly string[] {
   const root = objectOf(document);
   return Object.entries(objectOf(root.paths)).flatMap(([path, item]) =>
@@ -71,7 +71,7 @@ function queryOf(operation: Json, root: Json): string {
   return pairs.length === 0 ? "" : `?${new URLSearchParams(pairs)}`;
 }
 
-/** null: it takes no JSON. */
+/** Returns the schema of the JSON body, or null if the operation has none. */
 function bodyOf(operation: Json): unknown {
   const json = objectOf(objectOf(objectOf(operation.requestBody).content)["application/json"]).schema;
   const body = (Array.isArray(operation.parameters) ? operation.parameters : []).find(

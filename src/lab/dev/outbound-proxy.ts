@@ -1,16 +1,16 @@
 /**
- * The way to the Internet for a service in a network of its own: a proxy there, which HTTP clients of most languages find by the usual
- * variables. If the machine has a proxy itself, the port leads to that one.
+ * An HTTP proxy that gives a service in a private network namespace access to the Internet. Clients find it
+ * through the usual proxy variables. If the host has a proxy of its own, the port forwards to that one.
  */
 import { createServer, request as httpRequest, type IncomingMessage, type Server } from "node:http";
 import type { Socket } from "node:net";
 import { type Address, dial, joinSockets, pipeBoth } from "./relay.ts";
 
-/** As other proxies have it. */
+/** The conventional HTTP proxy port. */
 export const proxyPort = 3128;
 const standard: Readonly<Record<string, number>> = { "http:": 80, "https:": 443 };
 
-/** `environment`: of the machine. */
+/** Derives the service's proxy variables from the host's environment. */
 export function proxyVariables(environment: NodeJS.ProcessEnv): readonly string[] {
   const { username = "", password = "" } = proxyOf(environment) ?? {};
   const login = username === "" ? "" : `${username}:${password}@`;
@@ -23,7 +23,7 @@ export function proxyVariables(environment: NodeJS.ProcessEnv): readonly string[
   ];
 }
 
-/** That of the machine; null: it has none. */
+/** Returns the host's own proxy, if it has one. */
 export function machineProxy(environment: NodeJS.ProcessEnv): Address | null {
   const url = proxyOf(environment);
   return url && { host: url.hostname, port: Number(url.port) || (standard[url.protocol] ?? 80) };
@@ -35,7 +35,7 @@ function proxyOf({ HTTPS_PROXY, https_proxy, HTTP_PROXY, http_proxy }: NodeJS.Pr
   return URL.canParse(url) ? new URL(url) : null;
 }
 
-/** `through`: the socket of the machine's network. */
+/** `relaySocket` connects to the host's network. */
 export function createOutboundProxy(through: string): Server {
   const server = createServer((request, response) => {
     const target = URL.canParse(request.url ?? "") ? new URL(request.url ?? "") : null;

@@ -1,4 +1,7 @@
-/** Folders of its own for an instance that wants one for itself, such as the `.next` of a development server. Its code stays shared. */
+/**
+ * Gives an instance private copies of directories that it locks, such as a development server's `.next`. The
+ * code stays shared.
+ */
 import { type Dirent, mkdirSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { tryTool } from "../net/tool.ts";
@@ -8,7 +11,7 @@ const leftOut = /^(node_modules|\.git|vendor|target|venv|\.venv)$/;
 const depthMax = 3;
 const seenMax = 10_000;
 
-/** Folders directly in `folder` in which somebody has taken a lock since then. */
+/** Lists the subdirectories that contain a lock file modified after `since`. */
 export function lockedDirectories(folder: string, since: number): readonly string[] {
   let seen = 0;
   const hasLock = (path: string, depth: number): boolean => {
@@ -30,12 +33,15 @@ function tryRead(path: string): readonly Dirent[] {
   try {
     return readdirSync(path, { withFileTypes: true });
   } catch {
-    // Of another user, or gone.
+    // The directory was removed, or belongs to another user.
     return [];
   }
 }
 
-/** Prefix of a command that finds empty folders of those `names` in `folder`, kept in `place`; null: this machine gives users none. */
+/**
+ * Returns a command prefix that mounts empty directories from `storageDir` over `names`. Returns null if
+ * mount namespaces are unavailable.
+ */
 export function privateDirectories(
   folder: string,
   names: readonly string[],

@@ -1,16 +1,15 @@
-/** A network of its own for a service, so that it can listen on a port that another instance has. */
+/** Gives an instance a private network namespace, so that it can listen on the same port as another one. */
 import { readFileSync } from "node:fs";
 import { programFile } from "../../host/program-file.ts";
 import { tryTool } from "../net/tool.ts";
 import { proxyPort, proxyVariables } from "./outbound-proxy.ts";
 
-/** Above are those of the lab itself, and of clients. */
+/** Higher ports belong to the lab or are ephemeral. */
 const wellKnownMax = 10_000;
 
 /**
- * Prefix of a command; null: this machine gives users no networks. The service reaches `ports` of the machine there, and the Internet
- * through a proxy that its variables name.
- * `folder` has the sockets between both networks.
+ * Returns a command prefix, or null if network namespaces are unavailable. Inside, the service reaches the
+ * host's `ports` directly, and the Internet through a proxy. `directory` holds the relay sockets.
  */
 export function privateNetwork(folder: string, ports: readonly number[]): readonly string[] | null {
   const [uid = 0, gid = 0] = [process.geteuid?.(), process.getegid?.()];

@@ -1,4 +1,7 @@
-/** The processes of `holdfast dev` besides those of every lab: the edge in front, the doors, and the service itself. */
+/**
+ * The processes that `holdfast dev` adds to a lab: the front edge, the service proxies and the service
+ * itself.
+ */
 
 import { randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -19,15 +22,15 @@ import type { ProjectFiles } from "./project-files.ts";
 export interface Prepared {
   readonly places: DevLayout;
   readonly topology: Topology;
-  /** Of the service, through the edge in front. */
+  /** The service's database login, through the front edge. */
   readonly login: Login;
-  /** Of the files beside the service. */
+  /** Variables from the project's files. */
   readonly variables: Variables;
   readonly token: string;
   readonly publicKeys: Readonly<Record<string, string>>;
 }
 
-/** Writes topology and secrets to the folder `root`. */
+/** Writes topology and secrets to the directory `root`. */
 export async function prepare(
   root: string,
   options: {
@@ -73,7 +76,7 @@ export async function prepare(
 export interface ServiceCommand {
   readonly command: readonly string[];
   readonly folder: string;
-  /** Prefix of the command there, asked for at each start. */
+  /** Returns a region's command prefix. Called at each start. */
   readonly prefixIn: (region: string) => readonly string[];
   readonly onEnd: (region: string, how: string) => void;
 }

@@ -1,4 +1,6 @@
-/** What the folder of a service says of its database: `.env`, `docker-compose.yml`, and the dumps that the latter names. */
+/**
+ * Reads a project's database settings from `.env` and Compose files, and finds the dumps that they reference.
+ */
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseEnv } from "node:util";
@@ -8,20 +10,20 @@ import { decodeText } from "../../host/files/text-file.ts";
 import { namesIn, otherEngineIn, type Variables } from "./database-variables.ts";
 
 export interface ProjectFiles {
-  /** All that the files set, the first file first. */
+  /** The variables of all files. Earlier files take precedence. */
   readonly variables: Variables;
-  /** As the service expects them. */
+  /** The role, password and database that the service expects. */
   readonly names: ReturnType<typeof namesIn>;
-  /** Absolute paths of SQL files with which its database begins. */
+  /** Absolute paths of the SQL files that initialize the database. */
   readonly dumps: readonly string[];
-  /** What a person should know. */
+  /** Warnings for the user. */
   readonly notes: readonly string[];
 }
 
-/** As frameworks read them: the more special file wins. */
+/** In the order of precedence that frameworks use. */
 const environmentFiles = [".env.local", ".env.development", ".env", ".env.example", ".env.sample"];
 const composeFiles = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
-/** Such as `docker-compose.postgres.yml`, where people may choose their database. */
+/** Such as `docker-compose.postgres.yml`, in projects that support several databases. */
 const otherComposeFile = /^(docker-)?compose[.-].+\.ya?ml$/;
 const bytesMax = 2 ** 20;
 
@@ -73,7 +75,7 @@ export function inspectProject(folder: string): ProjectFiles {
     .filter(
       ([name, one]) => typeof one.image === "string" && !databases.some(([database]) => database === name),
     )
-    // Who waits for the database is what is started here.
+    // A Compose service that depends on the database is the one that `holdfast dev` runs.
     .filter(([, one]) => !databases.some(([database]) => needs(one, database)))
     .map(([name]) => name);
   if (beside.length > 0)
@@ -88,7 +90,7 @@ export function inspectProject(folder: string): ProjectFiles {
   };
 }
 
-/** The first file that names a PostgreSQL; else the one that is used without a name. */
+/** Returns the first Compose file with a PostgreSQL service, or else the default one. */
 function findCompose(
   folder: string,
   servicesOf: (file: string) => Services,

@@ -1,4 +1,7 @@
-/** Runs beside a service in a network of its own: `node relay-main.ts FOLDER PORT...`. The ports lead to those of the machine. */
+/**
+ * Forwards ports from a service's private network namespace to the host: `node relay-main.ts DIRECTORY
+ * PORT...`.
+ */
 import { createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { createOutboundProxy, machineProxy, proxyPort } from "./outbound-proxy.ts";
@@ -21,7 +24,7 @@ for (const { port, to } of ways) {
   server.on("error", () => undefined);
   server.listen(port, "127.0.0.1");
 }
-// Last: whoever sees this socket may begin.
+// Create this socket last, because it signals that the relay is ready.
 await serveRelay(join(folder, "inside.sock"));
 
 async function lead(client: Socket, to: Address): Promise<void> {

@@ -1,8 +1,8 @@
 /**
- * Connects two networks of one machine by sockets in a folder.
+ * Relays connections between network namespaces through UNIX sockets.
  *
- * A service that always listens on the same port can run only once in a network. So the other regions give it one of their own, with
- * nothing but a loopback device. Connections between the networks pass through UNIX sockets, which belong to files and not to networks.
+ * A service with a fixed port can run only once per namespace, so each further region gets its own namespace
+ * with only a loopback device. UNIX sockets live in the file system, and therefore work across namespaces.
  */
 import { rmSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
@@ -12,12 +12,15 @@ export interface Address {
   readonly port: number;
 }
 
-/** On this machine it takes no time, and to the Internet it may. */
+/** Allows for connections to the Internet. */
 const connectWithinMs = 5000;
 /** A host name has 253 characters at most. */
 const lineMax = 300;
 
-/** null: nobody accepts there. `localhost` is tried as both of its addresses. `through`: the socket of another network. */
+/**
+ * Connects directly, or from the namespace behind `relaySocket`. Returns null on failure. Tries both
+ * addresses of `localhost`.
+ */
 export function dial(address: Address, through: string | null = null): Promise<Socket | null> {
   return new Promise((resolve) => {
     const options = { noDelay: true, allowHalfOpen: true };
@@ -37,13 +40,13 @@ export function dial(address: Address, through: string | null = null): Promise<S
     if (through === null) socket.once("connect", open);
     else {
       socket.write(`${address.host} ${address.port}\n`);
-      // The other side answers with a letter when it is connected.
+      // The relay sends one byte when it has connected.
       socket.once("readable", () => (socket.read(1) === null ? fail() : open()));
     }
   });
 }
 
-/** Passes on what comes to the socket `path` from another network. */
+/** Accepts relay requests from another namespace on the UNIX socket `path`. */
 export async function serveRelay(path: string): Promise<Server> {
   const server = createServer({ allowHalfOpen: true }, (client) => {
     client.on("error", () => client.destroy());
@@ -53,7 +56,7 @@ export async function serveRelay(path: string): Promise<Server> {
       void passOn(client, { host, port: Number(port) });
     });
   });
-  // One that was killed has left its file.
+  // A killed relay leaves its socket file behind.
   rmSync(path, { force: true });
   await new Promise<void>((resolve, reject) => server.once("error", reject).listen(path, resolve));
   return server;
@@ -70,7 +73,7 @@ async function passOn(client: Socket, address: Address): Promise<void> {
   pipeBoth(client, target);
 }
 
-/** The end of one side by force is the end of the other. */
+/** Propagates errors and closes between two sockets. */
 export function joinSockets(one: Socket, other: Socket): void {
   for (const [from, to] of [
     [one, other],

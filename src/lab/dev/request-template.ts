@@ -1,21 +1,23 @@
-/** A request that is sent to a service again and again, and the words in it by which its rows can be found. */
+/** Templates for a drill's requests, with placeholders for the markers that identify their rows. */
 import { jsonIfAny } from "../../host/files/json.ts";
 
 export interface RequestTemplate {
   readonly method: string;
-  /** With its query. */
+  /** The path, including the query string. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
-  /** null: none. `{unique}` stands for another word each time. */
+  /** The body, if any. `{unique}` is replaced with a new marker in each request. */
   readonly body: string | null;
-  /** The page whose form this sends. What the service has hidden in it is read again each time. */
+  /** The page with the form that this request submits. Its hidden fields are fetched before each request. */
   readonly page?: string;
 }
 
 export const placeholder = "{unique}";
 const variantsMax = 8;
 
-/** `GET /todos`, `/todos`, or `POST /todos {"title":"tea"}`. A text says why it is none. */
+/**
+ * Parses `GET /todos`, `/todos` or `POST /todos {"title":"tea"}`. Returns the template, or an error message.
+ */
 export function parseRequest(text: string): RequestTemplate | string {
   const [, method = "GET", path = "", body = null] =
     /^(?:([A-Za-z]+)\s+)?(\/\S*)(?:\s+([\s\S]+))?$/.exec(text.trim()) ?? [];
@@ -27,7 +29,7 @@ export function parseRequest(text: string): RequestTemplate | string {
 
 export const formType = "application/x-www-form-urlencoded";
 
-/** Routes of a service have names for what differs: `/todos/17` and `/todos/18` are one. */
+/** Normalizes IDs in a path, so that `/todos/17` and `/todos/18` count as one route. */
 export function routeOf(method: string, path: string): string {
   const [plain = ""] = path.split("?");
   const parts = plain
@@ -40,7 +42,10 @@ export function isWrite({ method }: Pick<RequestTemplate, "method">): boolean {
   return !["GET", "HEAD", "OPTIONS"].includes(method);
 }
 
-/** The same request with the placeholder in more or fewer of its texts, the most first: some texts may not be free. */
+/**
+ * Returns variants with the placeholder in all, one or none of the text fields, in that order. A service may
+ * reject arbitrary values in some fields.
+ */
 export function variantsOf(shape: RequestTemplate): readonly RequestTemplate[] {
   const { body } = shape;
   if (body === null || body.includes(placeholder) || !isWrite(shape)) return [shape];
@@ -51,7 +56,7 @@ export function variantsOf(shape: RequestTemplate): readonly RequestTemplate[] {
   return [...all, ...each, shape];
 }
 
-/** Numbers of the free texts of a body, at any depth. */
+/** Returns the indexes of the body's free-text values, at any depth. */
 function textsIn(body: string): readonly number[] {
   const places: number[] = [];
   mapFreeTexts(body, (text, place) => {
@@ -79,7 +84,7 @@ function mapFreeTexts(body: string, change: (text: string, place: number) => str
   return new URLSearchParams(pairs).toString().replaceAll(encodeURIComponent(placeholder), placeholder);
 }
 
-/** Numbers, dates, ids and addresses mean something. */
+/** Numbers, dates, IDs and URLs must keep their format. */
 function isFree(value: string): boolean {
   return !/^\d|^(true|false|null|on|off)$|^[0-9a-f-]{32,}$|^https?:/i.test(value);
 }

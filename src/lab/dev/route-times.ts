@@ -10,7 +10,10 @@ const samples = 3;
 
 export interface RouteTimes {
   readonly route: string;
-  /** Region -> the median time of its own instance; null: a request failed. The primary's region comes first. */
+  /**
+   * Region -> the median time of its own instance, or null if a request failed. The primary's region comes
+   * first.
+   */
   readonly localMs: Readonly<Record<string, SpanMs | null>>;
   /** The time in the primary's region plus one round trip. */
   readonly forwardedMs: SpanMs | null;

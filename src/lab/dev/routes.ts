@@ -1,4 +1,4 @@
-/** Finds out what can be asked of a service: from what people name, from its OpenAPI document, and from its pages. */
+/** Discovers a service's routes from the user's options, its OpenAPI document and its pages. */
 
 import type { SpanMs } from "../../core/model/time.ts";
 import { errorInPage } from "./error-page.ts";
@@ -8,34 +8,37 @@ import { openApiPaths, templatesIn, uploadsIn } from "./openapi.ts";
 import { formType, isWrite, type RequestTemplate, routeOf, variantsOf } from "./request-template.ts";
 import type { Visitor, VisitorResponse } from "./visitor.ts";
 
-/** A request that the service answers well. */
+/** A request that the service handles successfully. */
 export interface Route {
   readonly name: string;
   readonly shape: RequestTemplate;
-  /** As it answers while nothing is wrong. */
+  /** The response status without a fault. */
   readonly status: number;
-  /** What its answer says of an error even then; null: nothing. */
+  /** Error text that the response contains even without a fault, if any. */
   readonly complaint: string | null;
   readonly firstMs: number;
-  /** Its answer does not end by itself. */
+  /** Whether the response is an endless stream. */
   readonly isEndless: boolean;
-  /** Rows that hold the word of one request; null: there is none, or not always as many. */
+  /** How many rows contain one request's marker. Null if there are none, or the number varies. */
   readonly rows: number | null;
   /** Whether it refuses a write without an `Idempotency-Key`. */
   readonly needsKey: boolean;
-  /** Whether a second request under one `Idempotency-Key` does nothing, and gets the same answer; null: nobody can tell. */
+  /**
+   * Whether a retry with the same `Idempotency-Key` has no effect and gets the same response. Null if
+   * unknown.
+   */
   readonly keepsKeys: boolean | null;
 }
 
 export interface FoundRoutes {
   readonly routes: readonly Route[];
-  /** What was refused, and how: `POST /todos: 422`. */
+  /** The refused requests, such as `POST /todos: 422`. */
   readonly refused: readonly string[];
   /** Routes that take files. Nothing is sent to them. */
   readonly uploads: readonly string[];
 }
 
-/** Words of requests with a key: of one that was sent once, and of one that was sent twice under it. */
+/** The markers of two requests with an idempotency key: one sent once, and one sent twice. */
 interface Keyed {
   readonly once: string;
   readonly twice: string;
@@ -48,7 +51,7 @@ const askWithinMs = 10_000;
 /** A development server begins to compile with the first request. */
 export const firstWithinMs = 60_000;
 
-/** `named`: the only ones that are sent, if there are any. */
+/** If `explicit` is not empty, only those requests are sent. */
 export async function findRoutes(
   visitor: Visitor,
   named: readonly RequestTemplate[],
@@ -81,7 +84,7 @@ export async function findRoutes(
       if (variant.page === shape.page) last = bare;
       if (!isGood(told) || (isWrite(variant) && refusalIn(told) !== null)) continue;
       if (!isWrite(variant)) {
-        // The first answer may have waited for a compiler.
+        // The first response may have waited for a compiler.
         const again = told.isEndless ? told : await visitor.ask(variant, { withinMs });
         tried.push({ shape: variant, told: isGood(again) ? again : told, words: [], needsKey, keyed: null });
       } else {
@@ -113,10 +116,10 @@ export async function findRoutes(
     : new Map<string, number>();
   const routes = tried.map(({ shape, told, words, needsKey, keyed }, at): Route => {
     const name = routeOf(shape.method, shape.path);
-    // People may name several requests to one path, as with JSON-RPC and GraphQL.
+    // Users may name several requests to one path, as with JSON-RPC and GraphQL.
     const alike = tried.slice(0, at).filter((one) => routeOf(one.shape.method, one.shape.path) === name);
     const [one = 0, other = 0] = words.map((each) => counts.get(each) ?? 0);
-    // A service that keeps keys may keep the request beside them.
+    // A service may store the request along with its idempotency key.
     const [once = 0, twice = 0] = [keyed?.once, keyed?.twice].map((each) => counts.get(each ?? "") ?? 0);
     const isFound = one > 0 && one === other;
     const keepsKeys = keyed === null || !isFound ? null : keyed.isAnsweredAlike && once > 0 && once === twice;
@@ -136,7 +139,7 @@ export async function findRoutes(
   return { routes, refused, uploads: [...uploads] };
 }
 
-/** A form that a person has named may need the token of its page. */
+/** A form request from the user may need the CSRF token of its page. */
 function fromItsPage(shape: RequestTemplate): readonly RequestTemplate[] {
   const isForm = shape.headers["content-type"] === formType && shape.page === undefined;
   return isForm ? [{ ...shape, page: shape.path }] : [];
@@ -178,7 +181,7 @@ async function discover(
       for (const name of uploadsIn(document)) uploads.add(name);
       break;
     } catch {
-      // Longer than what was read, or another document.
+      // The document is truncated, or is not OpenAPI.
     }
   }
   const queue = ["/"];
@@ -189,7 +192,7 @@ async function discover(
     if (visited.has(route)) continue;
     visited.add(route);
     const told = await get(path);
-    // It may wait on purpose. A link that leads nowhere is no request of a client.
+    // Report timeouts, which may be long polling. Broken links are skipped silently.
     if (told.failure !== "") refused.push(`${route}: ${told.failure}`);
     if (!isGood(told)) continue;
     add({ method: "GET", path, headers: {}, body: null });

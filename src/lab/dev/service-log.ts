@@ -3,11 +3,11 @@ import { closeSync, openSync, readSync, statSync, truncateSync } from "node:fs";
 import { StringDecoder } from "node:string_decoder";
 import { stripVTControlCharacters } from "node:util";
 
-/** Beyond it the file begins again. The process appends, and does not notice. */
+/** A larger file is truncated. The process appends, so it is unaffected. */
 const fileMaxBytes = 64 * 2 ** 20;
 const chunkBytes = 2 ** 18;
 const everyMs = 150;
-/** Of one drill: the same trouble comes with each request. */
+/** The limit per drill, because every request repeats the same error. */
 const troublesMax = 5;
 const isReason = /(Error|Exception)\b.*:|panic:|fatal|already (running|in use)/i;
 /** What drivers say when a connection breaks. Frameworks print lines of their own before it. */
@@ -25,7 +25,7 @@ export class ServiceLog {
   #rest = "";
   #left = 0;
   #shown = 0;
-  /** While many requests come at once, only lines with a trouble are shown. */
+  /** Under load, only error lines are shown. */
   isBrief = false;
   readonly lines: string[] = [];
   #error: string | null = null;
@@ -37,7 +37,7 @@ export class ServiceLog {
     this.#timer = setInterval(() => this.read(), everyMs);
   }
 
-  /** Shows what has come since. The file may be gone afterwards. */
+  /** Flushes the remaining lines, so that the file can be removed. */
   close(): void {
     clearInterval(this.#timer);
     this.#left = 0;
@@ -70,13 +70,13 @@ export class ServiceLog {
     this.#error = this.#databaseError = null;
   }
 
-  /** The first line since then that gives the reason of an error, one of the database if there is any; null: none. */
+  /** The first error since `clearError`, preferring database errors. Null if there was none. */
   get trouble(): string | null {
     this.read();
     return this.#databaseError ?? this.#error;
   }
 
-  /** The line that says most about why a process has ended. */
+  /** The line that best explains why the process exited. */
   get lastWords(): string {
     this.read();
     const last = [...this.lines, this.#rest]
@@ -105,7 +105,7 @@ export class ServiceLog {
   }
 }
 
-/** Without the time, process and request that loggers put in front. */
+/** Strips the timestamp, process and request prefixes that loggers add. */
 function shortened(line: string): string {
   const text = stripVTControlCharacters(line)
     .trim()

@@ -1,4 +1,4 @@
-/** The process of a door: `node service-proxy-main.ts CONFIGURATION`, as JSON. */
+/** The entry point of a service proxy: `node service-proxy-main.ts CONFIGURATION_JSON`. */
 import { ServiceProxy, type ServiceProxyConfig } from "./service-proxy.ts";
 
 await new ServiceProxy(JSON.parse(process.argv[2] ?? "{}") as ServiceProxyConfig).listen();

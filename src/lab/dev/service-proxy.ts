@@ -1,10 +1,11 @@
 /**
- * The doors of a service in one region of `holdfast dev`: the address at which edges find it, and the one at which it finds its
- * database. They live and die with the region.
+ * The proxy around a service in one region of `holdfast dev`. Edges reach the service through it, and the
+ * service reaches its database through it. It is killed along with its region.
  *
- * - Edges need to know an address before the service has chosen one. The door finds out where it listens, whatever it makes of PORT.
- * - Bytes pass as they are, so that edges meet the service itself: its streams, its resets, its silence.
- * - The way to the database can be made as long as that between two continents.
+ * - Edges need an address before the service has chosen one. The proxy finds the service's port, even if the
+ *   service ignores PORT.
+ * - Bytes pass unchanged, so edges see the service's own streams, resets and hangs.
+ * - Database traffic can be delayed to simulate distant regions.
  */
 import { STATUS_CODES } from "node:http";
 import { connect, createServer, type Server, type Socket } from "node:net";
@@ -21,22 +22,22 @@ import { SqlWaits } from "./sql-waits.ts";
 export interface ServiceProxyConfig {
   readonly http: number;
   readonly sql: { readonly listen: number; readonly target: number };
-  /** Of the processes of the service. */
+  /** The marker of the service's processes. */
   readonly mark: string;
   /** The PORT that the service was given. */
   readonly port: number;
-  /** Begins the paths that the door answers itself. */
+  /** The prefix of the proxy's own control paths. */
   readonly ownPath: string;
-  /** Path at which the service says whether it can serve; null: it can while it accepts connections. */
+  /** The service's health check path. If null, the service is healthy while it listens. */
   readonly healthPath: string | null;
-  /** Of the sockets between the networks of the service and of the machine (`relay.ts`). */
+  /** The directory of the relay sockets (`relay.ts`). */
   readonly folder: string;
 }
 
 export interface ServiceProxyState {
-  /** Where the service answers; null: nowhere yet. */
+  /** The service's listener, or null until it is found. */
   readonly service: Listener | null;
-  /** Sessions of the service at its database, so far. */
+  /** How many database sessions the service has opened. */
   readonly sessions: number;
   readonly waits: number;
   readonly transactions: readonly TransactionKind[];
@@ -65,7 +66,7 @@ export class ServiceProxy {
     this.#config = config;
   }
 
-  /** Accepts nobody any more, and looks no longer. */
+  /** Stops accepting connections and polling. */
   close(): void {
     this.#isClosed = true;
     for (const server of this.#servers) server.close();
@@ -96,7 +97,7 @@ export class ServiceProxy {
     return { service: this.#place, sessions: this.#sessions, waits, transactions: this.#transactions.kinds };
   }
 
-  /** Looks until the service listens, and again whenever it has moved. */
+  /** Polls for the service's listener, and finds it again if it changes. */
   async #search(): Promise<void> {
     let since: number | null = null;
     while (!this.#isClosed) {
@@ -128,7 +129,7 @@ export class ServiceProxy {
 
   async #letIn(edge: Socket, first: Buffer): Promise<void> {
     const service = this.#place && (await this.#dial(this.#place));
-    // Nothing has reached the service, and the edge may know that.
+    // The request did not reach the service, so the edge may retry it.
     if (!service) return reply(edge, 503, "", "x-holdfast-retry: nothing-done\r\nretry-after: 1\r\n");
     joinSockets(edge, service);
     service.pipe(edge);
@@ -179,7 +180,7 @@ export class ServiceProxy {
     return status !== null && 200 <= status && status < 300;
   }
 
-  /** null: no answer in time, or none in HTTP. */
+  /** Returns null on a timeout or a non-HTTP response. */
   async #statusAt(place: Listener, path: string): Promise<number | null> {
     const socket = await this.#dial(place);
     if (socket === null) return null;
@@ -221,7 +222,7 @@ export class ServiceProxy {
     this.#carry(edge, client);
   }
 
-  /** Each chunk leaves after the delay of its moment, and never before the one in front of it. */
+  /** Delays each chunk by the current delay, preserving order. */
   #carry(from: Socket, to: Socket): void {
     let queuedBytes = 0;
     let lastAt = 0;

@@ -1,8 +1,8 @@
-/** Takes the text of a dump apart, as `pg_dump` and people write it: statements, and the rows that follow COPY. */
+/** Splits a SQL dump into statements, including the data rows that follow COPY. */
 
 export interface SqlPart {
   readonly text: string;
-  /** Line of the text at which it begins, from 1 on. */
+  /** The 1-based line on which the statement starts. */
   readonly line: number;
   /** Only for `COPY ... FROM stdin`. */
   readonly rows?: string;
@@ -11,7 +11,9 @@ export interface SqlPart {
 const token =
   /'(?:[^']|'')*'|"[^"]*"|\$(\w*)\$[\s\S]*?\$\1\$|--[^\n]*|\/\*[\s\S]*?\*\/|;|[^;'"$/\\-]+|[\s\S]/y;
 
-/** What psql itself does (`\connect`, `\restrict`) is left out, and so is the creation of a database. */
+/**
+ * Skips psql meta-commands (`\connect`, `\restrict`), and statements that create, alter or drop a database.
+ */
 export function* partsOf(sql: string): Generator<SqlPart> {
   let [from, at, line] = [0, 0, 1];
   while (at < sql.length) {

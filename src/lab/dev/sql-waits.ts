@@ -1,4 +1,4 @@
-/** Counts how often clients wait for PostgreSQL, from what it sends: each "ready for query" ends one wait. */
+/** Counts a client's round trips to PostgreSQL. Each ReadyForQuery message completes one. */
 
 const sslRequest = 80877103;
 const gssRequest = 80877104;
@@ -6,7 +6,7 @@ const readyForQuery = 0x5a;
 
 export class SqlWaits {
   count = 0;
-  /** Questions for encryption, which are answered with a single letter. */
+  /** SSL and GSS requests whose one-byte response has not arrived yet. */
   #letters = 0;
   #isOpen = false;
   #head = Buffer.alloc(0);
@@ -29,7 +29,7 @@ export class SqlWaits {
         at += passed;
         continue;
       }
-      // A type and a length, which counts itself.
+      // The header is a type byte and a length that includes itself.
       const taken = chunk.subarray(at, at + 5 - this.#head.length);
       this.#head = Buffer.concat([this.#head, taken]);
       at += taken.length;

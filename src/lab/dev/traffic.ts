@@ -1,35 +1,34 @@
-/** Uses a service like two dozen visitors, at a steady rate, and keeps how each request ended. */
+/** Sends steady traffic to a service from two dozen clients, and records each request's outcome. */
 import { monotonicNow } from "../../host/monotonic.ts";
 import { errorInPage } from "./error-page.ts";
 import { isWrite, routeOf } from "./request-template.ts";
 import { isGood, type Route } from "./routes.ts";
 import type { Visitor, VisitorResponse } from "./visitor.ts";
 
-/** How a request ended. */
+/** The outcome of one request. */
 export interface Visit {
   readonly route: string;
   /** By CLOCK_MONOTONIC, in milliseconds. */
   readonly at: number;
   readonly ms: number;
-  /** 0: no answer. */
+  /** The HTTP status, or 0 without a response. */
   readonly status: number;
   readonly failure: string;
-  /** Which region answered; empty: none did. */
+  /** The region that responded, or "" if none did. */
   readonly region: string;
   readonly heldMs: number;
-  /** Of the edge, if it answered itself, such as `HOLDFAST_OUTCOME_UNKNOWN`. */
+  /** The error code of a response that the edge generated, such as `HOLDFAST_OUTCOME_UNKNOWN`. */
   readonly code: string | null;
-  /** The word in its row; null: it writes none that can be found. */
+  /** The marker in the request's row, or null if no row can be traced. */
   readonly word: string | null;
-  /** What it said of an error although its status is a good one; null: nothing, or nobody has read it. */
+  /** Error text in a response with a success status. Null if there is none, or the body was not read. */
   readonly complaint: string | null;
 }
 
-/** Reads for each write. */
 const readsEach = 2;
 /** Three instances share this machine with everything else: a slow route gets fewer requests. */
 const restEach = 1;
-/** More wait for answers than a service of this size has workers. */
+/** Exceeds the number of workers that a service of this size has. */
 const underWayMax = 400;
 
 export class Traffic {
@@ -101,7 +100,7 @@ function endOf(told: VisitorResponse): Omit<Visit, "route" | "at" | "word"> {
   const { ms, status, failure, headers, text } = told;
   const type = String(headers["content-type"]);
   const region = String(headers["x-holdfast-region"] ?? "");
-  // The SDK has codes too, and its answers come from a region.
+  // The SDK has codes too, and its responses come from a region.
   const isOfEdge = type.includes("problem+json") && region === "";
   return {
     ms,

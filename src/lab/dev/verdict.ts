@@ -1,4 +1,4 @@
-/** Tells in words what a fault did to a service, and which of its routes is to blame: from answers and rows alone. */
+/** Evaluates a drill from responses and rows alone, and reports which routes the fault affected. */
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { percentile } from "../../core/model/primitives/percentile.ts";
 import type { GrayFault } from "../gray-faults.ts";
@@ -8,34 +8,34 @@ import type { Visit } from "./traffic.ts";
 
 export interface Story {
   readonly fault: "region-kill" | "region-freeze" | "link-slow" | "disk-hang" | "switchover" | GrayFault;
-  /** Only of a gray fault: when the traffic had left the region; null: it did not. */
+  /** For a gray fault, the time until traffic left the region, or null if it never did. */
   readonly evacuatedAfterMs?: number | null;
-  /** Where it happened. */
+  /** The region of the fault. */
   readonly region: string;
   /** By CLOCK_MONOTONIC, as in `Visit`. */
   readonly faultAt: number;
-  /** Who leads afterwards, and how long nobody did; null: nothing changed. */
+  /** The new primary's region and the time until its promotion. Null if the primary did not change. */
   readonly change: { readonly leader: string; readonly afterMs: number } | null;
-  /** Only of `link-slow`: what a question and its answer take longer. */
+  /** For `link-slow`, the added round-trip time. */
   readonly roundTripMs?: number;
   /** How long edges hold a request. */
   readonly holdMaxMs: number;
   readonly visits: readonly Visit[];
   readonly routes: readonly Route[];
-  /** Word -> rows that hold it, when all was over. */
+  /** The number of rows that contain each marker after the drill. */
   readonly rows: ReadonlyMap<string, number>;
-  /** Whether the service has ever asked the database that it was given. */
+  /** Whether the service has ever used the database that it was given. */
   readonly keepsData: boolean;
   /** Region -> the first error that the service printed there after the fault. */
   readonly troubles: ReadonlyMap<string, string>;
-  /** What a failover would do to the transactions that the service has sent. Absent: nothing is known. */
+  /** What a failover would do to the transactions that the service has sent, if known. */
   readonly transactions?: readonly Finding[];
-  /** Instances that ended although their region lived. */
+  /** Instances that exited in a region without a fault. */
   readonly ended: readonly { readonly region: string; readonly how: string; readonly lastWords: string }[];
 }
 
 export interface Finding {
-  /** `hurt`: the service did not survive this. `note`: no service could have done better, or it is worth to know. */
+  /** `hurt` fails the drill. `note` is informational, or reports an effect that no service could avoid. */
   readonly kind: "good" | "note" | "hurt";
   readonly route: string | null;
   readonly text: string;
@@ -51,7 +51,7 @@ export function judge(told: Story): Verdict {
   const story = { ...told, visits: withoutUsualComplaints(told) };
   const { faultAt, visits, fault, region } = story;
   const during = visits.filter(({ at, ms }) => faultAt <= at + ms);
-  // Those are the fault itself.
+  // These errors are the injected fault itself.
   const isInjected = (visit: Visit) =>
     fault === "region-errors" && visit.region === region && visit.status === 500;
   const others = { ...story, visits: visits.filter((visit) => !isInjected(visit)) };
@@ -99,7 +99,7 @@ function evacuation({ evacuatedAfterMs: afterMs, region }: Story): readonly Find
   return [{ kind: "hurt", route: null, text }];
 }
 
-/** A page may always speak of errors. */
+/** Ignores error text that a page also shows without a fault. */
 function withoutUsualComplaints({ visits, routes, faultAt }: Story): readonly Visit[] {
   const usual = new Set([
     ...routes.map(({ name, complaint }) => `${name} ${complaint}`),
@@ -234,7 +234,7 @@ function explain(reason: Reason, group: readonly Visit[], here: readonly Visit[]
   }
 }
 
-/** An instance that asks its database often pays for the distance each time. */
+/** Estimates a route's database round trips from its slowdown in remote regions. */
 function farAway(
   route: string,
   here: readonly Visit[],

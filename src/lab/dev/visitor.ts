@@ -1,28 +1,28 @@
-/** Somebody who uses a service: with an address and cookies of their own, so that edges lead them to their region. */
+/** A simulated user with its own source address and cookies, so that edges pin it to one region. */
 import { Agent, request as httpRequest, type IncomingMessage } from "node:http";
 import type { SpanMs } from "../../core/model/time.ts";
 import { hiddenFieldsIn } from "./html-page.ts";
 import { placeholder, type RequestTemplate } from "./request-template.ts";
 
 export interface VisitorResponse {
-  /** 0: no answer. */
+  /** The HTTP status, or 0 without a response. */
   readonly status: number;
-  /** Why there is no whole answer, such as `ECONNRESET`; empty: there is one. */
+  /** Why the response is incomplete, such as `ECONNRESET`. Empty if it is complete. */
   readonly failure: string;
   readonly headers: IncomingMessage["headers"];
-  /** As much as was read. */
+  /** The body, up to a size limit. */
   readonly text: string;
-  /** From the request to the first byte of its answer. */
+  /** The time to first byte. */
   readonly firstMs: SpanMs;
   readonly ms: SpanMs;
-  /** The answer had not ended when the visitor left. */
+  /** Whether the response was still streaming when the client disconnected. */
   readonly isEndless: boolean;
-  /** This is the answer of a form's page: it failed, so the form was not sent. */
+  /** Set if fetching the form's page failed, so the form was not submitted. */
   readonly isOfPage?: true;
 }
 
 const textMax = 2 ** 18;
-/** Nobody has to hear more of an event stream to know that it does not end. */
+/** How long an event stream is read before it counts as endless. */
 const streamMs = 1000;
 /** From 127.0.0.2 on: other clients of this machine have 127.0.0.1. */
 const firstAddress = 2;
@@ -39,7 +39,7 @@ export class Visitor {
   readonly #agent = new Agent({ keepAlive: true });
   readonly cookies = new Map<string, string>();
 
-  /** `number`: 0 to 200. `headers`: in each request, such as an `Authorization`. */
+  /** `number` is from 0 to 200. `headers`, such as `Authorization`, are sent with each request. */
   constructor(port: number, number: number, headers: Readonly<Record<string, string>>, host?: string) {
     this.#port = port;
     this.#host = host ?? "127.0.0.1";
