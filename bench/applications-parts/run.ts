@@ -113,7 +113,7 @@ export class Run {
     await this.#countRecoveries(others, -1);
     this.#pace = "rush";
     await pause(rushMs * (1 + Math.random()), undefined, { signal });
-    dev.mayEnd.add(region);
+    dev.expectedExits.add(region);
     const epoch = dev.lease?.epoch ?? 0;
     const running = runFault(
       { world, observer, topology, fault, signal },
@@ -125,7 +125,7 @@ export class Run {
     const { injection } = await running.finally(() => clearTimeout(calm));
     await dev.untilServing(region);
     await untilRedundant(observer, topology, 120_000, signal);
-    dev.mayEnd.clear();
+    dev.expectedExits.clear();
     await this.#countRecoveries(others, 1);
     const events = others.flatMap((name, at) => this.#eventsOf(name).slice(logged[at]));
     this.faults.push({ kind: fault, region, at: injection.at, until: monotonicNow(), events });

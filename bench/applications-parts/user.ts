@@ -63,7 +63,7 @@ export class User {
     { headers = {}, body = null, word = null }: Content = {},
   ): Promise<VisitorResponse> {
     const sentAt = monotonicNow();
-    const told = await this.#visitor.ask({ method, path, headers, body }, { withinMs: 60_000 });
+    const told = await this.#visitor.request({ method, path, headers, body }, { withinMs: 60_000 });
     this.region = String(told.headers["x-holdfast-region"] ?? this.region);
     const failure = told.failure === "" && isRight(told) ? null : describe(told);
     const requestId = String(told.headers["x-request-id"] ?? "");

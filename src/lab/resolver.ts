@@ -35,7 +35,7 @@ export async function startResolver(root: string, names: DnsLayout): Promise<Dem
     server: { host: "127.0.0.1", port },
     name: domain,
     type: "A",
-    wish: { isForResolver: true },
+    wish: { recursionDesired: true },
   } as const;
   const addresses = async (): Promise<readonly string[]> => {
     const told = await queryDnsServer(question);

@@ -1,6 +1,6 @@
 /** A handler's response, and the form in which it is stored and replayed. */
 
-import { shown } from "./content.ts";
+import { strictJsonReplacer } from "./content.ts";
 
 /** The response that a handler returns. It is sent only after the commit. */
 export interface Answer {
@@ -23,7 +23,7 @@ export interface Reply {
 }
 
 /** Hop-by-hop headers, and headers that are generated for each response. */
-const notKept: ReadonlySet<string> = new Set([
+const unstoredHeaders: ReadonlySet<string> = new Set([
   "connection",
   "content-length",
   "date",
@@ -44,28 +44,28 @@ export function replyOf(answer: Answer): Reply {
   const headers: [string, string][] = [];
   for (const [name, value] of Object.entries(answer.headers ?? {}))
     for (const one of [value].flat()) if (one !== undefined) headers.push([name.toLowerCase(), String(one)]);
-  const kept = headers.filter(([name]) => !notKept.has(name));
+  const storedHeaders = headers.filter(([name]) => !unstoredHeaders.has(name));
   if (body === undefined || body === null || status === 204 || status === 304)
-    return { status, headers: kept, body: Buffer.alloc(0) };
-  const isTyped = kept.some(([name]) => name === "content-type");
-  if (body instanceof Uint8Array) return { status, headers: kept, body: Buffer.from(body) };
+    return { status, headers: storedHeaders, body: Buffer.alloc(0) };
+  const hasContentType = storedHeaders.some(([name]) => name === "content-type");
+  if (body instanceof Uint8Array) return { status, headers: storedHeaders, body: Buffer.from(body) };
   if (typeof body === "string") {
-    if (!isTyped) kept.push(["content-type", "text/plain; charset=utf-8"]);
-    return { status, headers: kept, body: Buffer.from(body) };
+    if (!hasContentType) storedHeaders.push(["content-type", "text/plain; charset=utf-8"]);
+    return { status, headers: storedHeaders, body: Buffer.from(body) };
   }
-  if (!isTyped) kept.push(["content-type", "application/json"]);
-  return { status, headers: kept, body: Buffer.from(JSON.stringify(body, shown)) };
+  if (!hasContentType) storedHeaders.push(["content-type", "application/json"]);
+  return { status, headers: storedHeaders, body: Buffer.from(JSON.stringify(body, strictJsonReplacer)) };
 }
 
 /** Storing these would make every retry fail until the key expires. */
-const passing: ReadonlySet<number> = new Set([408, 425, 429]);
+const retryableStatuses: ReadonlySet<number> = new Set([408, 425, 429]);
 
-export function isKept({ keep, status }: Answer): boolean {
-  return keep ?? (status < 500 && !passing.has(status));
+export function shouldStore({ keep, status }: Answer): boolean {
+  return keep ?? (status < 500 && !retryableStatuses.has(status));
 }
 
 /** Adds the `Idempotency-Replayed` header. */
-export function again(reply: Reply): Reply {
+export function markReplayed(reply: Reply): Reply {
   const others = reply.headers.filter(([name]) => name !== "idempotency-replayed");
   return { ...reply, headers: [...others, ["idempotency-replayed", "true"]] };
 }

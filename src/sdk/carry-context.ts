@@ -4,16 +4,16 @@
 import { AsyncResource } from "node:async_hooks";
 import { type IncomingFields, runInContext } from "./context.ts";
 
-interface Fielded {
+interface HasHeaders {
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
 
-interface Emitting extends Fielded {
+interface EmittingRequest extends HasHeaders {
   emit?(event: string | symbol, ...details: unknown[]): boolean;
 }
 
 /** Express, and anything connect-like: `app.use(nodeContext)`. With `node:http` alone: `runInContext(request.headers, ...)`. */
-export function nodeContext(request: Emitting, _response: unknown, next: () => void): void {
+export function nodeContext(request: EmittingRequest, _response: unknown, next: () => void): void {
   runInContext(request.headers, () => {
     // The body arrives in socket events, so a parser's callback would otherwise run in the socket's context.
     if (request.emit !== undefined) request.emit = AsyncResource.bind(request.emit.bind(request));
@@ -32,7 +32,7 @@ export function honoContext(
 interface FastifyLike {
   addHook(
     name: "onRequest" | "preValidation",
-    hook: (request: Fielded, reply: unknown, done: () => void) => void,
+    hook: (request: HasHeaders, reply: unknown, done: () => void) => void,
   ): unknown;
 }
 

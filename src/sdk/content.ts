@@ -34,8 +34,8 @@ interface UploadedFile {
 /** The maximum size of a multipart form without values. */
 const emptyFormMax = 400;
 /** Hono re-encodes a URL-encoded form as multipart once it has parsed it. */
-const forms = /^(?:multipart\/|application\/x-www-form-urlencoded)/i;
-const sayIt = "return the request's content from `contentOf` of the route";
+const formContentType = /^(?:multipart\/|application\/x-www-form-urlencoded)/i;
+const contentOfAdvice = "return the request's content from `contentOf` of the route";
 
 export function hasBody({ headers }: ParsedRequest): boolean {
   return headers["transfer-encoding"] !== undefined || 0 < Number(headers["content-length"] ?? 0);
@@ -55,7 +55,7 @@ export async function contentOf(request: ParsedRequest, body: unknown): Promise<
     /^multipart\//i.test(String(type)) && emptyFormMax < Number(length ?? Number.POSITIVE_INFINITY);
   if (hasBody(request) && (body === undefined || (isForm && isEmpty(body))))
     throw new Error(
-      `the request's content is neither in its body nor in its files: ${sayIt}, or let the parser put it into the body (@fastify/multipart: attachFieldsToBody: "keyValues")`,
+      `the request's content is neither in its body nor in its files: ${contentOfAdvice}, or let the parser put it into the body (@fastify/multipart: attachFieldsToBody: "keyValues")`,
     );
   return body;
 }
@@ -72,43 +72,46 @@ function filesIn(value: unknown): readonly UploadedFile[] {
 
 async function digestOf(file: UploadedFile): Promise<readonly string[]> {
   const { buffer, data, path, tempFilePath, filepath } = file;
-  const place = tempFilePath || path || filepath;
+  const filePath = tempFilePath || path || filepath;
   const hash = createHash("sha256");
   // With a temporary file, express-fileupload leaves `data` empty.
-  if (typeof place === "string")
-    for await (const chunk of createReadStream(place)) hash.update(chunk as Buffer);
+  if (typeof filePath === "string")
+    for await (const chunk of createReadStream(filePath)) hash.update(chunk as Buffer);
   else if (buffer ?? data) hash.update((buffer ?? data) as Uint8Array);
-  else throw new Error(`the bytes of an uploaded file are neither in memory nor in a file: ${sayIt}`);
+  else
+    throw new Error(`the bytes of an uploaded file are neither in memory nor in a file: ${contentOfAdvice}`);
   const name = file.originalname ?? file.originalFilename ?? file.name ?? "";
   return [file.fieldname ?? "", name, hash.digest("hex")];
 }
 
 /** Hashes bytes and strings directly, and other values as JSON. */
-export function addTo(hash: Hash, content: unknown): void {
+export function hashContent(hash: Hash, content: unknown): void {
   if (content instanceof Uint8Array || typeof content === "string") hash.update(content);
   else if (content !== undefined && content !== null) hash.update(jsonOf(content));
 }
 
 function jsonOf(content: unknown): string {
   try {
-    return JSON.stringify(content, shown);
+    return JSON.stringify(content, strictJsonReplacer);
   } catch (error) {
-    throw new TypeError(`the body cannot be compared with that of a retry: ${sayIt}`, { cause: error });
+    throw new TypeError(`the body cannot be compared with that of a retry: ${contentOfAdvice}`, {
+      cause: error,
+    });
   }
 }
 
 /** Types that are accepted even without enumerable properties. */
-const plain: ReadonlySet<string> = new Set(["Object", "Array", "Error", "Number", "String", "Boolean"]);
+const plainTypes: ReadonlySet<string> = new Set(["Object", "Array", "Error", "Number", "String", "Boolean"]);
 
 /**
  * A `JSON.stringify` replacer that throws on values that JSON would silently drop, such as a Map, a Blob or a
  * stream.
  */
-export function shown(name: string, value: unknown): unknown {
+export function strictJsonReplacer(name: string, value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
   const kind = Object.prototype.toString.call(value).slice(8, -1);
   const isStream = "pipe" in value && typeof value.pipe === "function";
-  const isPlain = plain.has(kind) || 0 < Object.keys(value).length;
+  const isPlain = plainTypes.has(kind) || 0 < Object.keys(value).length;
   if (isPlain && !isStream) return value;
   throw new TypeError(
     `JSON cannot represent ${name === "" ? "a" : `"${name}", a`} ${isStream ? "stream" : kind}`,
@@ -116,27 +119,30 @@ export function shown(name: string, value: unknown): unknown {
 }
 
 /** CONTENT-2. Returns the body's canonical form, or null if none is known. */
-export function essenceOf(body: unknown, contentType: string | null | undefined): string | Buffer | null {
+export function canonicalBodyOf(
+  body: unknown,
+  contentType: string | null | undefined,
+): string | Buffer | null {
   if (typeof body === "object" && body !== null && !(body instanceof Uint8Array))
-    return JSON.stringify(body, inOrder);
+    return JSON.stringify(body, sortKeys);
   if (typeof body !== "string" && !(body instanceof Uint8Array)) return null;
   const bytes = Buffer.from(body as Uint8Array);
-  if (forms.test(contentType ?? "")) return withoutBoundary(bytes);
+  if (formContentType.test(contentType ?? "")) return withoutBoundary(bytes);
   if (!/^application\/(?:[\w.-]+\+)?json\b/i.test(contentType ?? "")) return null;
   const text = bytes.toString();
   // Distinct numbers with this many digits can parse to the same JavaScript number.
   if (/\d{16}/.test(text)) return null;
   try {
-    return JSON.stringify(JSON.parse(text), inOrder);
+    return JSON.stringify(JSON.parse(text), sortKeys);
   } catch {
     return null;
   }
 }
 
-function inOrder(name: string, value: unknown): unknown {
-  const told = shown(name, value);
-  if (typeof told !== "object" || told === null || Array.isArray(told)) return told;
-  return Object.fromEntries(Object.entries(told).sort(([one], [other]) => (one < other ? -1 : 1)));
+function sortKeys(name: string, value: unknown): unknown {
+  const checked = strictJsonReplacer(name, value);
+  if (typeof checked !== "object" || checked === null || Array.isArray(checked)) return checked;
+  return Object.fromEntries(Object.entries(checked).sort(([one], [other]) => (one < other ? -1 : 1)));
 }
 
 /** Returns null if the body does not start with a boundary. */

@@ -2,7 +2,7 @@
  * The current request's context from the edge's headers: mode, epoch, generation, region, level and trace.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { shared } from "./shared.ts";
+import { processSingleton } from "./shared.ts";
 import { readTrace, type Trace } from "./trace-context.ts";
 
 /**
@@ -47,8 +47,8 @@ export type IncomingFields =
   | Readonly<Record<string, string | readonly string[] | undefined>>
   | { get(name: string): string | null };
 
-const storage = shared("context", () => new AsyncLocalStorage<RequestContext>());
-const listeners = shared("listeners", () => new Set<(context: RequestContext) => void>());
+const storage = processSingleton("context", () => new AsyncLocalStorage<RequestContext>());
+const listeners = processSingleton("listeners", () => new Set<(context: RequestContext) => void>());
 
 /** Returns the current request's context, or null outside a request. */
 export function requestContext(): RequestContext | null {
@@ -99,7 +99,7 @@ function countOf(text: string | null): number | null {
 }
 
 /** A bounded cache of parsed headers. Edges send the same value for hours. */
-const readFlags = new Map<string, Readonly<Record<string, boolean>> | null>();
+const flagsCache = new Map<string, Readonly<Record<string, boolean>> | null>();
 
 /**
  * A dictionary of booleans (RFC 9651): `lite=?1, recommendations=?0, search`. Returns null if it is
@@ -107,13 +107,13 @@ const readFlags = new Map<string, Readonly<Record<string, boolean>> | null>();
  */
 function flagsOf(text: string | null): Readonly<Record<string, boolean>> | null {
   if (text === null) return null;
-  const known = readFlags.get(text);
+  const known = flagsCache.get(text);
   if (known !== undefined) return known;
   const members = text.split(",").map((member) => /^ *([a-z*][a-z0-9_.*-]*)(?:=\?([01]))? *$/.exec(member));
   const flags = members.every((member) => member !== null)
     ? Object.fromEntries(members.map((member) => [member[1] as string, member[2] !== "0"]))
     : null;
-  if (readFlags.size >= 100) readFlags.clear();
-  readFlags.set(text, flags);
+  if (flagsCache.size >= 100) flagsCache.clear();
+  flagsCache.set(text, flags);
   return flags;
 }

@@ -1,7 +1,7 @@
 /** Classifies database errors, whichever driver or ORM has wrapped them. */
 
 /** The fields that drivers, ORMs and system errors provide. */
-interface Told {
+interface ErrorFields {
   readonly name?: unknown;
   readonly message?: unknown;
   readonly code?: unknown;
@@ -11,26 +11,26 @@ interface Told {
 }
 
 /** The fields that hold a wrapped error in JavaScript, TypeORM, Sequelize and Prisma. */
-const inside = ["cause", "driverError", "original", "meta", "driverAdapterError"] as const;
-const wrapsMax = 20;
+const causeFields = ["cause", "driverError", "original", "meta", "driverAdapterError"] as const;
+const causesMax = 20;
 
 /** Returns the error and all of its nested causes. */
-function causesOf(error: unknown): readonly Told[] {
+function causesOf(error: unknown): readonly ErrorFields[] {
   const found: object[] = [];
-  const left = [error];
-  while (0 < left.length && found.length < wrapsMax) {
-    const one = left.shift();
+  const queue = [error];
+  while (0 < queue.length && found.length < causesMax) {
+    const one = queue.shift();
     if (typeof one !== "object" || one === null || found.includes(one)) continue;
     found.push(one);
     const fields = one as Readonly<Record<string, unknown>>;
-    left.push(...inside.map((name) => fields[name]));
+    queue.push(...causeFields.map((name) => fields[name]));
     // A failed connection has one error per address.
-    if (one instanceof AggregateError) left.push(...one.errors);
+    if (one instanceof AggregateError) queue.push(...one.errors);
   }
   return found;
 }
 
-function codesIn(errors: readonly Told[]): readonly string[] {
+function codesIn(errors: readonly ErrorFields[]): readonly string[] {
   return errors
     .flatMap(({ code, originalCode, errorCode }) => [code, originalCode, errorCode])
     .filter((code) => typeof code === "string");
@@ -50,13 +50,14 @@ export function isReadOnly(error: unknown): boolean {
  * SQLSTATE 08 (connection; not 08P01, which is a mistake in the protocol), 57P (shut down, crashed, starting), 53300 (no connection left) and 25006 (read only); Prisma P1001, P1002,
  * P1008, P1017, P2024, P2037; postgres.js; the system.
  */
-const gone =
+const unavailableCodes =
   /^(?:08(?!P01)[0-9A-Z]{3}|57P0[1-5]|53300|25006|P10(?:01|02|08|17)|P20(?:24|37)|CONNECT(?:_TIMEOUT|ION_(?:CLOSED|ENDED|DESTROYED))|ECONN(?:REFUSED|RESET|ABORTED)|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH)$/;
 /** `pg`, its pool, Knex, Sequelize and PgBouncer report these without a code of their own. */
-const goneText =
+const unavailableMessages =
   /^(?:Connection (?:terminated|ended) |Client has encountered a connection error|timeout exceeded when trying to connect$|Query read timeout$|Knex: Timeout acquiring a connection|query_wait_timeout|server (?:conn crashed|login has been failing|closed the connection))|^ConnectionManager\.getConnection/;
 /** Errors of outgoing HTTP calls: undici and `fetch`, axios, got, node-fetch. */
-const ofHttp = /^(?:UND_ERR_|ERR_BAD_|ERR_NETWORK)|^fetch failed$|^(?:AxiosError|FetchError|RequestError)$/;
+const httpClientErrors =
+  /^(?:UND_ERR_|ERR_BAD_|ERR_NETWORK)|^fetch failed$|^(?:AxiosError|FetchError|RequestError)$/;
 
 /**
  * Recognizes a transient loss of the primary, as during a failover. Returns a code or a driver's message
@@ -68,6 +69,10 @@ export function whyUnavailable(error: unknown): string | null {
     .flatMap(({ name, message }) => [name, message])
     .filter((text) => typeof text === "string");
   const codes = codesIn(causes);
-  if ([...codes, ...texts].some((text) => ofHttp.test(text))) return null;
-  return codes.find((code) => gone.test(code)) ?? texts.find((text) => goneText.test(text)) ?? null;
+  if ([...codes, ...texts].some((text) => httpClientErrors.test(text))) return null;
+  return (
+    codes.find((code) => unavailableCodes.test(code)) ??
+    texts.find((text) => unavailableMessages.test(text)) ??
+    null
+  );
 }

@@ -45,8 +45,8 @@ export function idempotentFastify<
       required: required ?? true,
       isWanted: () => request.raw?.socket?.destroyed !== true,
     };
-    const answer = await idempotency.perform(call, (session) => work(session, { request, body }));
-    return replyBy(reply, answer);
+    const response = await idempotency.perform(call, (session) => work(session, { request, body }));
+    return sendReply(reply, response);
   };
 }
 
@@ -54,10 +54,10 @@ export function idempotentFastify<
 export function fastifyErrors(error: unknown, _request: unknown, reply: FastifyReplyLike): unknown {
   const unavailable = unavailableReply(error);
   if (unavailable === null) throw error;
-  return replyBy(reply, unavailable);
+  return sendReply(reply, unavailable);
 }
 
-function replyBy(reply: FastifyReplyLike, { status, headers, body }: Reply): FastifyReplyLike {
+function sendReply(reply: FastifyReplyLike, { status, headers, body }: Reply): FastifyReplyLike {
   reply.code(status);
   // Fastify accumulates `set-cookie`. For any other header, the last value wins.
   for (const [name, value] of headers) reply.header(name, value);

@@ -1,9 +1,9 @@
 /** Stores responses by `Idempotency-Key` in the service's own PostgreSQL, and deletes expired keys. */
 import type { Reply } from "./answer.ts";
-import { apart } from "./join-work.ts";
-import { type Call, performer, type Work } from "./keys.ts";
-import { checkTable, sweepText } from "./memory.ts";
-import { giveBack, type SqlResult, type SqlSession, take, within } from "./session.ts";
+import { outsideTransaction } from "./join-work.ts";
+import { type Call, createPerformer, type Work } from "./keys.ts";
+import { checkTable, sweepSql } from "./memory.ts";
+import { claimSession, releaseSession, type SqlResult, type SqlSession, within } from "./session.ts";
 import { type Limits, runOnce } from "./transaction.ts";
 
 export interface IdempotencyOptions<Session extends SqlSession> {
@@ -68,8 +68,8 @@ export function createIdempotency<Session extends SqlSession>(
   const { connect } = options;
   let sweptAt = performance.now();
 
-  const performOnce = performer<Session>(
-    (remembered, isWanted, work) => runOnce(connect, limits, remembered, isWanted, work),
+  const performOnce = createPerformer<Session>(
+    (keyRecord, isWanted, work) => runOnce(connect, limits, keyRecord, isWanted, work),
     { waitMs, workWithinMs: limits.workWithinMs },
   );
 
@@ -78,11 +78,11 @@ export function createIdempotency<Session extends SqlSession>(
       return await performOnce(call, work);
     } finally {
       // Without keys there may be no table.
-      if (call.key) sweepNowAndThen();
+      if (call.key) sweepIfDue();
     }
   }
 
-  function sweepNowAndThen(): void {
+  function sweepIfDue(): void {
     const now = performance.now();
     if (now - sweptAt < minuteMs) return;
     sweptAt = now;
@@ -90,29 +90,29 @@ export function createIdempotency<Session extends SqlSession>(
   }
 
   async function sweep(): Promise<number> {
-    const session = await apart(connect);
-    take(session);
-    let isSound = false;
+    const session = await outsideTransaction(connect);
+    claimSession(session);
+    let isReusable = false;
     try {
       let swept = 0;
       for (let round = 0; round < sweepRoundsMax; round++) {
-        const text = sweepText(limits.table, sweepRowsMax);
+        const text = sweepSql(limits.table, sweepRowsMax);
         const result = await within(session.query(text), limits.statementWithinMs, "deleting expired keys");
         const rows = Number((result as SqlResult).rows[0]?.rows);
         swept += rows;
         if (rows < sweepRowsMax) break;
       }
-      isSound = true;
+      isReusable = true;
       return swept;
     } finally {
-      giveBack(session, isSound);
+      releaseSession(session, isReusable);
     }
   }
 
   return { requestMaxBytes, perform, sweep };
 }
 
-function inRange(name: string, value: number, least: number, most: number): number {
-  if (least <= value && value <= most) return value;
-  throw new RangeError(`${name}: ${value} is not between ${least} and ${most}`);
+function inRange(name: string, value: number, min: number, max: number): number {
+  if (min <= value && value <= max) return value;
+  throw new RangeError(`${name}: ${value} is not between ${min} and ${max}`);
 }

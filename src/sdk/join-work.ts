@@ -7,30 +7,33 @@ import { callbackify } from "node:util";
 import { whyUnavailable } from "./database-error.ts";
 import type { LentSession } from "./lent-session.ts";
 import { overlay } from "./overlay.ts";
-import { giveBack, type SqlSession, take } from "./session.ts";
-import { shared } from "./shared.ts";
+import { claimSession, releaseSession, type SqlSession } from "./session.ts";
+import { processSingleton } from "./shared.ts";
 
 /** The parts of a `pg` pool that the SDK uses. */
 interface PoolLike {
   // biome-ignore lint/suspicious/noExplicitAny: `pg` has several forms of both, and all of them stay.
-  connect(...asked: any[]): any;
+  connect(...args: any[]): any;
   // biome-ignore lint/suspicious/noExplicitAny: as above.
-  query(...asked: any[]): any;
+  query(...args: any[]): any;
   on?(event: "error", listener: (error: Error) => void): unknown;
 }
 
-type Connected = (error: unknown, session?: SqlSession, release?: (broken?: boolean) => void) => void;
+type ConnectCallback = (error: unknown, session?: SqlSession, release?: (broken?: boolean) => void) => void;
 
-const works = shared("works", () => new AsyncLocalStorage<LentSession<SqlSession> | null>());
+const handlerSessions = processSingleton(
+  "works",
+  () => new AsyncLocalStorage<LentSession<SqlSession> | null>(),
+);
 
 /** Runs `work` so that wrapped pools use its transaction until that finishes. */
-export function joinable<T>(lent: LentSession<SqlSession>, work: () => T): T {
-  return works.run(lent, work);
+export function withJoinedSession<T>(lent: LentSession<SqlSession>, work: () => T): T {
+  return handlerSessions.run(lent, work);
 }
 
 /** Acquires a separate connection, even inside a handler. */
-export function apart<T>(connect: () => T): T {
-  return works.run(null, connect);
+export function outsideTransaction<T>(connect: () => T): T {
+  return handlerSessions.run(null, connect);
 }
 
 /**
@@ -39,24 +42,25 @@ export function apart<T>(connect: () => T): T {
  * connections. Use `pool` directly for writes that must survive a rollback.
  */
 export function joinWork<Pool extends PoolLike>(pool: Pool): Pool {
-  const inWork = (): SqlSession | null => {
-    const lent = works.getStore() ?? null;
+  const currentSession = (): SqlSession | null => {
+    const lent = handlerSessions.getStore() ?? null;
     return lent === null || lent.isClosed ? null : lent.session;
   };
   // The pool replaces a lost idle connection, but its unhandled `error` event would crash the service.
   pool.on?.("error", () => undefined);
-  const connect = async (): Promise<SqlSession> => inWork() ?? guarded((await pool.connect()) as SqlSession);
+  const connect = async (): Promise<SqlSession> =>
+    currentSession() ?? guardSession((await pool.connect()) as SqlSession);
   return overlay(pool, {
-    connect(connected?: Connected) {
+    connect(callback?: ConnectCallback) {
       const connecting = connect();
-      if (connected === undefined) return connecting;
+      if (callback === undefined) return connecting;
       return callbackify(() => connecting)((error, session) =>
-        error ? connected(error) : connected(undefined, session, (broken) => session.release(broken)),
+        error ? callback(error) : callback(undefined, session, (broken) => session.release(broken)),
       );
     },
-    query(...asked: unknown[]) {
-      const own = inWork();
-      return own === null ? pool.query(...asked) : (own.query as PoolLike["query"])(...asked);
+    query(...args: unknown[]) {
+      const own = currentSession();
+      return own === null ? pool.query(...args) : (own.query as PoolLike["query"])(...args);
     },
   });
 }
@@ -66,23 +70,23 @@ export function joinWork<Pool extends PoolLike>(pool: Pool): Pool {
  * several ORMs leak it or release it twice. Its error does not crash the service. A connection to a standby
  * is discarded, even though it still responds.
  */
-function guarded(session: SqlSession): SqlSession {
-  let isBack = false;
+function guardSession(session: SqlSession): SqlSession {
+  let isReleased = false;
   let isBroken = false;
   const release = (broken?: boolean): void => {
-    if (isBack) return;
-    isBack = true;
-    session.off?.("end", lost);
-    giveBack(session, !broken && !isBroken);
+    if (isReleased) return;
+    isReleased = true;
+    session.off?.("end", onEnd);
+    releaseSession(session, !broken && !isBroken);
   };
-  const lost = (): void => release(true);
-  const query = (...asked: Parameters<SqlSession["query"]>): unknown => {
-    const answer: unknown = session.query(...asked);
-    if (answer instanceof Promise)
-      answer.catch((error: unknown) => (isBroken ||= whyUnavailable(error) !== null));
-    return answer;
+  const onEnd = (): void => release(true);
+  const query = (...args: Parameters<SqlSession["query"]>): unknown => {
+    const result: unknown = session.query(...args);
+    if (result instanceof Promise)
+      result.catch((error: unknown) => (isBroken ||= whyUnavailable(error) !== null));
+    return result;
   };
-  take(session);
-  session.on?.("end", lost);
+  claimSession(session);
+  session.on?.("end", onEnd);
   return overlay(session, { release, query });
 }

@@ -8,10 +8,10 @@
  * - KEY-4. A request holds no connection while it waits for another one. After `waitMs` it gets a 409.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Answer, again, type Reply } from "./answer.ts";
-import { essenceOf } from "./content.ts";
+import { type Answer, markReplayed, type Reply } from "./answer.ts";
+import { canonicalBodyOf } from "./content.ts";
 import { readKey } from "./idempotency-key.ts";
-import { fingerprintOf, idOf, type Remembered } from "./memory.ts";
+import { fingerprintOf, idOf, type KeyRecord } from "./memory.ts";
 import {
   inFlight,
   malformedKey,
@@ -21,7 +21,7 @@ import {
   workTooLong,
   writerChanging,
 } from "./problem.ts";
-import type { Ended } from "./transaction.ts";
+import type { AttemptOutcome } from "./transaction.ts";
 
 /** The parts of a request that matter for idempotency. */
 export interface Call {
@@ -51,122 +51,122 @@ export interface Call {
 export type Work<Session> = (session: Session) => Answer | Promise<Answer>;
 
 /** One attempt to run the handler. `keyRecord` is null for a request without a key. */
-export type Try<Session> = (
-  remembered: Remembered | null,
+export type Attempt<Session> = (
+  keyRecord: KeyRecord | null,
   isWanted: () => boolean,
   work: Work<Session>,
-) => Promise<Ended>;
+) => Promise<AttemptOutcome>;
 
-interface Waiting {
+interface Timeouts {
   readonly waitMs: number;
   readonly workWithinMs: number;
 }
 
 /** The polling interval for a key that another process has locked. */
-const lookMs = { first: 20, last: 100 };
+const pollMs = { first: 20, last: 100 };
 
 const always = () => true;
 
-interface UnderWay {
+interface PendingRequest {
   readonly essence: string;
   /** The `isWanted` checks of the first request and of its waiting retries. */
-  readonly wanted: (() => boolean)[];
-  readonly ended: Promise<Ended>;
+  readonly waiters: (() => boolean)[];
+  readonly outcome: Promise<AttemptOutcome>;
 }
 
 /** Rejects only with the handler's error. Nothing is then committed or stored. */
 export type Perform<Session> = (call: Call, work: Work<Session>) => Promise<Reply>;
 
-export function performer<Session>(
-  runOnce: Try<Session>,
-  { waitMs, workWithinMs }: Waiting,
+export function createPerformer<Session>(
+  runOnce: Attempt<Session>,
+  { waitMs, workWithinMs }: Timeouts,
 ): Perform<Session> {
-  const underWay = new Map<string, UnderWay>();
+  const pending = new Map<string, PendingRequest>();
 
   async function perform(call: Call, work: Work<Session>): Promise<Reply> {
-    const read = readKey(call.key);
-    switch (read.kind) {
+    const parsed = readKey(call.key);
+    switch (parsed.kind) {
       case "malformed":
-        return malformedKey(read.because);
+        return malformedKey(parsed.because);
       case "missing":
         if (call.required ?? true) return missingKey;
-        return tell(await runOnce(null, call.isWanted ?? always, work));
+        return toReply(await runOnce(null, call.isWanted ?? always, work));
       case "key":
-        return await underKey(call, read.key, work);
+        return await performWithKey(call, parsed.key, work);
       default:
-        return read satisfies never;
+        return parsed satisfies never;
     }
   }
 
-  async function underKey(call: Call, key: string, work: Work<Session>): Promise<Reply> {
+  async function performWithKey(call: Call, key: string, work: Work<Session>): Promise<Reply> {
     const { method, path, body, isWanted = always } = call;
     const scope = scopeIn(call);
     const fingerprint = fingerprintOf(method, path, body);
-    const alike = essenceOf(body, call.contentType);
-    const essence = alike === null ? fingerprint : fingerprintOf(method, path, alike);
-    const remembered: Remembered = { id: idOf(scope, key), scope, key, fingerprint, essence };
+    const canonicalBody = canonicalBodyOf(body, call.contentType);
+    const essence = canonicalBody === null ? fingerprint : fingerprintOf(method, path, canonicalBody);
+    const keyRecord: KeyRecord = { id: idOf(scope, key), scope, key, fingerprint, essence };
     const deadline = performance.now() + waitMs;
     for (;;) {
-      const first = underWay.get(remembered.id);
-      if (first === undefined) return await begin(remembered, deadline, isWanted, work);
-      if (first.essence === essence) first.wanted.push(isWanted);
+      const first = pending.get(keyRecord.id);
+      if (first === undefined) return await begin(keyRecord, deadline, isWanted, work);
+      if (first.essence === essence) first.waiters.push(isWanted);
       const leftMs = Math.max(0, deadline - performance.now());
-      const settled = await settledWithin(first.ended, leftMs);
+      const settled = await settledWithin(first.outcome, leftMs);
       if (settled === null) return inFlight;
       // KEY-2. A different request has finished. Only the table shows whether it consumed the key.
       if (first.essence !== essence) continue;
-      const ended = await settled.value;
-      return ended.kind === "answered" && ended.kept ? again(ended.reply) : tell(ended);
+      const outcome = await settled.value;
+      return outcome.kind === "answered" && outcome.kept ? markReplayed(outcome.reply) : toReply(outcome);
     }
   }
 
   async function begin(
-    remembered: Remembered,
+    keyRecord: KeyRecord,
     deadline: number,
     isWanted: () => boolean,
     work: Work<Session>,
   ): Promise<Reply> {
     const wanted = [isWanted];
-    const ended = once(remembered, deadline, () => wanted.some((is) => is()), work);
-    underWay.set(remembered.id, { essence: remembered.essence, wanted, ended });
+    const outcome = retryWhileLocked(keyRecord, deadline, () => wanted.some((is) => is()), work);
+    pending.set(keyRecord.id, { essence: keyRecord.essence, waiters: wanted, outcome });
     try {
-      return tell(await ended);
+      return toReply(await outcome);
     } finally {
-      underWay.delete(remembered.id);
+      pending.delete(keyRecord.id);
     }
   }
 
   /** KEY-4. Polls the key, and releases the connection between attempts. */
-  async function once(
-    remembered: Remembered,
+  async function retryWhileLocked(
+    keyRecord: KeyRecord,
     deadline: number,
     isWanted: () => boolean,
     work: Work<Session>,
-  ): Promise<Ended> {
-    for (let pauseMs = lookMs.first; ; pauseMs = Math.min(2 * pauseMs, lookMs.last)) {
-      const ended = await runOnce(remembered, isWanted, work);
-      if (ended.kind !== "in-flight" || deadline <= performance.now() + pauseMs) return ended;
+  ): Promise<AttemptOutcome> {
+    for (let pauseMs = pollMs.first; ; pauseMs = Math.min(2 * pauseMs, pollMs.last)) {
+      const outcome = await runOnce(keyRecord, isWanted, work);
+      if (outcome.kind !== "in-flight" || deadline <= performance.now() + pauseMs) return outcome;
       await sleep(pauseMs);
     }
   }
 
-  function tell(ended: Ended): Reply {
-    switch (ended.kind) {
+  function toReply(outcome: AttemptOutcome): Reply {
+    switch (outcome.kind) {
       case "answered":
-        return ended.reply;
+        return outcome.reply;
       case "reused":
         return reusedKey;
       case "in-flight":
         // The client need not retry: the edge holds the request until a primary can commit again.
-        return ended.committing ? writerChanging("unknown", "the commit waits for its standbys") : inFlight;
+        return outcome.committing ? writerChanging("unknown", "the commit waits for its standbys") : inFlight;
       case "unavailable":
-        return writerChanging(ended.applied, ended.because);
+        return writerChanging(outcome.applied, outcome.because);
       case "conflict":
-        return transactionConflict(ended.because);
+        return transactionConflict(outcome.because);
       case "too-long":
         return workTooLong(workWithinMs);
       default:
-        return ended satisfies never;
+        return outcome satisfies never;
     }
   }
 

@@ -10,7 +10,7 @@
 import { callbackify } from "node:util";
 import { overlay } from "./overlay.ts";
 import { type SqlResult, type SqlSession, withinOrNull } from "./session.ts";
-import { transactionWords } from "./transaction-words.ts";
+import { parseTransactionControl } from "./transaction-words.ts";
 
 export interface LentSession<Session> {
   readonly session: Session;
@@ -22,16 +22,19 @@ export interface LentSession<Session> {
 }
 
 const savepoint = "holdfast_work";
-const undo = `ROLLBACK TO SAVEPOINT ${savepoint}; RELEASE SAVEPOINT ${savepoint}`;
-const late = "the handler has already returned: await each statement before it returns";
-const ours = "leave COMMIT and ROLLBACK to the SDK";
+const rollbackSql = `ROLLBACK TO SAVEPOINT ${savepoint}; RELEASE SAVEPOINT ${savepoint}`;
+const lateQueryMessage = "the handler has already returned: await each statement before it returns";
+const commitAdvice = "leave COMMIT and ROLLBACK to the SDK";
 
 type Callback = (error: unknown, result?: unknown) => void;
-type Query = (...asked: readonly unknown[]) => unknown;
+type Query = (...args: readonly unknown[]) => unknown;
 
 /** `waitMs` limits how long one of the handler's transactions waits for another. */
-export function lend<Session extends SqlSession>(session: Session, waitMs: number): LentSession<Session> {
-  let isOver = false;
+export function lendSession<Session extends SqlSession>(
+  session: Session,
+  waitMs: number,
+): LentSession<Session> {
+  let hasReturned = false;
   /** The transaction that the handler has open. */
   let open: { readonly ended: Promise<void>; end(): void } | null = null;
 
@@ -47,7 +50,7 @@ export function lend<Session extends SqlSession>(session: Session, waitMs: numbe
           "another transaction of this handler is open: run the statement in that transaction, or wait until it ends",
         );
     // LENT-3
-    if (isOver) throw new Error(late);
+    if (hasReturned) throw new Error(lateQueryMessage);
     let end = (): void => undefined;
     open = { ended: new Promise<void>((resolve) => (end = resolve)), end };
     try {
@@ -61,7 +64,7 @@ export function lend<Session extends SqlSession>(session: Session, waitMs: numbe
   async function finish(text: string): Promise<SqlResult | SqlResult[]> {
     if (open === null)
       throw new Error(
-        `the handler may not end the transaction that it was given: ${ours}; to roll back, throw or return keep: false`,
+        `the handler may not end the transaction that it was given: ${commitAdvice}; to roll back, throw or return keep: false`,
       );
     // A failed RELEASE leaves the savepoint open, and the ORM then rolls it back.
     const result = await session.query(text);
@@ -70,55 +73,55 @@ export function lend<Session extends SqlSession>(session: Session, waitMs: numbe
   }
 
   /** Handles transaction control statements. Returns null for a query that may pass unchanged. */
-  function instead(text: string): Promise<unknown> | null {
-    if (isOver) return Promise.reject(new Error(late));
-    const words = transactionWords(text);
-    switch (words.kind) {
+  function intercept(text: string): Promise<unknown> | null {
+    if (hasReturned) return Promise.reject(new Error(lateQueryMessage));
+    const control = parseTransactionControl(text);
+    switch (control.kind) {
       case "none":
         return null;
       case "begin":
-        return begin(words.isReadOnly);
+        return begin(control.isReadOnly);
       case "commit":
         return finish(`RELEASE SAVEPOINT ${savepoint}`);
       case "rollback":
-        return finish(undo);
+        return finish(rollbackSql);
       case "refused":
-        return Promise.reject(new Error(`${text.trim().slice(0, 100)}: ${words.because}; ${ours}`));
+        return Promise.reject(new Error(`${text.trim().slice(0, 100)}: ${control.because}; ${commitAdvice}`));
       default:
-        return words satisfies never;
+        return control satisfies never;
     }
   }
 
-  const query: Query = (...asked) => {
-    const done = instead(textOf(asked[0]));
-    if (done === null) return (session.query as Query)(...asked);
-    const callback = asked.find((one): one is Callback => typeof one === "function");
-    if (callback === undefined) return done;
-    return callbackify(() => done)(callback);
+  const query: Query = (...args) => {
+    const intercepted = intercept(textOf(args[0]));
+    if (intercepted === null) return (session.query as Query)(...args);
+    const callback = args.find((one): one is Callback => typeof one === "function");
+    if (callback === undefined) return intercepted;
+    return callbackify(() => intercepted)(callback);
   };
-  const own: Readonly<Record<PropertyKey, unknown>> = {
+  const overrides: Readonly<Record<PropertyKey, unknown>> = {
     query,
     release: () => undefined,
     end: async () => undefined,
   };
 
   return {
-    session: overlay(session, own),
+    session: overlay(session, overrides),
     get isOpen() {
       return open !== null;
     },
     get isClosed() {
-      return isOver;
+      return hasReturned;
     },
     close() {
-      isOver = true;
+      hasReturned = true;
     },
   };
 }
 
 /** Extracts the SQL from a string, `{ text }`, or a `pg` query, cursor or stream. */
-function textOf(asked: unknown): string {
-  if (typeof asked === "string") return asked;
-  const { text, cursor } = (asked ?? {}) as { text?: string; cursor?: { text?: string } };
+function textOf(args: unknown): string {
+  if (typeof args === "string") return args;
+  const { text, cursor } = (args ?? {}) as { text?: string; cursor?: { text?: string } };
   return text ?? cursor?.text ?? "";
 }

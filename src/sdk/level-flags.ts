@@ -68,11 +68,11 @@ const noFlags: Flags = {};
  * `levelFlags({ 0: { recommendations: true, search: "full" }, 1: { recommendations: false }, 2: { search: "basic" } })`
  */
 export function levelFlags(levels: Readonly<Record<number, Flags>> = {}): LevelFlags {
-  const table = inherited(levels);
+  const table = expandLevels(levels);
   const events = flagEvents();
   let level = 0;
   let features: Flags = noFlags;
-  let heardIn: readonly [epoch: number, generation: number] = [0, 0];
+  let latestTable: readonly [epoch: number, generation: number] = [0, 0];
   let stop: () => void = () => undefined;
 
   const flagsAt = (at: number): Flags => table[Math.min(at, table.length - 1)] as Flags;
@@ -95,32 +95,32 @@ export function levelFlags(levels: Readonly<Record<number, Flags>> = {}): LevelF
       events.emit("PROVIDER_CONFIGURATION_CHANGED", { flagsChanged, message: `level ${next}` });
   }
 
-  function hear(context: RequestContext): void {
+  function onContext(context: RequestContext): void {
     if (context.level === null) return;
     const [epoch, generation] = [context.epoch ?? 0, context.generation ?? 0];
-    if (epoch < heardIn[0] || (epoch === heardIn[0] && generation < heardIn[1])) return;
-    heardIn = [epoch, generation];
+    if (epoch < latestTable[0] || (epoch === latestTable[0] && generation < latestTable[1])) return;
+    latestTable = [epoch, generation];
     // Equal headers parse to the same cached object, so comparing identities is enough.
-    const told = context.flags ?? noFlags;
-    if (context.level !== level || told !== features) change(context.level, told);
+    const edgeFlags = context.flags ?? noFlags;
+    if (context.level !== level || edgeFlags !== features) change(context.level, edgeFlags);
   }
 
-  function resolve(flag: string, isFit: (value: unknown) => boolean, wanted: string): FlagValue {
+  function resolve(flag: string, hasType: (value: unknown) => boolean, typeName: string): FlagValue {
     const context = requestContext();
     // FLAG-4.
-    const told = context?.level == null ? features : (context.flags ?? noFlags);
-    if (Object.hasOwn(told, flag) && isFit(told[flag])) return told[flag] as FlagValue;
+    const edgeFlags = context?.level == null ? features : (context.flags ?? noFlags);
+    if (Object.hasOwn(edgeFlags, flag) && hasType(edgeFlags[flag])) return edgeFlags[flag] as FlagValue;
     const value = flagsAt(levelNow())[flag];
-    if (value === undefined && Object.hasOwn(told, flag))
-      throw new FlagError("TYPE_MISMATCH", `the flag ${flag} is not a ${wanted}`);
+    if (value === undefined && Object.hasOwn(edgeFlags, flag))
+      throw new FlagError("TYPE_MISMATCH", `the flag ${flag} is not a ${typeName}`);
     if (value === undefined) throw new FlagError("FLAG_NOT_FOUND", `no level names the flag ${flag}`);
-    if (!isFit(value)) throw new FlagError("TYPE_MISMATCH", `the flag ${flag} is not a ${wanted}`);
+    if (!hasType(value)) throw new FlagError("TYPE_MISMATCH", `the flag ${flag} is not a ${typeName}`);
     return value;
   }
 
   const levelNow = (): number => requestContext()?.level ?? level;
-  const answer = async <T>(flag: string, isFit: (value: unknown) => boolean, wanted: string) => ({
-    value: resolve(flag, isFit, wanted) as T,
+  const resolution = async <T>(flag: string, hasType: (value: unknown) => boolean, typeName: string) => ({
+    value: resolve(flag, hasType, typeName) as T,
     variant: `level-${levelNow()}`,
     reason: "TARGETING_MATCH",
   });
@@ -134,23 +134,23 @@ export function levelFlags(levels: Readonly<Record<number, Flags>> = {}): LevelF
     },
     async initialize() {
       stop();
-      stop = onRequestContext(hear);
+      stop = onRequestContext(onContext);
     },
     async onClose() {
       stop();
     },
     setLevel,
-    resolveBooleanEvaluation: (flag) => answer(flag, (value) => typeof value === "boolean", "boolean"),
-    resolveStringEvaluation: (flag) => answer(flag, (value) => typeof value === "string", "text"),
-    resolveNumberEvaluation: (flag) => answer(flag, (value) => typeof value === "number", "number"),
-    resolveObjectEvaluation: (flag) => answer(flag, (value) => typeof value === "object", "object"),
+    resolveBooleanEvaluation: (flag) => resolution(flag, (value) => typeof value === "boolean", "boolean"),
+    resolveStringEvaluation: (flag) => resolution(flag, (value) => typeof value === "string", "text"),
+    resolveNumberEvaluation: (flag) => resolution(flag, (value) => typeof value === "number", "number"),
+    resolveObjectEvaluation: (flag) => resolution(flag, (value) => typeof value === "object", "object"),
   };
 }
 
 const levelsMax = 100;
 
 /** FLAG-2: every level from 0 on, with all of its flags. */
-function inherited(levels: Readonly<Record<number, Flags>>): readonly Flags[] {
+function expandLevels(levels: Readonly<Record<number, Flags>>): readonly Flags[] {
   const named = Object.keys(levels).map(Number);
   const bad = named.find((level) => !Number.isInteger(level) || level < 0 || levelsMax < level);
   if (bad !== undefined) throw new RangeError(`level ${bad}: a level must be 0 to ${levelsMax}`);

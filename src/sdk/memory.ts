@@ -4,10 +4,10 @@
  */
 import { createHash } from "node:crypto";
 import type { Reply } from "./answer.ts";
-import { addTo } from "./content.ts";
+import { hashContent } from "./content.ts";
 
 /** A key and the identity of its request. Hashes are hexadecimal. */
-export interface Remembered {
+export interface KeyRecord {
   readonly id: string;
   readonly key: string;
   readonly scope: string;
@@ -65,7 +65,7 @@ export function lockOf(id: string): bigint {
 /** Hashes a request's method, path and exact body. */
 export function fingerprintOf(method: string, path: string, body: unknown): string {
   const hash = createHash("sha256").update(`${method} ${path}\n`);
-  addTo(hash, body);
+  hashContent(hash, body);
   return hash.digest("hex");
 }
 
@@ -75,7 +75,7 @@ export function fingerprintOf(method: string, path: string, body: unknown): stri
  *
  * PostgreSQL closes the session after `idleMaxMs`, so that a frozen service cannot keep the key locked.
  */
-export function beginText(table: string, id: string | null, idleMaxMs: number): string {
+export function beginSql(table: string, id: string | null, idleMaxMs: number): string {
   const begin = `BEGIN ISOLATION LEVEL READ COMMITTED;
 SELECT set_config('idle_in_transaction_session_timeout', '${idleMaxMs}', true),
        set_config('holdfast.idempotency', '${id ?? ""}', true), pg_is_in_recovery() AS standby`;
@@ -89,7 +89,7 @@ SELECT encode(fingerprint, 'hex') AS fingerprint, status, headers, encode(body, 
 /**
  * Returns no row if the handler finished the transaction, because that resets the transaction-local setting.
  */
-export function keepText(table: string): string {
+export function storeSql(table: string): string {
   return `INSERT INTO ${table} AS kept (id, scope, key, fingerprint, status, headers, body, expires_at)
 SELECT decode($1, 'hex'), $2, $3, decode($4, 'hex'), $5::int, $6, decode($7, 'base64'),
        now() + $8::float8 * interval '1 millisecond'
@@ -100,10 +100,10 @@ ON CONFLICT (id) DO UPDATE SET fingerprint = excluded.fingerprint, status = excl
 RETURNING 1`;
 }
 
-export function keepValues(remembered: Remembered, reply: Reply, keepMs: number): unknown[] {
-  const { id, scope, key, fingerprint, essence } = remembered;
-  const told = essence === fingerprint ? [] : [[essenceField, essence]];
-  const headers = JSON.stringify([...reply.headers, ...told]);
+export function storeValues(keyRecord: KeyRecord, reply: Reply, keepMs: number): unknown[] {
+  const { id, scope, key, fingerprint, essence } = keyRecord;
+  const extraHeaders = essence === fingerprint ? [] : [[essenceField, essence]];
+  const headers = JSON.stringify([...reply.headers, ...extraHeaders]);
   return [id, scope, key, fingerprint, reply.status, headers, reply.body.toString("base64"), keepMs];
 }
 
@@ -111,25 +111,25 @@ export function keepValues(remembered: Remembered, reply: Reply, keepMs: number)
  * Confirms a stored response with a commit, because only a commit waits for standbys. A plain SELECT could
  * return a row that was never replicated. A WAL message needs no row, so retries do not block each other.
  */
-export const confirmText = "SELECT pg_logical_emit_message(true, 'holdfast.idempotency', ''); COMMIT";
+export const confirmSql = "SELECT pg_logical_emit_message(true, 'holdfast.idempotency', ''); COMMIT";
 
 /** Checks whether the key's holder has finished and is waiting for standbys. Runs before a 409 is sent. */
-export function committingText(id: string): string {
+export function isCommittingSql(id: string): string {
   const lock = BigInt.asUintN(64, lockOf(id));
   return `SELECT 1 FROM pg_locks JOIN pg_stat_activity USING (pid)
  WHERE locktype = 'advisory' AND objsubid = 1 AND granted AND wait_event = 'SyncRep'
    AND classid::bigint = ${lock >> 32n} AND objid::bigint = ${lock & 0xffffffffn}`;
 }
 
-export function sweepText(table: string, rowsMax: number): string {
+export function sweepSql(table: string, rowsMax: number): string {
   return `WITH swept AS (
   DELETE FROM ${table} WHERE id IN (
     SELECT id FROM ${table} WHERE expires_at <= now() ORDER BY expires_at LIMIT ${rowsMax} FOR UPDATE SKIP LOCKED)
   RETURNING 1) SELECT count(*)::int AS rows FROM swept`;
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: a row of ours, as `beginText` asks for it.
-export function answerIn(row: any): { readonly essence: string; readonly reply: Reply } {
+// biome-ignore lint/suspicious/noExplicitAny: a row of ours, as `beginSql` asks for it.
+export function parseStoredResponse(row: any): { readonly essence: string; readonly reply: Reply } {
   const headers: Reply["headers"] = JSON.parse(row.headers);
   const [, essence = row.fingerprint as string] = headers.find(([name]) => name === essenceField) ?? [];
   return {

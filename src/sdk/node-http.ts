@@ -78,7 +78,7 @@ export function nodeErrors(
   };
 }
 
-const added: ReadonlySet<string> = new Set(["set-cookie", "vary"]);
+const appendedHeaders: ReadonlySet<string> = new Set(["set-cookie", "vary"]);
 
 export function sendReply(response: ServerResponse, { status, headers, body }: Reply): void {
   const values = new Map<string, string[]>();
@@ -86,7 +86,7 @@ export function sendReply(response: ServerResponse, { status, headers, body }: R
   response.statusCode = status;
   for (const [name, each] of values) {
     // Preserve values that session or CORS middleware has already set.
-    const before = added.has(name) ? [response.getHeader(name) ?? []].flat().map(String) : [];
+    const before = appendedHeaders.has(name) ? [response.getHeader(name) ?? []].flat().map(String) : [];
     const all = [...before, ...each];
     response.setHeader(name, all.length === 1 ? (all[0] as string) : all);
   }

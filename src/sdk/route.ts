@@ -28,7 +28,7 @@ export interface Route<Session extends SqlSession, Request, Result = Answer, Sco
    * The handler that must run once, in the session's transaction. If it throws, the transaction is rolled
    * back and the framework handles the error. It must not commit or roll back itself.
    */
-  readonly work: (session: Session, asked: Asked<Request>) => Result | Promise<Result>;
+  readonly work: (session: Session, input: Asked<Request>) => Result | Promise<Result>;
 }
 
 /** What every adapter accepts: a route whose `scopeOf` may be asynchronous. */
@@ -44,13 +44,13 @@ export class BodyTooLarge extends Error {}
 
 /** Buffers at most `maxBytes`. Drains a larger body, so that the client can receive the error response. */
 export async function readBody(chunks: AsyncIterable<Uint8Array>, maxBytes: number): Promise<Buffer> {
-  const kept: Uint8Array[] = [];
+  const buffered: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of chunks) {
     bytes += chunk.length;
-    if (bytes <= maxBytes) kept.push(chunk);
-    else kept.length = 0;
+    if (bytes <= maxBytes) buffered.push(chunk);
+    else buffered.length = 0;
   }
   if (maxBytes < bytes) throw new BodyTooLarge(`${bytes} bytes: at most ${maxBytes} are accepted`);
-  return Buffer.concat(kept);
+  return Buffer.concat(buffered);
 }

@@ -33,12 +33,12 @@ const ignore = (): void => undefined;
  * Adds an `error` listener. A pool has none on a checked-out client, and an unhandled event crashes the
  * service.
  */
-export function take(session: SqlSession): void {
+export function claimSession(session: SqlSession): void {
   session.on?.("error", ignore);
 }
 
-export function giveBack(session: SqlSession, isSound: boolean): void {
-  session.release(!isSound);
+export function releaseSession(session: SqlSession, isReusable: boolean): void {
+  session.release(!isReusable);
   // Remove the listener only after the pool has added its own.
   session.off?.("error", ignore);
 }
@@ -47,9 +47,9 @@ export function giveBack(session: SqlSession, isSound: boolean): void {
 export class TooLate extends Error {}
 
 /** Rejects with `TooLate` after `ms`, and ignores a later result. */
-export function within<T>(call: Promise<T>, ms: number, what: string): Promise<T> {
+export function within<T>(call: Promise<T>, ms: number, operation: string): Promise<T> {
   return new Promise<T>((resolve, reject) => {
-    const timer = setTimeout(() => reject(new TooLate(`${what}: no answer within ${ms} ms`)), ms);
+    const timer = setTimeout(() => reject(new TooLate(`${operation}: no answer within ${ms} ms`)), ms);
     call.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }
@@ -68,10 +68,10 @@ export async function withinOrNull<T>(value: T | Promise<T>, ms: number): Promis
  * Detects "WARNING: canceling wait for synchronous replication". PostgreSQL then reports success for a commit
  * that may exist only on this member. Matches the routine's name, because the text depends on `lc_messages`.
  */
-export class CommitDoubt {
+export class SyncWaitMonitor {
   #because: string | null = null;
   readonly #session: SqlSession;
-  readonly #hear = (notice: Notice): void => {
+  readonly #onNotice = (notice: Notice): void => {
     const { message = "", routine } = notice;
     if (routine === "SyncRepWaitForLSN" || /wait for synchronous replication/.test(message))
       this.#because = message;
@@ -79,7 +79,7 @@ export class CommitDoubt {
 
   constructor(session: SqlSession) {
     this.#session = session;
-    session.on?.("notice", this.#hear);
+    session.on?.("notice", this.#onNotice);
   }
 
   /** The warning, or null if none was received. */
@@ -88,7 +88,7 @@ export class CommitDoubt {
   }
 
   close(): void {
-    this.#session.off?.("notice", this.#hear);
+    this.#session.off?.("notice", this.#onNotice);
   }
 }
 

@@ -1,7 +1,7 @@
 /** Reports the replication lag of active-active tables. */
 import type { SqlResult } from "./session.ts";
 
-interface Asked {
+interface Queryable {
   query(text: string): Promise<SqlResult | SqlResult[]>;
 }
 
@@ -10,8 +10,8 @@ interface Asked {
  * Returns Infinity if one region has not replicated since this database started. Takes a session or pool of
  * the active-active database.
  */
-export async function sharedDataAge(database: Asked): Promise<number> {
-  const answer = await database.query("SELECT holdfast_shared.age_ms() AS ms");
-  const [result] = [answer].flat();
+export async function sharedDataAge(database: Queryable): Promise<number> {
+  const results = await database.query("SELECT holdfast_shared.age_ms() AS ms");
+  const [result] = [results].flat();
   return Number(result?.rows[0]?.ms ?? Number.POSITIVE_INFINITY);
 }

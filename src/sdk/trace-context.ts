@@ -6,19 +6,24 @@ export interface Trace {
   readonly tracestate: string | null;
 }
 
-const parent = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
-const nothing = /^0+$/;
+const traceparentPattern = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
+const allZeros = /^0+$/;
 /** At least 512 characters must be propagated, and truncation removes whole members (section 3.3.1.5). */
 const stateMax = 512;
 /** Members longer than this are removed first (same section). */
 const longMember = 128;
 const membersMax = 32;
-const member =
+const memberPattern =
   /^[a-z0-9][a-z0-9_\-*/@]{0,255}=[\x20-\x2b\x2d-\x3c\x3e-\x7e]{0,255}[\x21-\x2b\x2d-\x3c\x3e-\x7e]$/;
 
 export function readTrace(traceparent: string | null, tracestate: string | null): Trace | null {
-  const [whole, version, traceId, parentId, flags, more] = parent.exec(traceparent ?? "") ?? [];
-  if (whole === undefined || version === "ff" || nothing.test(traceId ?? "") || nothing.test(parentId ?? ""))
+  const [whole, version, traceId, parentId, flags, more] = traceparentPattern.exec(traceparent ?? "") ?? [];
+  if (
+    whole === undefined ||
+    version === "ff" ||
+    allZeros.test(traceId ?? "") ||
+    allZeros.test(parentId ?? "")
+  )
     return null;
   if (version === "00" && more !== undefined) return null;
   // A later version is downgraded to the fields of version 00 (section 3.2.4).
@@ -36,8 +41,8 @@ function readState(text: string): string | null {
     .split(",")
     .map((one) => one.replace(/^[ \t]+|[ \t]+$/g, ""))
     .filter((one) => one !== "");
-  const isSound = members.length <= membersMax && members.every((one) => member.test(one));
-  const state = isSound ? shorten(members).join(",") : "";
+  const isValid = members.length <= membersMax && members.every((one) => memberPattern.test(one));
+  const state = isValid ? shorten(members).join(",") : "";
   return state === "" ? null : state;
 }
 

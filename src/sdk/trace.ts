@@ -25,11 +25,11 @@ export function traceHeaders(): Record<string, string> {
 export async function tracedFetch(input: string | URL | Request, init: RequestInit = {}): Promise<Response> {
   const set = init.headers ?? (input instanceof Request ? input.headers : undefined);
   const headers = new Headers(set);
-  const own = traceHeaders();
+  const propagated = traceHeaders();
   if (headers.has("traceparent") || headers.has("tracestate")) {
-    delete own.traceparent;
-    delete own.tracestate;
+    delete propagated.traceparent;
+    delete propagated.tracestate;
   }
-  for (const [name, value] of Object.entries(own)) if (!headers.has(name)) headers.set(name, value);
+  for (const [name, value] of Object.entries(propagated)) if (!headers.has(name)) headers.set(name, value);
   return await fetch(input, { ...init, headers });
 }

@@ -1,6 +1,6 @@
 /** Detects statements that begin or finish a transaction in SQL text. */
 
-export type TransactionWords =
+export type TransactionControl =
   /** No transaction control, or a statement that PostgreSQL rejects inside a transaction anyway. */
   | { readonly kind: "none" }
   | { readonly kind: "begin"; readonly isReadOnly: boolean }
@@ -16,31 +16,31 @@ const mentions = /\b(?:begin|start|commit|end|rollback|abort|prepare)\b/i;
 const mayHide = /;|^\s*(?:--|\/\*)/;
 const begins = /^\s*(?:begin|start|commit|end|rollback|abort|prepare)\b/i;
 /** Comments, string literals and quoted identifiers. */
-const opaque =
+const commentsAndLiterals =
   /--[^\n]*|\/\*[\s\S]*?\*\/|\$((?:[A-Za-z_]\w*)?)\$[\s\S]*?\$\1\$|\b[eE]'[^'\\]*(?:(?:''|\\[\s\S])[^'\\]*)*'|'[^']*(?:''[^']*)*'|"[^"]*"/g;
 
 /** Scanning 4 MB takes 0.8 s. A COMMIT at the end of a longer query is detected only after it has run. */
 const textMax = 200_000;
 
-const none: TransactionWords = { kind: "none" };
+const none: TransactionControl = { kind: "none" };
 
-export function transactionWords(text: string): TransactionWords {
+export function parseTransactionControl(text: string): TransactionControl {
   if (!begins.test(text) && (textMax < text.length || !mentions.test(text) || !mayHide.test(text)))
     return none;
-  const plain = text.replace(opaque, (found) => (/^(?:--|\/\*)/.test(found) ? " " : "''"));
+  const plain = text.replace(commentsAndLiterals, (found) => (/^(?:--|\/\*)/.test(found) ? " " : "''"));
   // The END of a function body does not finish a transaction.
   if (/\bbegin\s+atomic\b/i.test(plain)) return none;
   const statements = plain
     .split(";")
     .map((statement) => statement.trim().replace(/\s+/g, " ").toLowerCase())
     .filter((statement) => statement !== "");
-  const read = statements.map(wordsOf);
-  const found = read.find(({ kind }) => kind !== "none") ?? none;
+  const controls = statements.map(classifyStatement);
+  const found = controls.find(({ kind }) => kind !== "none") ?? none;
   if (found === none || statements.length === 1) return found;
   return { kind: "refused", because: "it is in one query string with other statements: send it alone" };
 }
 
-function wordsOf(statement: string): TransactionWords {
+function classifyStatement(statement: string): TransactionControl {
   if (/^(?:begin|start transaction)\b/.test(statement)) {
     const [, isolation = "read committed"] =
       /isolation level ([a-z]+(?: (?:un)?committed| read)?)/.exec(statement) ?? [];

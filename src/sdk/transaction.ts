@@ -7,33 +7,33 @@
  * - TRANSACTION-3. A connection that has failed is discarded, because its member may no longer be the
  *   primary.
  */
-import { type Answer, again, isKept, type Reply, replyOf } from "./answer.ts";
+import { type Answer, markReplayed, type Reply, replyOf, shouldStore } from "./answer.ts";
 import { isConflict, isReadOnly } from "./database-error.ts";
-import { apart, joinable } from "./join-work.ts";
-import { lend } from "./lent-session.ts";
+import { outsideTransaction, withJoinedSession } from "./join-work.ts";
+import { lendSession } from "./lent-session.ts";
 import {
-  answerIn,
-  beginText,
-  committingText,
-  confirmText,
-  keepText,
-  keepValues,
-  type Remembered,
+  beginSql,
+  confirmSql,
+  isCommittingSql,
+  type KeyRecord,
+  parseStoredResponse,
+  storeSql,
+  storeValues,
 } from "./memory.ts";
 import {
-  CommitDoubt,
+  claimSession,
   codeOf,
-  giveBack,
   messageOf,
+  releaseSession,
   type SqlResult,
   type SqlSession,
+  SyncWaitMonitor,
   TooLate,
-  take,
   within,
   withinOrNull,
 } from "./session.ts";
 
-export type Ended =
+export type AttemptOutcome =
   /** `kept` means that the transaction committed, and the response was stored if there is a key. */
   | { readonly kind: "answered"; readonly reply: Reply; readonly kept: boolean }
   /** The key belongs to another request. */
@@ -63,10 +63,10 @@ const idleBeyondWorkMs = 2_000;
 export async function runOnce<Session extends SqlSession>(
   connect: () => Promise<Session>,
   limits: Limits,
-  remembered: Remembered | null,
+  keyRecord: KeyRecord | null,
   isWanted: () => boolean,
   work: (session: Session) => Answer | Promise<Answer>,
-): Promise<Ended> {
+): Promise<AttemptOutcome> {
   const { statementWithinMs } = limits;
   let session: Session;
   try {
@@ -85,13 +85,13 @@ export async function runOnce<Session extends SqlSession>(
     session.release();
     return { kind: "unavailable", applied: "no", because: "the caller has stopped waiting for the request" };
   }
-  take(session);
-  const doubt = new CommitDoubt(session);
-  let isSound = false;
+  claimSession(session);
+  const syncWait = new SyncWaitMonitor(session);
+  let isReusable = false;
   try {
-    const ended = await runIn(session, doubt, limits, remembered, work);
-    isSound = ended.kind !== "unavailable" && ended.kind !== "too-long";
-    return ended;
+    const outcome = await runTransaction(session, syncWait, limits, keyRecord, work);
+    isReusable = outcome.kind !== "unavailable" && outcome.kind !== "too-long";
+    return outcome;
   } catch (error) {
     // TRANSACTION-2, TRANSACTION-3: a response may still arrive, so send nothing more on this connection.
     if (error instanceof TooLate) return { kind: "unavailable", applied: "no", because: error.message };
@@ -103,29 +103,29 @@ export async function runOnce<Session extends SqlSession>(
     }
     // TRANSACTION-3. A connection to a standby would otherwise stay in the pool indefinitely.
     if (isReadOnly(error)) return { kind: "unavailable", applied: "no", because: messageOf(error) };
-    isSound = true;
+    isReusable = true;
     if (isConflict(error)) return { kind: "conflict", because: messageOf(error) };
     throw error;
   } finally {
-    doubt.close();
-    giveBack(session, isSound);
+    syncWait.close();
+    releaseSession(session, isReusable);
   }
 }
 
-async function runIn<Session extends SqlSession>(
+async function runTransaction<Session extends SqlSession>(
   session: Session,
-  doubt: CommitDoubt,
+  syncWait: SyncWaitMonitor,
   limits: Limits,
-  remembered: Remembered | null,
+  keyRecord: KeyRecord | null,
   work: (session: Session) => Answer | Promise<Answer>,
-): Promise<Ended> {
+): Promise<AttemptOutcome> {
   const { table, statementWithinMs } = limits;
-  const id = remembered?.id ?? null;
+  const id = keyRecord?.id ?? null;
   const idleMaxMs = limits.workWithinMs + idleBeyondWorkMs;
-  let found: readonly SqlResult[];
+  let results: readonly SqlResult[];
   try {
-    const begin = beginText(table, id, idleMaxMs);
-    found = manyOf(await within(session.query(begin), statementWithinMs, "BEGIN"));
+    const begin = beginSql(table, id, idleMaxMs);
+    results = toResults(await within(session.query(begin), statementWithinMs, "BEGIN"));
   } catch (error) {
     if (codeOf(error) === "42P01")
       throw new Error(`the table ${table} is missing: run the SQL of idempotencyMigration()`, {
@@ -134,51 +134,51 @@ async function runIn<Session extends SqlSession>(
     if (codeOf(error).startsWith("42")) throw error;
     return { kind: "unavailable", applied: "no", because: messageOf(error) };
   }
-  const standby = found[1]?.rows[0]?.standby === true;
+  const standby = results[1]?.rows[0]?.standby === true;
   if (standby) return { kind: "unavailable", applied: "no", because: "this member is a standby" };
-  if (remembered !== null) {
-    const known = found[3]?.rows[0];
-    if (known !== undefined) {
-      const { essence, reply } = answerIn(known);
-      if (known.fingerprint === remembered.fingerprint || essence === remembered.essence)
-        return await commit(session, doubt, limits, confirmText, again(reply));
+  if (keyRecord !== null) {
+    const storedRow = results[3]?.rows[0];
+    if (storedRow !== undefined) {
+      const { essence, reply } = parseStoredResponse(storedRow);
+      if (storedRow.fingerprint === keyRecord.fingerprint || essence === keyRecord.essence)
+        return await commit(session, syncWait, limits, confirmSql, markReplayed(reply));
       await rollBack(session, statementWithinMs);
       return { kind: "reused" };
     }
-    if (found[2]?.rows[0]?.mine !== true) {
-      const looked = await within(
-        session.query(committingText(remembered.id)),
+    if (results[2]?.rows[0]?.mine !== true) {
+      const waiters = await within(
+        session.query(isCommittingSql(keyRecord.id)),
         statementWithinMs,
         "pg_locks",
       );
       await rollBack(session, statementWithinMs);
-      return { kind: "in-flight", committing: 0 < (manyOf(looked)[0]?.rows.length ?? 0) };
+      return { kind: "in-flight", committing: 0 < (toResults(waiters)[0]?.rows.length ?? 0) };
     }
   }
   // Half the handler's timeout, so that a self-deadlock gets a specific error first.
-  const lent = lend(session, limits.workWithinMs / 2);
-  let answer: Answer | null;
+  const lent = lendSession(session, limits.workWithinMs / 2);
+  let response: Answer | null;
   try {
-    answer = await withinOrNull(
-      joinable(lent, () => work(lent.session)),
+    response = await withinOrNull(
+      withJoinedSession(lent, () => work(lent.session)),
       limits.workWithinMs,
     );
   } finally {
     lent.close();
   }
-  if (answer === null) return { kind: "too-long" };
+  if (response === null) return { kind: "too-long" };
   if (lent.isOpen) throw new Error("a transaction that the handler began has not ended: await its end");
-  const reply = replyOf(answer);
+  const reply = replyOf(response);
   if (limits.answerMaxBytes < reply.body.length)
     throw new RangeError(
       `the handler's response has ${reply.body.length} bytes: at most ${limits.answerMaxBytes} can be stored`,
     );
-  if (!isKept(answer)) {
+  if (!shouldStore(response)) {
     await rollBack(session, statementWithinMs);
     return { kind: "answered", reply, kept: false };
   }
   try {
-    return await keep(session, doubt, limits, remembered, reply);
+    return await storeAndCommit(session, syncWait, limits, keyRecord, reply);
   } catch (error) {
     if (codeOf(error) !== failedTransaction) throw error;
     if (reply.status < 400)
@@ -194,39 +194,39 @@ async function runIn<Session extends SqlSession>(
 
 const failedTransaction = "25P02";
 
-async function keep(
+async function storeAndCommit(
   session: SqlSession,
-  doubt: CommitDoubt,
+  syncWait: SyncWaitMonitor,
   limits: Limits,
-  remembered: Remembered | null,
+  keyRecord: KeyRecord | null,
   reply: Reply,
-): Promise<Ended> {
+): Promise<AttemptOutcome> {
   const { table, statementWithinMs } = limits;
-  if (remembered !== null) {
-    const values = keepValues(remembered, reply, limits.keepMs);
+  if (keyRecord !== null) {
+    const values = storeValues(keyRecord, reply, limits.keepMs);
     const kept = await within(
-      session.query(keepText(table), values),
+      session.query(storeSql(table), values),
       statementWithinMs,
       "storing the response",
     );
-    if (manyOf(kept)[0]?.rows.length !== 1)
+    if (toResults(kept)[0]?.rows.length !== 1)
       throw new Error(
         "the handler ended the transaction that it was given: leave COMMIT and ROLLBACK to the SDK",
       );
   }
-  return await commit(session, doubt, limits, "COMMIT", reply);
+  return await commit(session, syncWait, limits, "COMMIT", reply);
 }
 
 async function commit(
   session: SqlSession,
-  doubt: CommitDoubt,
+  syncWait: SyncWaitMonitor,
   limits: Limits,
   text: string,
   reply: Reply,
-): Promise<Ended> {
+): Promise<AttemptOutcome> {
   let results: readonly SqlResult[];
   try {
-    results = manyOf(await within(session.query(text), limits.commitWithinMs, "COMMIT"));
+    results = toResults(await within(session.query(text), limits.commitWithinMs, "COMMIT"));
   } catch (error) {
     const code = codeOf(error);
     // PostgreSQL reports a deferred constraint or a conflict only after it has rolled back.
@@ -238,7 +238,8 @@ async function commit(
     throw Object.assign(new Error("the transaction had failed before its COMMIT, and was rolled back"), {
       code: failedTransaction,
     });
-  if (doubt.because !== null) return { kind: "unavailable", applied: "unknown", because: doubt.because };
+  if (syncWait.because !== null)
+    return { kind: "unavailable", applied: "unknown", because: syncWait.because };
   return { kind: "answered", reply, kept: true };
 }
 
@@ -246,7 +247,7 @@ async function rollBack(session: SqlSession, ms: number): Promise<void> {
   await within(session.query("ROLLBACK"), ms, "ROLLBACK");
 }
 
-function manyOf(result: SqlResult | SqlResult[]): readonly SqlResult[] {
+function toResults(result: SqlResult | SqlResult[]): readonly SqlResult[] {
   return Array.isArray(result) ? result : [result];
 }
 
@@ -255,7 +256,7 @@ async function openWithin<Session extends SqlSession>(
   connect: () => Promise<Session>,
   ms: number,
 ): Promise<Session> {
-  const opening = apart(connect);
+  const opening = outsideTransaction(connect);
   try {
     return await within(opening, ms, "connect");
   } catch (error) {

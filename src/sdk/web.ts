@@ -18,7 +18,7 @@ export interface WebRoute<Session extends SqlSession, Incoming = Request, Contex
   readonly required?: boolean;
   readonly work: (
     session: Session,
-    asked: Asked<Incoming> & { readonly context: Context },
+    input: Asked<Incoming> & { readonly context: Context },
   ) => Answer | Response | Promise<Answer | Response>;
 }
 
@@ -40,7 +40,7 @@ export function idempotentWeb<
       scopeOf: (incoming) => scopeOf(incoming, context),
       ...(contentOf && { contentOf: (incoming, body) => contentOf(incoming, body, context) }),
       required,
-      work: (session, asked) => work(session, { ...asked, context }),
+      work: (session, input) => work(session, { ...input, context }),
     };
     let body: Buffer;
     try {
@@ -50,7 +50,7 @@ export function idempotentWeb<
       if (!(error instanceof BodyTooLarge)) throw error;
       return responseOf(bodyTooLarge(idempotency.requestMaxBytes));
     }
-    return await performWeb(idempotency, route, request, unread(request, body), body);
+    return await performWeb(idempotency, route, request, withReadableBody(request, body), body);
   };
 }
 
@@ -86,16 +86,16 @@ export async function performWeb<Session extends SqlSession, Incoming>(
 }
 
 /** Makes `request.json()` and similar methods work again after the body was consumed. */
-function unread<Incoming extends Request>(request: Incoming, body: Buffer): Incoming {
+function withReadableBody<Incoming extends Request>(request: Incoming, body: Buffer): Incoming {
   const type = request.headers.get("content-type");
-  const again = () =>
+  const freshBody = () =>
     new Response(body as Uint8Array<ArrayBuffer>, { headers: type === null ? {} : { "content-type": type } });
   return overlay(request, {
-    arrayBuffer: () => again().arrayBuffer(),
-    blob: () => again().blob(),
-    formData: () => again().formData(),
-    json: () => again().json(),
-    text: () => again().text(),
+    arrayBuffer: () => freshBody().arrayBuffer(),
+    blob: () => freshBody().blob(),
+    formData: () => freshBody().formData(),
+    json: () => freshBody().json(),
+    text: () => freshBody().text(),
   });
 }
 
@@ -109,12 +109,12 @@ async function answerOf(result: Answer | Response): Promise<Answer> {
 }
 
 /** Handles database errors: `export const GET = webErrors(async (request) => ...)`. */
-export function webErrors<Given extends readonly unknown[]>(
-  handler: (...asked: Given) => Response | Promise<Response>,
-): (...asked: Given) => Promise<Response> {
-  return async (...asked) => {
+export function webErrors<Args extends readonly unknown[]>(
+  handler: (...args: Args) => Response | Promise<Response>,
+): (...args: Args) => Promise<Response> {
+  return async (...args) => {
     try {
-      return await handler(...asked);
+      return await handler(...args);
     } catch (error) {
       const reply = unavailableReply(error);
       if (reply === null) throw error;

@@ -1,7 +1,7 @@
 /** Which texts begin or end a transaction: as people, drivers and ORMs write them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { transactionWords } from "../../src/sdk/transaction-words.ts";
+import { parseTransactionControl } from "../../src/sdk/transaction-words.ts";
 
 const texts: Readonly<Record<string, string>> = {
   begin: "begin",
@@ -29,7 +29,7 @@ const texts: Readonly<Record<string, string>> = {
 
 for (const [text, kind] of Object.entries(texts))
   test(`${JSON.stringify(text)}: ${kind}`, () => {
-    const words = transactionWords(text);
+    const words = parseTransactionControl(text);
     const isReadOnly = words.kind === "begin" && words.isReadOnly;
     assert.equal(`${words.kind}${isReadOnly ? ", read only" : ""}`, kind);
   });
@@ -37,6 +37,6 @@ for (const [text, kind] of Object.entries(texts))
 test("a text of megabytes is not read to its end", () => {
   const text = `INSERT INTO a VALUES ${"('it''s; the end'),".repeat(500_000)}`;
   const before = process.cpuUsage();
-  assert.equal(transactionWords(text).kind, "none");
+  assert.equal(parseTransactionControl(text).kind, "none");
   assert.ok(process.cpuUsage(before).user < 100_000, "it takes under 100 ms of CPU time");
 });

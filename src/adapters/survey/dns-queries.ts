@@ -76,7 +76,7 @@ export async function queryDnsServer({
 /** A name server of the zone above a domain, as a resolver finds it; null: it finds none. */
 export async function findParentServer(resolver: Address, domain: string): Promise<Address | null> {
   const ask = async (name: string, type: "NS" | "A" | "AAAA"): Promise<readonly string[]> => {
-    const told = await queryDnsServer({ server: resolver, name, type, wish: { isForResolver: true } });
+    const told = await queryDnsServer({ server: resolver, name, type, wish: { recursionDesired: true } });
     const answers = told.kind === "answer" ? told.answers : [];
     return answers.filter((answer) => answer.type === type).map(({ text }) => text);
   };
@@ -104,7 +104,7 @@ const tagAt = 16;
 
 /** The keys that a zone publishes; empty: it is not signed, or the server does not answer. */
 export async function queryZoneKeys(server: Address, domain: string): Promise<readonly ZoneKey[]> {
-  const wish = { wantsProofs: true };
+  const wish = { dnssecOk: true };
   const told = await queryDnsServer({ server, name: domain, type: "DNSKEY", wish });
   const answers = told.kind === "answer" ? told.answers : [];
   const signing = new Set(

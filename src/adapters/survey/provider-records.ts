@@ -25,7 +25,7 @@ export async function surveyProvider(
 ): Promise<ProviderSurvey> {
   const api = providerApi(provider.kind, provider.zoneId);
   const { title } = api;
-  const from = compileZone({ plan, records: [], table, more: 0 }, plainView);
+  const from = compileZone({ plan, records: [], table, serialOffset: 0 }, plainView);
   try {
     const look = await runExchange(provider, diffRecords(api, { names: serviceNamesOf(plan), from }));
     if (look.kind === "failed") return { title, ...look };

@@ -1,6 +1,6 @@
 /** A zone file on this machine: what edges would refuse, and what in it has no effect or keeps copies away. */
 import { existsSync } from "node:fs";
-import { formatName, namesAbove, parseName, type WireName } from "../../core/dns/name.ts";
+import { ancestorsOf, formatName, parseName, type WireName } from "../../core/dns/name.ts";
 import { typeName, types } from "../../core/dns/record.ts";
 import { originOf } from "../../core/dns/service-zone.ts";
 import { parseZoneFile, type ZoneFile, zoneFileMaxBytes } from "../../core/dns/zone-file.ts";
@@ -116,7 +116,7 @@ function judgeRedirects(
     redirects.set(name, data);
   }
   if (redirects.size === 0) return null;
-  const redirectAbove = (name: WireName) => namesAbove(name, origin).find((above) => redirects.has(above));
+  const redirectAbove = (name: WireName) => ancestorsOf(name, origin).find((above) => redirects.has(above));
   for (const name of ours) {
     const above = redirectAbove(name);
     if (above !== undefined) return { kind: "redirect-above-ours", name: shown(above), below: shown(name) };

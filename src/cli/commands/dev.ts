@@ -223,7 +223,7 @@ async function tellRoutes(dev: Dev, say: (text: string) => void): Promise<void> 
   if (routes.length > 0) say(`requests for a drill: ${routes.map(({ name }) => name).join(", ")}`);
   if (refused.length > 0)
     say(`these requests are skipped, because your service refused them: ${refused.join(", ")}`);
-  if (!routes.some(({ shape }) => shape.method !== "GET"))
+  if (!routes.some(({ template }) => template.method !== "GET"))
     say(`note: no request that writes was found. Name one: --request 'POST /todos {"title":"tea"}'`);
 }
 

@@ -47,10 +47,12 @@ function isLookupFailure(found: readonly DnsRecord[] | LookupFailure): found is 
 async function addressesAt(
   server: Address,
   name: string,
-  isForResolver: boolean,
+  recursionDesired: boolean,
 ): Promise<readonly DnsRecord[] | LookupFailure> {
   const families = await Promise.all(
-    (["A", "AAAA"] as const).map((type) => queryDnsServer({ server, name, type, wish: { isForResolver } })),
+    (["A", "AAAA"] as const).map((type) =>
+      queryDnsServer({ server, name, type, wish: { recursionDesired } }),
+    ),
   );
   const found = families.flatMap((response) =>
     response.kind === "answer" ? response.answers.filter(({ type }) => type === "A" || type === "AAAA") : [],

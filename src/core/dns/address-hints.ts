@@ -13,16 +13,16 @@ const aliasesMax = 8;
 /** `dynamicNames` get their addresses from the routing table. `records` come from the zone file. */
 export function withoutHints(
   records: readonly ZoneRecord[],
-  moving: ReadonlySet<WireName>,
+  dynamicNames: ReadonlySet<WireName>,
 ): readonly ZoneRecord[] {
   const aliases = new Map(
     records.filter(({ type }) => type === types.CNAME).map(({ name, data }) => [name, data]),
   );
-  const moves = (name: WireName) => {
+  const isDynamic = (name: WireName) => {
     let found = name;
     for (let steps = 0; steps < aliasesMax && aliases.has(found); steps++)
       found = aliases.get(found) ?? found;
-    return moving.has(found);
+    return dynamicNames.has(found);
   };
   return records.map((record) => {
     const { name, type, data } = record;
@@ -30,12 +30,12 @@ export function withoutHints(
     let end = 2;
     while (data.charCodeAt(end) > 0) end += 1 + data.charCodeAt(end);
     const target = lowerCase(data.slice(2, end + 1));
-    if (!moves(target === "\0" ? name : target)) return record;
-    return { ...record, data: data.slice(0, end + 1) + keptParams(data.slice(end + 1)) };
+    if (!isDynamic(target === "\0" ? name : target)) return record;
+    return { ...record, data: data.slice(0, end + 1) + stripHints(data.slice(end + 1)) };
   });
 }
 
-function keptParams(params: string): string {
+function stripHints(params: string): string {
   let kept = "";
   for (let at = 0; at + 4 <= params.length; ) {
     const key = readU16(params, at);

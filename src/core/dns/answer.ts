@@ -3,7 +3,7 @@
  *
  * It never recurses, and returns no data from outside the zone.
  */
-import { compareNames, isWithin, moveName, parentOf, type WireName } from "./name.ts";
+import { compareNames, isWithin, parentOf, replaceSuffix, type WireName } from "./name.ts";
 import { type RecordSet, recordSet, types } from "./record.ts";
 import { cutAbove, negativeTtlOf, soaOf, type Zone, type ZoneNode } from "./zone.ts";
 
@@ -28,65 +28,65 @@ const aliasesMax = 8;
 /**
  * `name` must be within the zone. With `dnssecOk`, a signed zone adds NSEC records that prove nonexistence.
  */
-export function answerFrom(zone: Zone, name: WireName, type: number, withProofs: boolean): Answer {
+export function answerFrom(zone: Zone, name: WireName, type: number, dnssecOk: boolean): Answer {
   const answers: OwnedSet[] = [];
-  const proofs = new Set<WireName>();
-  const nothing = (code: Answer["code"]): Answer => {
+  const nsecOwners = new Set<WireName>();
+  const negativeAnswer = (code: Answer["code"]): Answer => {
     const authority = [
       { name: zone.origin, set: negativeSoa(zone) },
-      ...(withProofs ? provenBy(zone, proofs) : []),
+      ...(dnssecOk ? nsecRecords(zone, nsecOwners) : []),
     ];
     return { code, isAuthoritative: true, answers, authority, additional: [] };
   };
-  const whole = (): Answer => ({
+  const positiveAnswer = (): Answer => ({
     code: "found",
     isAuthoritative: true,
     answers,
-    authority: withProofs ? provenBy(zone, proofs) : [],
+    authority: dnssecOk ? nsecRecords(zone, nsecOwners) : [],
     additional: addressesFor(zone, answers),
   });
 
-  let asked = name;
+  let qname = name;
   for (let hops = 0; hops <= aliasesMax; hops++) {
-    const cut = cutAbove(zone, asked);
+    const cut = cutAbove(zone, qname);
     // The parent side of a zone cut is authoritative for DS.
-    if (cut !== null && !(cut === asked && type === types.DS))
-      return answers.length > 0 ? whole() : referral(zone, cut, withProofs);
-    let node = zone.nodes.get(asked);
+    if (cut !== null && !(cut === qname && type === types.DS))
+      return answers.length > 0 ? positiveAnswer() : referral(zone, cut, dnssecOk);
+    let node = zone.nodes.get(qname);
     if (node === undefined) {
-      const encloser = closestEncloser(zone, asked);
+      const encloser = closestEncloser(zone, qname);
       const redirect = zone.nodes.get(encloser)?.get(types.DNAME);
       if (redirect !== undefined) {
         if (!answers.some(({ set }) => set === redirect)) answers.push({ name: encloser, set: redirect });
-        const target = moveName(asked, encloser, redirect.data[0] as string);
-        if (target === null) return { ...whole(), code: "name-too-long" };
+        const target = replaceSuffix(qname, encloser, redirect.data[0] as string);
+        if (target === null) return { ...positiveAnswer(), code: "name-too-long" };
         // The synthesized CNAME is unsigned. Validating resolvers derive it from the signed DNAME.
         node = new Map([[types.CNAME, recordSet(types.CNAME, redirect.ttlSeconds, [target])]]);
       } else {
         const wildcard = `\x01*${encloser}`;
         node = zone.nodes.get(wildcard);
-        proofs.add(coveringName(zone, asked));
+        nsecOwners.add(coveringName(zone, qname));
         if (node === undefined) {
-          proofs.add(coveringName(zone, wildcard));
-          return nothing("no-such-name");
+          nsecOwners.add(coveringName(zone, wildcard));
+          return negativeAnswer("no-such-name");
         }
-        if (!node.has(type) && !node.has(types.CNAME)) proofs.add(wildcard);
+        if (!node.has(type) && !node.has(types.CNAME)) nsecOwners.add(wildcard);
       }
     }
     const found = setsOf(node, type);
-    for (const set of found) answers.push({ name: asked, set });
-    if (found.length > 0) return whole();
+    for (const set of found) answers.push({ name: qname, set });
+    if (found.length > 0) return positiveAnswer();
     const alias = node.get(types.CNAME);
-    if (answers.some((each) => each.name === asked)) return whole();
+    if (answers.some((each) => each.name === qname)) return positiveAnswer();
     if (alias === undefined) {
-      if (zone.nodes.has(asked)) proofs.add(coveringName(zone, asked));
-      return nothing("found");
+      if (zone.nodes.has(qname)) nsecOwners.add(coveringName(zone, qname));
+      return negativeAnswer("found");
     }
-    answers.push({ name: asked, set: alias });
-    asked = alias.data[0] as string;
-    if (!isWithin(asked, zone.origin)) return whole();
+    answers.push({ name: qname, set: alias });
+    qname = alias.data[0] as string;
+    if (!isWithin(qname, zone.origin)) return positiveAnswer();
   }
-  return whole();
+  return positiveAnswer();
 }
 
 function setsOf(node: ZoneNode, type: number): readonly RecordSet[] {
@@ -95,16 +95,16 @@ function setsOf(node: ZoneNode, type: number): readonly RecordSet[] {
   return set === undefined ? [] : [set];
 }
 
-function referral(zone: Zone, cut: WireName, withProofs: boolean): Answer {
+function referral(zone: Zone, cut: WireName, dnssecOk: boolean): Answer {
   const node = zone.nodes.get(cut) as ZoneNode;
   const servers = { name: cut, set: unsigned(node.get(types.NS) as RecordSet) };
   const keys = node.get(types.DS);
-  const proof = keys ? [{ name: cut, set: keys }] : provenBy(zone, new Set([coveringName(zone, cut)]));
+  const proof = keys ? [{ name: cut, set: keys }] : nsecRecords(zone, new Set([coveringName(zone, cut)]));
   return {
     code: "found",
     isAuthoritative: false,
     answers: [],
-    authority: [servers, ...(withProofs ? proof : [])],
+    authority: [servers, ...(dnssecOk ? proof : [])],
     additional: addressesFor(zone, [servers]),
   };
 }
@@ -119,7 +119,7 @@ function negativeSoa(zone: Zone): RecordSet {
 }
 
 /** The offset of the target name in each type's RDATA. */
-const hostAt: ReadonlyMap<number, number> = new Map([
+const targetOffsets: ReadonlyMap<number, number> = new Map([
   [types.NS, 0],
   [types.MX, 2],
   [types.SRV, 6],
@@ -129,7 +129,7 @@ const hostAt: ReadonlyMap<number, number> = new Map([
 function addressesFor(zone: Zone, sets: readonly OwnedSet[]): readonly OwnedSet[] {
   const hosts = new Set(
     sets.flatMap(({ set }) => {
-      const at = hostAt.get(set.type);
+      const at = targetOffsets.get(set.type);
       return at === undefined ? [] : set.data.map((data) => data.slice(at));
     }),
   );
@@ -142,9 +142,9 @@ function addressesFor(zone: Zone, sets: readonly OwnedSet[]): readonly OwnedSet[
 }
 
 function closestEncloser(zone: Zone, name: WireName): WireName {
-  let above = parentOf(name);
-  while (!zone.nodes.has(above)) above = parentOf(above);
-  return above;
+  let ancestor = parentOf(name);
+  while (!zone.nodes.has(ancestor)) ancestor = parentOf(ancestor);
+  return ancestor;
 }
 
 /** Returns the owner of the NSEC record that matches or covers `name`, or "" in an unsigned zone. */
@@ -158,7 +158,7 @@ function coveringName({ chain }: Zone, name: WireName): WireName {
   return chain[low - 1] ?? "";
 }
 
-function provenBy(zone: Zone, names: ReadonlySet<WireName>): readonly OwnedSet[] {
+function nsecRecords(zone: Zone, names: ReadonlySet<WireName>): readonly OwnedSet[] {
   return [...names].flatMap((name) => {
     const set = zone.nodes.get(name)?.get(types.NSEC);
     return set === undefined ? [] : [{ name, set }];

@@ -47,7 +47,7 @@ export function cloudflare(zoneId: string): ProviderApi {
       const filled = Object.fromEntries(Object.entries(batch).filter(([, each]) => each.length > 0));
       return { method: "POST", path: `${path}/batch`, body: JSON.stringify(filled) };
     },
-    refusalIn: (answer) => (readReply(answer).success ? "" : messageIn(answer)),
+    refusalIn: (response) => (readReply(response).success ? "" : messageIn(response)),
   };
 }
 
@@ -55,9 +55,9 @@ function* list(path: string, domain: string): ProviderExchange<Listing> {
   const records: ProviderRecord[] = [];
   for (let page = 1; page <= pagesMax; page++) {
     const query = `name.endswith=${encodeURIComponent(domain)}&per_page=${perPage}&page=${page}`;
-    const answer = yield { method: "GET", path: `${path}?${query}`, body: "" };
-    const { success, result, result_info } = readReply(answer);
-    if (!success || !Array.isArray(result)) return { kind: "failed", because: messageIn(answer) };
+    const response = yield { method: "GET", path: `${path}?${query}`, body: "" };
+    const { success, result, result_info } = readReply(response);
+    if (!success || !Array.isArray(result)) return { kind: "failed", because: messageIn(response) };
     records.push(...result.map(recordOf).filter(({ name }) => isBelow(name, domain)));
     if ((result_info?.total_pages ?? 1) <= page) return { kind: "found", records };
   }
@@ -117,7 +117,7 @@ function readReply({ body }: ProviderResponse): CloudflareReply {
   }
 }
 
-function messageIn(answer: ProviderResponse): string {
-  const { code, message } = readReply(answer).errors?.[0] ?? {};
-  return message === undefined ? `status ${answer.status}` : `${message} (code ${code})`;
+function messageIn(response: ProviderResponse): string {
+  const { code, message } = readReply(response).errors?.[0] ?? {};
+  return message === undefined ? `status ${response.status}` : `${message} (code ${code})`;
 }

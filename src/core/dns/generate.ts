@@ -24,14 +24,14 @@ export function countOf({ start, stop, step }: NumberRange): number {
 }
 
 /** Returns the first invalid `${...}` modifier, if any. */
-export function wrongModifier(template: string): string | null {
+export function findInvalidModifier(template: string): string | null {
   for (const [found] of template.matchAll(placeholder))
     if (found.startsWith("${") && parseModifier(found) === null) return found;
   return null;
 }
 
 /** `$` becomes the number, `${OFFSET,WIDTH,BASE}` the number in that form, `$$` a dollar sign. */
-export function fillIn(template: string, number: number): string {
+export function expandTemplate(template: string, number: number): string {
   // BIND applies an offset to every later `$` too.
   let offset = 0;
   return template.replace(placeholder, (found) => {
@@ -39,7 +39,7 @@ export function fillIn(template: string, number: number): string {
     if (found === "$$") return "$";
     const modifier = parseModifier(found);
     offset = modifier?.offset ?? offset;
-    return written(number + offset, modifier?.width ?? 0, modifier?.base ?? "d");
+    return formatNumber(number + offset, modifier?.width ?? 0, modifier?.base ?? "d");
   });
 }
 
@@ -53,7 +53,7 @@ function parseModifier(text: string) {
     : { offset: Number(found[1]), width, base: found[3] ?? "d" };
 }
 
-function written(value: number, width: number, base: string): string {
+function formatNumber(value: number, width: number, base: string): string {
   if (base === "d") {
     const sign = value < 0 ? "-" : "";
     return sign + String(Math.abs(value)).padStart(width - sign.length, "0");

@@ -11,20 +11,20 @@ import { readU16, readU32, types, u16, u32 } from "./record.ts";
 
 export const headerBytes = 12;
 
-export const codes = {
-  ok: 0,
-  malformed: 1,
-  failed: 2,
-  noSuchName: 3,
-  notImplemented: 4,
-  refused: 5,
-  nameTooLong: 6,
-  notAuthoritative: 9,
-  badVersion: 16,
-  badCookie: 23,
+export const rcodes = {
+  NOERROR: 0,
+  FORMERR: 1,
+  SERVFAIL: 2,
+  NXDOMAIN: 3,
+  NOTIMP: 4,
+  REFUSED: 5,
+  YXDOMAIN: 6,
+  NOTAUTH: 9,
+  BADVERS: 16,
+  BADCOOKIE: 23,
 } as const;
 
-export const bits = {
+export const headerFlags = {
   response: 0x8000,
   authoritative: 0x0400,
   truncated: 0x0200,
@@ -40,7 +40,7 @@ export interface Edns {
   readonly udpBytes: number;
   readonly version: number;
   /** The DO bit, with which the client requests DNSSEC records. */
-  readonly wantsProofs: boolean;
+  readonly dnssecOk: boolean;
   readonly options: readonly Option[];
 }
 
@@ -55,7 +55,7 @@ export interface Query {
   readonly flags: number;
   readonly question: Question;
   /** The question section's bytes, which the response echoes exactly. */
-  readonly asked: string;
+  readonly rawQuestion: string;
   readonly edns: Edns | null;
   /** The authority section. In an IXFR query it holds the client's current SOA. */
   readonly authority: readonly Resource[];
@@ -79,14 +79,14 @@ export type ParsedQuery =
   | { readonly kind: "error"; readonly code: number }
   | { readonly kind: "silence" };
 
-const malformed: ParsedQuery = { kind: "error", code: codes.malformed };
+const malformed: ParsedQuery = { kind: "error", code: rcodes.FORMERR };
 const recordsMax = 8;
 
 export function readQuery(message: string): ParsedQuery {
   if (message.length < headerBytes) return { kind: "silence" };
   const flags = readU16(message, 2);
-  if (flags & bits.response) return { kind: "silence" };
-  if (opcodeOf(flags) !== 0) return { kind: "error", code: codes.notImplemented };
+  if (flags & headerFlags.response) return { kind: "silence" };
+  if (opcodeOf(flags) !== 0) return { kind: "error", code: rcodes.NOTIMP };
   if (readU16(message, 4) !== 1) return malformed;
   const nameEnd = endOfName(message, headerBytes);
   const end = nameEnd + 4;
@@ -125,7 +125,7 @@ function readRecords(message: string, end: number, { base, before, count }: Head
       const options = readOptions(resource.data);
       if (edns !== null || resource.name !== "\0" || options === null) return malformed;
       const version = (resource.ttl >>> 16) & 0xff;
-      edns = { udpBytes: resource.class, version, wantsProofs: (resource.ttl & 0x8000) !== 0, options };
+      edns = { udpBytes: resource.class, version, dnssecOk: (resource.ttl & 0x8000) !== 0, options };
     }
     at = found.end;
   }
@@ -186,7 +186,7 @@ export function readResource(message: string, at: number): { resource: Resource;
 }
 
 /** The offset and count of the compressible names in each type's RDATA (RFC 3597 section 4). */
-const namesIn: ReadonlyMap<number, readonly [before: number, names: number]> = new Map([
+const compressibleNames: ReadonlyMap<number, readonly [before: number, names: number]> = new Map([
   [types.NS, [0, 1]],
   [types.CNAME, [0, 1]],
   [types.PTR, [0, 1]],
@@ -196,7 +196,7 @@ const namesIn: ReadonlyMap<number, readonly [before: number, names: number]> = n
 
 /** Returns RDATA with its names decompressed, or unchanged if they are malformed. */
 function readData(message: string, type: number, from: number, end: number): string {
-  const [before, names] = namesIn.get(type) ?? [0, 0];
+  const [before, names] = compressibleNames.get(type) ?? [0, 0];
   let at = from + before;
   let data = message.slice(from, at);
   for (let left = names; 0 < left; left--) {
@@ -225,26 +225,26 @@ export function opcodeOf(flags: number): number {
 
 export interface QueryOptions {
   /** The RD bit, for queries to a resolver. */
-  readonly isForResolver?: boolean;
-  readonly wantsProofs?: boolean;
+  readonly recursionDesired?: boolean;
+  readonly dnssecOk?: boolean;
 }
 
 /** Encodes an outgoing query. */
-export function writeQuestion(id: number, name: WireName, type: number, wish: QueryOptions = {}): string {
-  const flags = wish.isForResolver ? bits.recursion : 0;
-  const edns = writeEdns(1232, 0, wish.wantsProofs ?? false, "");
+export function writeQuestion(id: number, name: WireName, type: number, options: QueryOptions = {}): string {
+  const flags = options.recursionDesired ? headerFlags.recursion : 0;
+  const edns = writeEdns(1232, 0, options.dnssecOk ?? false, "");
   return `${u16(id)}${u16(flags)}${u16(1)}${u32(0)}${u16(1)}${name}${u16(type)}${u16(1)}${edns}`;
 }
 
 /** Encodes a response with only the question and an RCODE. */
-export function writeError({ id, flags, asked }: Query, code: number): string {
-  const head = bits.response | (flags & bits.recursion) | code;
-  return `${u16(id)}${u16(head)}${u16(1)}${u32(0)}\0\0${asked}`;
+export function writeError({ id, flags, rawQuestion }: Query, code: number): string {
+  const head = headerFlags.response | (flags & headerFlags.recursion) | code;
+  return `${u16(id)}${u16(head)}${u16(1)}${u32(0)}\0\0${rawQuestion}`;
 }
 
 /** Encodes a NOTIFY (RFC 1996). `soa` is the zone's SOA record in wire format. */
 export function writeNotify(id: number, zone: WireName, soa: string): string {
-  return `${u16(id)}${u16((4 << 11) | bits.authoritative)}${u16(1)}${u16(1)}${u32(0)}${zone}${u16(types.SOA)}\0\x01${soa}`;
+  return `${u16(id)}${u16((4 << 11) | headerFlags.authoritative)}${u16(1)}${u16(1)}${u32(0)}${zone}${u16(types.SOA)}\0\x01${soa}`;
 }
 
 /** The sections after the question. They are encoded once, and reused for identical queries. */
@@ -261,19 +261,19 @@ export interface Body {
 }
 
 const answerCodes: Readonly<Record<Answer["code"], number>> = {
-  found: codes.ok,
-  "no-such-name": codes.noSuchName,
-  "name-too-long": codes.nameTooLong,
+  found: rcodes.NOERROR,
+  "no-such-name": rcodes.NXDOMAIN,
+  "name-too-long": rcodes.YXDOMAIN,
 };
 
-export function bodyOf(answer: Answer, name: WireName, withProofs: boolean): Body {
+export function bodyOf(answer: Answer, name: WireName, dnssecOk: boolean): Body {
   const write = (sets: readonly OwnedSet[]) =>
-    sets.flatMap(({ name: owner, set }) => writeSet(compressed(owner, name), set, withProofs));
+    sets.flatMap(({ name: owner, set }) => writeSet(compressed(owner, name), set, dnssecOk));
   const [answers, authority, additional] = [answer.answers, answer.authority, answer.additional].map(
     write,
   ) as [string[], string[], string[]];
   return {
-    flags: (answer.isAuthoritative ? bits.authoritative : 0) | answerCodes[answer.code],
+    flags: (answer.isAuthoritative ? headerFlags.authoritative : 0) | answerCodes[answer.code],
     answers: answers.length,
     authority: authority.length,
     additional: additional.length,
@@ -283,28 +283,28 @@ export function bodyOf(answer: Answer, name: WireName, withProofs: boolean): Bod
   };
 }
 
-export function writeSet(owner: string, set: RecordSetLike, withProofs: boolean): readonly string[] {
+export function writeSet(owner: string, set: RecordSetLike, dnssecOk: boolean): readonly string[] {
   const write = (type: number) => (data: string) =>
     `${owner}${u16(type)}\0\x01${u32(set.ttlSeconds)}${u16(data.length)}${data}`;
-  const signatures = withProofs ? (set.signatures ?? []) : [];
+  const signatures = dnssecOk ? (set.signatures ?? []) : [];
   return [...set.data.map(write(set.type)), ...signatures.map(write(types.RRSIG))];
 }
 
 type RecordSetLike = OwnedSet["set"];
 
 /** Compresses a name against the question, which directly follows the header. */
-function compressed(name: WireName, asked: WireName): string {
+function compressed(name: WireName, qname: WireName): string {
   for (let at = 0; name.charCodeAt(at) !== 0; at += name.charCodeAt(at) + 1) {
     const end = name.slice(at);
-    if (isWithin(asked, end))
-      return name.slice(0, at) + u16(0xc000 | (headerBytes + asked.length - end.length));
+    if (isWithin(qname, end))
+      return name.slice(0, at) + u16(0xc000 | (headerBytes + qname.length - end.length));
   }
   return name;
 }
 
 /** Encodes an OPT record, which carries the upper bits of the extended RCODE `code`. */
-export function writeEdns(udpBytes: number, code: number, wantsProofs: boolean, options: string): string {
-  const flags = ((code >>> 4) << 24) | (wantsProofs ? 0x8000 : 0);
+export function writeEdns(udpBytes: number, code: number, dnssecOk: boolean, options: string): string {
+  const flags = ((code >>> 4) << 24) | (dnssecOk ? 0x8000 : 0);
   return `\0\0\x29${u16(udpBytes)}${u32(flags)}${u16(options.length)}${options}`;
 }
 

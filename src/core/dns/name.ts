@@ -21,24 +21,24 @@ export function parseName(text: string, origin: WireName = rootName): WireName |
   if (text === ".") return rootName;
   const labels: string[] = [];
   let label = "";
-  let isClosed = false;
+  let isAbsolute = false;
   for (let at = 0; at < text.length; at++) {
-    const sign = text[at] as string;
-    isClosed = sign === ".";
-    if (isClosed) {
+    const character = text[at] as string;
+    isAbsolute = character === ".";
+    if (isAbsolute) {
       labels.push(label);
       label = "";
-    } else if (sign === "\\") {
+    } else if (character === "\\") {
       const escaped = readEscape(text, at);
       if (escaped === null) return null;
       label += escaped.character;
       at = escaped.end - 1;
-    } else label += sign;
+    } else label += character;
   }
-  if (!isClosed) labels.push(label);
+  if (!isAbsolute) labels.push(label);
   if (labels.some((each) => each.length === 0 || labelMaxBytes < each.length || /[^\0-\xff]/.test(each)))
     return null;
-  const name = nameOfLabels(labels) + (isClosed ? rootName : origin);
+  const name = nameOfLabels(labels) + (isAbsolute ? rootName : origin);
   return name.length <= nameMaxBytes ? name : null;
 }
 
@@ -70,9 +70,9 @@ export function labelsOf(name: WireName): readonly string[] {
 /** Returns the presentation format, with a trailing dot. */
 export function formatName(name: WireName): string {
   const text = labelsOf(name).map((label) =>
-    label.replace(/[^\x21-\x7e]|[.\\"();@$]/g, (sign) => {
-      const code = sign.charCodeAt(0);
-      return 0x20 < code && code < 0x7f ? `\\${sign}` : `\\${String(code).padStart(3, "0")}`;
+    label.replace(/[^\x21-\x7e]|[.\\"();@$]/g, (character) => {
+      const code = character.charCodeAt(0);
+      return 0x20 < code && code < 0x7f ? `\\${character}` : `\\${String(code).padStart(3, "0")}`;
     }),
   );
   return `${text.join(".")}.`;
@@ -84,7 +84,7 @@ export function parentOf(name: WireName): WireName {
 }
 
 /** Lists the ancestors of `name` up to the zone's apex. `name` must be within the zone. */
-export function namesAbove(name: WireName, zone: WireName): readonly WireName[] {
+export function ancestorsOf(name: WireName, zone: WireName): readonly WireName[] {
   const names: WireName[] = [];
   for (let at = name; at !== zone; ) {
     at = parentOf(at);
@@ -94,7 +94,7 @@ export function namesAbove(name: WireName, zone: WireName): readonly WireName[] 
 }
 
 /** DNAME substitution, such as `a.old.example` to `a.new.example`. Returns null if the result is too long. */
-export function moveName(name: WireName, from: WireName, to: WireName): WireName | null {
+export function replaceSuffix(name: WireName, from: WireName, to: WireName): WireName | null {
   const moved = name.slice(0, name.length - from.length) + to;
   return moved.length <= nameMaxBytes ? moved : null;
 }

@@ -16,18 +16,18 @@ export function readSubnet(
   if (value === undefined) return null;
   const [family, bits] = [value.charCodeAt(1), value.charCodeAt(2)];
   const size = value.startsWith("\0\x01") ? 4 : value.startsWith("\0\x02") ? 16 : 0;
-  const given = value.slice(4);
-  const isWhole = size > 0 && bits <= 8 * size && given.length === Math.ceil(bits / 8);
+  const prefix = value.slice(4);
+  const isWellFormed = size > 0 && bits <= 8 * size && prefix.length === Math.ceil(bits / 8);
   // Address bits beyond the prefix length must be zero.
-  const rest = bits % 8 === 0 ? 0 : given.charCodeAt(given.length - 1) & (0xff >> (bits % 8));
-  if (!isWhole || rest !== 0 || value.charCodeAt(3) !== 0) return "malformed";
-  const bytes = Array.from(given.padEnd(size, "\0"), (character) => character.charCodeAt(0));
+  const rest = bits % 8 === 0 ? 0 : prefix.charCodeAt(prefix.length - 1) & (0xff >> (bits % 8));
+  if (!isWellFormed || rest !== 0 || value.charCodeAt(3) !== 0) return "malformed";
+  const bytes = Array.from(prefix.padEnd(size, "\0"), (character) => character.charCodeAt(0));
   return { address: family === 1 ? bytes.join(".") : formatIpv6(bytes), bits, value };
 }
 
 export function writeSubnet(value: string, scopeBits: number): string {
-  const told = value.slice(0, 3) + u8(scopeBits) + value.slice(4);
-  return writeOption(optionCodes.clientSubnet, told);
+  const optionData = value.slice(0, 3) + u8(scopeBits) + value.slice(4);
+  return writeOption(optionCodes.clientSubnet, optionData);
 }
 
 export type Cookie =
@@ -46,7 +46,7 @@ export function readCookie(
   options: readonly Option[],
   address: string,
   nowSeconds: number,
-  seal: CookieMac,
+  mac: CookieMac,
 ): Cookie {
   const value = options.find(({ code }) => code === optionCodes.cookie)?.value;
   if (value === undefined) return { kind: "none" };
@@ -54,16 +54,16 @@ export function readCookie(
   const client = value.slice(0, 8);
   const age = value.length === 24 ? nowSeconds - readU32(value, 12) : Number.POSITIVE_INFINITY;
   const isFresh = -aheadMaxSeconds <= age && age <= cookieMaxSeconds;
-  const isOurs = isFresh && value.slice(8) === serverCookie(client, address, readU32(value, 12), seal);
-  const told =
-    isOurs && age < renewedAfterSeconds ? value : client + serverCookie(client, address, nowSeconds, seal);
-  return { kind: "shown", isOurs, option: writeOption(optionCodes.cookie, told) };
+  const isOurs = isFresh && value.slice(8) === serverCookie(client, address, readU32(value, 12), mac);
+  const optionData =
+    isOurs && age < renewedAfterSeconds ? value : client + serverCookie(client, address, nowSeconds, mac);
+  return { kind: "shown", isOurs, option: writeOption(optionCodes.cookie, optionData) };
 }
 
 /** Uses the layout of RFC 9018, so that edges with the same secret accept each other's cookies. */
-function serverCookie(client: string, address: string, seconds: number, seal: CookieMac): string {
+function serverCookie(client: string, address: string, seconds: number, mac: CookieMac): string {
   const head = `\x01\0\0\0${u32(seconds)}`;
-  return head + seal(client + head + address);
+  return head + mac(client + head + address);
 }
 
 /** NSID (RFC 5001) identifies one of several servers that share an address. */

@@ -72,7 +72,7 @@ export interface ProviderApi {
   /** Builds one atomic request. */
   write(mark: MarkChange, sets: readonly SetChange[]): ProviderRequest;
   /** Returns the provider's error message, or "" on success. */
-  refusalIn(answer: ProviderResponse): string;
+  refusalIn(response: ProviderResponse): string;
 }
 
 /** Each page of a listing has at least 300 records. */

@@ -47,8 +47,8 @@ export type ProviderDiff =
   | { readonly kind: "failed"; readonly because: string };
 
 /** Compares the provider's records with the desired ones, without changing them. */
-export function* diffRecords(api: ProviderApi, wanted: DesiredRecords): ProviderExchange<ProviderDiff> {
-  const { origin } = wanted.from;
+export function* diffRecords(api: ProviderApi, desired: DesiredRecords): ProviderExchange<ProviderDiff> {
+  const { origin } = desired.from;
   const listing = yield* api.list(textOf(origin));
   if (listing.kind === "failed") return listing;
   const { records } = listing;
@@ -59,12 +59,12 @@ export function* diffRecords(api: ProviderApi, wanted: DesiredRecords): Provider
     .filter((mark) => mark !== null);
   if (tables.length < marks.length)
     return { kind: "failed", because: `the TXT record ${markName} is not from Holdfast: remove it` };
-  const changes = addressSets(wanted, api.leastTtlSeconds)
+  const changes = addressSets(desired, api.leastTtlSeconds)
     .map((set) => ({
       ...set,
       before: records.filter(({ name, type }) => name === set.name && type === set.type),
     }))
-    .filter((change) => !isDone(change));
+    .filter((change) => !isUpToDate(change));
   const special = changes.flatMap(({ before }) => before).find(({ isSpecial }) => isSpecial);
   if (special) {
     const because = `${special.name} ${special.type} is an alias or has a routing policy: remove it, so that edges can write addresses there`;
@@ -79,31 +79,31 @@ const roundsMax = 8;
 /** Returns "" once the provider has this routing table or a newer one, and otherwise an error message. */
 export function* syncRecords(
   api: ProviderApi,
-  wanted: DesiredRecords,
+  desired: DesiredRecords,
   mark: TableVersionMarker,
 ): ProviderExchange<string> {
   let refusal = "";
   let refusedAt: string | null = null;
-  let left = Number.POSITIVE_INFINITY;
+  let fewestChanges = Number.POSITIVE_INFINITY;
   for (let round = 0; round < roundsMax; ) {
-    const look = yield* diffRecords(api, wanted);
-    if (look.kind === "failed") return look.because;
-    const { marks, newest, changes } = look;
+    const diff = yield* diffRecords(api, desired);
+    if (diff.kind === "failed") return diff.because;
+    const { marks, newest, changes } = diff;
     const ahead = newest === null ? -1 : compareVersionMarkers(newest, mark);
     if (0 < ahead || (ahead === 0 && !newest?.isUnfinished && marks.length === 1)) return "";
     const seen = marks.map(({ id, text }) => `${id} ${text}`).join();
     // The marker is unchanged since the last refusal, so a race was not the cause.
     if (refusedAt === seen) return `the change is refused: ${refusal}`;
-    const name = textOf(versionMarkerNameOf(wanted.from.origin));
-    const part = fitting(api, changes);
-    const isUnfinished = part.length < changes.length;
+    const name = textOf(versionMarkerNameOf(desired.from.origin));
+    const batch = nextBatch(api, changes);
+    const isUnfinished = batch.length < changes.length;
     const text = `"${markText({ ...mark, isUnfinished })}"`;
-    const answer = yield api.write({ name, text, ttlSeconds: markTtlSeconds, before: marks }, part);
-    refusal = api.refusalIn(answer);
+    const response = yield api.write({ name, text, ttlSeconds: markTtlSeconds, before: marks }, batch);
+    refusal = api.refusalIn(response);
     if (refusal === "" && marks.length > 0 && !isUnfinished) return "";
     refusedAt = refusal === "" ? null : seen;
-    if (refusal !== "" || left <= changes.length) round++;
-    left = Math.min(left, changes.length);
+    if (refusal !== "" || fewestChanges <= changes.length) round++;
+    fewestChanges = Math.min(fewestChanges, changes.length);
   }
   return "other edges keep changing the DNS records concurrently";
 }
@@ -112,7 +112,7 @@ export function* syncRecords(
  * UPDATE-4. Selects the changes that fit into one request. Address changes come before TTL changes, because
  *   clients wait for them.
  */
-function fitting(api: ProviderApi, changes: readonly SetChange[]): readonly SetChange[] {
+function nextBatch(api: ProviderApi, changes: readonly SetChange[]): readonly SetChange[] {
   const isMoved = ({ before, addresses }: SetChange) =>
     before.length !== addresses.length ||
     !before.every(({ text }) => addresses.some((address) => isSameIp(address, text)));
@@ -141,7 +141,7 @@ function addressSets({ names, from }: DesiredRecords, leastTtlSeconds: number): 
   });
 }
 
-function isDone({ before, addresses, ttlSeconds }: SetChange): boolean {
+function isUpToDate({ before, addresses, ttlSeconds }: SetChange): boolean {
   return (
     before.length === addresses.length &&
     before.every(

@@ -75,10 +75,10 @@ export function readU16(bytes: string, at: number): number {
 
 type Part = "u8" | "u16" | "u32" | "span" | "name" | "string" | "text" | "ip4" | "ip6";
 
-type Several = "string..." | "hex..." | "base64..." | "params...";
+type VariadicPart = "string..." | "hex..." | "base64..." | "params...";
 
 /** Each type's RDATA fields, in order. A last field with `...` takes all remaining tokens. */
-const shapes: Readonly<Record<string, readonly (Part | Several)[]>> = {
+const rdataFormats: Readonly<Record<string, readonly (Part | VariadicPart)[]>> = {
   A: ["ip4"],
   AAAA: ["ip6"],
   NS: ["name"],
@@ -108,7 +108,7 @@ const shapes: Readonly<Record<string, readonly (Part | Several)[]>> = {
 /** Types that a zone file may name; others are written as `TYPE999 \# 2 ab01` (RFC 3597). */
 export function typeNamed(word: string): number | null {
   const name = word.toUpperCase();
-  if (Object.hasOwn(shapes, name)) return types[name as keyof typeof types];
+  if (Object.hasOwn(rdataFormats, name)) return types[name as keyof typeof types];
   const number = /^TYPE(\d{1,5})$/.exec(name)?.[1];
   return number !== undefined && Number(number) < 65536 ? Number(number) : null;
 }
@@ -120,24 +120,24 @@ export function typeName(type: number): string {
 /** Parses RDATA from zone file tokens. Returns null if they are invalid for the type. */
 export function parseData(type: number, words: readonly string[], origin: WireName): string | null {
   if (words[0] === "\\#") return parseGeneric(words.slice(1));
-  const shape = shapes[typeName(type)];
-  if (shape === undefined) return null;
+  const format = rdataFormats[typeName(type)];
+  if (format === undefined) return null;
   let bytes = "";
-  for (const [at, part] of shape.entries()) {
+  for (const [at, part] of format.entries()) {
     const rest = words.slice(at);
     const found = part.endsWith("...")
-      ? parseSeveral(part, rest)
+      ? parseVariadic(part, rest)
       : rest[0] === undefined
         ? null
         : parsePart(part as Part, rest[0], origin);
     if (found === null) return null;
     bytes += found;
   }
-  const isOpen = shape.at(-1)?.endsWith("...") === true;
-  return (isOpen || words.length === shape.length) && bytes.length < 65536 ? bytes : null;
+  const isVariadic = format.at(-1)?.endsWith("...") === true;
+  return (isVariadic || words.length === format.length) && bytes.length < 65536 ? bytes : null;
 }
 
-const partNames: Readonly<Record<Part | Several, string>> = {
+const partNames: Readonly<Record<Part | VariadicPart, string>> = {
   u8: "NUMBER",
   u16: "NUMBER",
   u32: "NUMBER",
@@ -155,7 +155,7 @@ const partNames: Readonly<Record<Part | Several, string>> = {
 
 /** Describes a type's RDATA syntax, such as `NUMBER NAME`. */
 export function describeData(type: number): string {
-  return shapes[typeName(type)]?.map((part) => partNames[part]).join(" ") ?? "\\# LENGTH HEX";
+  return rdataFormats[typeName(type)]?.map((part) => partNames[part]).join(" ") ?? "\\# LENGTH HEX";
 }
 
 /**
@@ -189,8 +189,8 @@ export function formatIpv6(bytes: readonly number[]): string {
   const words = Array.from({ length: 8 }, (_, at) =>
     (((bytes[2 * at] as number) << 8) | (bytes[2 * at + 1] as number)).toString(16),
   );
-  const rows = [...words.join(":").matchAll(/(?:^|:)0(?::0)+(?=:|$)/g)].map(([row]) => row);
-  const longest = rows.sort((a, b) => b.length - a.length)[0];
+  const zeroRuns = [...words.join(":").matchAll(/(?:^|:)0(?::0)+(?=:|$)/g)].map(([row]) => row);
+  const longest = zeroRuns.sort((a, b) => b.length - a.length)[0];
   return longest === undefined
     ? words.join(":")
     : words.join(":").replace(longest, "::").replace(":::", "::");
@@ -201,7 +201,7 @@ function parseGeneric([length, ...hex]: readonly string[]): string | null {
   return bytes !== null && Number(length) === bytes.length ? bytes : null;
 }
 
-function parseSeveral(part: string, words: readonly string[]): string | null {
+function parseVariadic(part: string, words: readonly string[]): string | null {
   if (part === "hex...") return hexBytes(words.join("")) || null;
   if (part === "base64...") return base64Bytes(words.join("")) || null;
   if (part === "params...") return parseParams(words);

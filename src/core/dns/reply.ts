@@ -24,9 +24,9 @@ export function readReply(message: string): Reply | null {
   }
   let tsig: Reply["tsig"] = null;
   const sections: Resource[][] = [];
-  for (const place of [6, 8, 10]) {
+  for (const countOffset of [6, 8, 10]) {
     const section: Resource[] = [];
-    for (let left = readU16(message, place); 0 < left; left--) {
+    for (let left = readU16(message, countOffset); 0 < left; left--) {
       const found = readResource(message, at);
       if (found === null) return null;
       if (found.resource.type === types.TSIG) tsig = { ...found.resource, at };

@@ -9,7 +9,7 @@
  */
 import type { InstantMs } from "../model/time.ts";
 import { answerFrom } from "./answer.ts";
-import { type Body, bits, bodyOf, codes, type Query, readQuery, writeEdns } from "./message.ts";
+import { type Body, bodyOf, headerFlags, type Query, rcodes, readQuery, writeEdns } from "./message.ts";
 import { lowerCase, parentOf, rootName, type WireName } from "./name.ts";
 import {
   type Cookie,
@@ -28,7 +28,7 @@ import type { ScopedView, ZoneViews } from "./views.ts";
 export interface ResponderOptions {
   /** The server's NSID. */
   readonly name: string;
-  readonly seal: CookieMac;
+  readonly cookieMac: CookieMac;
   /** The UDP rate limit per network for clients without a cookie. 0 disables it. */
   readonly answersPerSecond: number;
   /** Verifies a query's TSIG signature, and signs the result of `answer`. */
@@ -74,7 +74,7 @@ export class Responder {
     this.#limit = new RateLimit(options.answersPerSecond);
   }
 
-  follow(zones: ReadonlyMap<WireName, ZoneViews | null>): void {
+  setZones(zones: ReadonlyMap<WireName, ZoneViews | null>): void {
     this.#zones = zones;
     this.#bodies = new Map();
     this.#messages = new Map();
@@ -97,13 +97,13 @@ export class Responder {
       if (admission === "answer") this.counts.answered++;
       return admission === "drop" ? null : message.slice(0, 2) + cached[admission];
     }
-    const reading = readQuery(message);
-    if (reading.kind === "silence") return null;
-    if (reading.kind === "error") {
+    const parsed = readQuery(message);
+    if (parsed.kind === "silence") return null;
+    if (parsed.kind === "error") {
       this.counts.malformed++;
-      return this.#admit(source, null) === "answer" ? errorTo(message, reading.code) : null;
+      return this.#admit(source, null) === "answer" ? headerOnlyError(message, parsed.code) : null;
     }
-    const { query } = reading;
+    const { query } = parsed;
     const answer = () => this.#answerQuery(message, query, source);
     return query.tsig
       ? this.#options.respondToSignedQuery(message, query, source.nowSeconds, answer)
@@ -119,31 +119,32 @@ export class Responder {
       const { body, isCached } = this.#bodyFor(query, source, false);
       const response = write(query, body, source.isTcp ? 65_535 : 512, "");
       if (isCached && !query.tsig && !source.isTcp)
-        this.#keep(message, response, write(query, truncated, 512, ""));
+        this.#cacheResponse(message, response, write(query, truncated, 512, ""));
       return response;
     }
-    const { seal, name } = this.#options;
-    const cookie = readCookie(edns.options, source.address, source.nowSeconds, seal);
+    const { cookieMac, name } = this.#options;
+    const cookie = readCookie(edns.options, source.address, source.nowSeconds, cookieMac);
     const admission = this.#admit(source, cookie);
     if (admission === "drop") return null;
     const limit = source.isTcp ? 65_535 : udpBytesFor(edns.udpBytes);
     const options = (cookie.kind === "shown" ? cookie.option : "") + writeServerName(edns.options, name);
-    const end = (code: number, more = "") => writeEdns(udpMaxBytes, code, edns.wantsProofs, options + more);
-    if (0 < edns.version) return write(query, empty(0), limit, end(codes.badVersion));
+    const optRecord = (code: number, more = "") =>
+      writeEdns(udpMaxBytes, code, edns.dnssecOk, options + more);
+    if (0 < edns.version) return write(query, empty(0), limit, optRecord(rcodes.BADVERS));
     const subnet = readSubnet(edns.options);
     if (cookie.kind === "malformed" || subnet === "malformed")
-      return write(query, empty(codes.malformed), limit, end(0));
-    if (admission === "truncate") return write(query, truncated, limit, end(0));
+      return write(query, empty(rcodes.FORMERR), limit, optRecord(0));
+    if (admission === "truncate") return write(query, truncated, limit, optRecord(0));
     const client = subnet !== null && subnet.bits > 0 ? subnet : null;
-    const { body, scopeBits, isCached } = this.#bodyFor(query, source, edns.wantsProofs, client);
+    const { body, scopeBits, isCached } = this.#bodyFor(query, source, edns.dnssecOk, client);
     const scope = subnet ? writeSubnet(subnet.value, client ? scopeBits : 0) : "";
-    const response = write(query, body, limit, end(0, scope));
+    const response = write(query, body, limit, optRecord(0, scope));
     if (isCached && !query.tsig && !source.isTcp && edns.options.length === 0)
-      this.#keep(message, response, write(query, truncated, limit, end(0)));
+      this.#cacheResponse(message, response, write(query, truncated, limit, optRecord(0)));
     return response;
   }
 
-  #keep(message: string, answer: string, truncate: string): void {
+  #cacheResponse(message: string, answer: string, truncate: string): void {
     if (cachedMax <= this.#messages.size) this.#messages.clear();
     this.#messages.set(message.slice(2), { answer: answer.slice(2), truncate: truncate.slice(2) });
   }
@@ -156,12 +157,12 @@ export class Responder {
   }
 
   #bodyFor(
-    { asked, question }: Query,
+    { rawQuestion, question }: Query,
     source: QuerySource,
-    withProofs: boolean,
+    dnssecOk: boolean,
     client: { readonly address: string; readonly bits: number } | null = null,
   ): { body: Body; scopeBits: number; isCached?: boolean } {
-    const key = lowerCase(asked) + (withProofs ? "+" : "-");
+    const key = lowerCase(rawQuestion) + (dnssecOk ? "+" : "-");
     const cached = this.#bodies.get(key);
     if (cached !== undefined) {
       this.counts.answered++;
@@ -171,18 +172,18 @@ export class Responder {
     if (!views) {
       this.counts.refused++;
       // SERVFAIL makes the resolver try another server. An unloaded zone must not look empty.
-      return { body: empty(views === null ? codes.failed : codes.refused), scopeBits: 0 };
+      return { body: empty(views === null ? rcodes.SERVFAIL : rcodes.REFUSED), scopeBits: 0 };
     }
     const { type, name } = question;
     this.counts.answered++;
     // Only authorized secondaries may transfer zones, over TCP (`transfer.ts`).
-    if (type === types.AXFR || type === types.IXFR) return { body: empty(codes.refused), scopeBits: 0 };
+    if (type === types.AXFR || type === types.IXFR) return { body: empty(rcodes.REFUSED), scopeBits: 0 };
     if (type === types.ANY && !source.isTcp) return { body: truncated, scopeBits: 0 };
     const view: ScopedView = views.common
       ? { zone: views.common, scopeBits: 0 }
-      : views.see(client ?? { address: source.address, bits: 128 });
-    const answer = answerFrom(view.zone, name, type, withProofs);
-    const body = bodyOf(answer, name, withProofs);
+      : views.viewFor(client ?? { address: source.address, bits: 128 });
+    const answer = answerFrom(view.zone, name, type, dnssecOk);
+    const body = bodyOf(answer, name, dnssecOk);
     // NXDOMAIN is not cached, because there are unboundedly many such names.
     if (views.common && answer.code === "found" && type !== types.ANY) {
       if (cachedMax <= this.#bodies.size) this.#bodies.clear();
@@ -196,16 +197,16 @@ function empty(flags: number): Body {
   return { flags, answers: 0, authority: 0, additional: 0, text: "", spareBytes: 0 };
 }
 
-const truncated = empty(bits.truncated | bits.authoritative);
+const truncated = empty(headerFlags.truncated | headerFlags.authoritative);
 
 /** `edns` is the OPT record, or "". */
 function write(query: Query, body: Body, limitBytes: number, edns: string): string {
-  const { flags, answers, authority, additional, text } = fitted(
+  const { flags, answers, authority, additional, text } = fitToSize(
     body,
-    limitBytes - 12 - query.asked.length - edns.length,
+    limitBytes - 12 - query.rawQuestion.length - edns.length,
   );
-  const head = bits.response | flags | (query.flags & bits.recursion);
-  const more = additional + (edns === "" ? 0 : 1);
+  const head = headerFlags.response | flags | (query.flags & headerFlags.recursion);
+  const additionalCount = additional + (edns === "" ? 0 : 1);
   return (
     String.fromCharCode(
       query.id >>> 8,
@@ -218,24 +219,24 @@ function write(query: Query, body: Body, limitBytes: number, edns: string): stri
       answers & 0xff,
       authority >>> 8,
       authority & 0xff,
-      more >>> 8,
-      more & 0xff,
+      additionalCount >>> 8,
+      additionalCount & 0xff,
     ) +
-    query.asked +
+    query.rawQuestion +
     text +
     edns
   );
 }
 
-function fitted(body: Body, mostBytes: number): Body {
+function fitToSize(body: Body, maxBytes: number): Body {
   const { text, spareBytes } = body;
-  if (text.length <= mostBytes) return body;
-  if (mostBytes < text.length - spareBytes) return empty(body.flags | bits.truncated);
+  if (text.length <= maxBytes) return body;
+  if (maxBytes < text.length - spareBytes) return empty(body.flags | headerFlags.truncated);
   return { ...body, additional: 0, text: text.slice(0, text.length - spareBytes) };
 }
 
 /** Responds to a query whose question could not be parsed. */
-function errorTo(message: string, code: number): string {
+function headerOnlyError(message: string, code: number): string {
   const flags = ((message.charCodeAt(2) << 8) | message.charCodeAt(3)) & 0x7900;
-  return message.slice(0, 2) + u16(bits.response | flags | code) + "\0".repeat(8);
+  return message.slice(0, 2) + u16(headerFlags.response | flags | code) + "\0".repeat(8);
 }

@@ -58,9 +58,9 @@ function* list(path: string, domain: string): ProviderExchange<Listing> {
     const { status, body } = yield { method: "GET", path: `${path}?${from}`, body: "" };
     if (status !== 200) return { kind: "failed", because: messageIn(status, body) };
     const found = elements(body, "ResourceRecordSet").flatMap(recordsIn);
-    const ours = found.filter(({ name }) => isBelow(name, domain));
-    records.push(...ours);
-    const isLast = element(body, "IsTruncated") !== "true" || ours.length < found.length;
+    const inDomain = found.filter(({ name }) => isBelow(name, domain));
+    records.push(...inDomain);
+    const isLast = element(body, "IsTruncated") !== "true" || inDomain.length < found.length;
     if (isLast) return { kind: "found", records };
     from = [
       ["name", element(body, "NextRecordName")],
@@ -129,8 +129,14 @@ function elements(xml: string, name: string): readonly string[] {
   return Array.from(found, ([, inside = ""]) => (inside.includes("<") ? inside : unescaped(inside)));
 }
 
-const signs: Readonly<Record<string, string>> = { quot: '"', "#34": '"', apos: "'", "#39": "'", amp: "&" };
+const xmlEntities: Readonly<Record<string, string>> = {
+  quot: '"',
+  "#34": '"',
+  apos: "'",
+  "#39": "'",
+  amp: "&",
+};
 
 function unescaped(text: string): string {
-  return text.replace(/&(#?\w+);/g, (whole, name: string) => signs[name] ?? whole);
+  return text.replace(/&(#?\w+);/g, (whole, name: string) => xmlEntities[name] ?? whole);
 }

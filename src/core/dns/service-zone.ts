@@ -16,7 +16,7 @@ import type { DnsZone, ProximityRule } from "../model/topology.ts";
 import { orderTargets, weightFor } from "../traffic/choose.ts";
 import type { AllowedRegions } from "../traffic/sovereignty.ts";
 import { withoutHints } from "./address-hints.ts";
-import { namesAbove, parseName, type WireName } from "./name.ts";
+import { ancestorsOf, parseName, type WireName } from "./name.ts";
 import { addressBytes, readU32, types, u32 } from "./record.ts";
 import { type Zone, zoneOf } from "./zone.ts";
 import type { ZoneRecord } from "./zone-file.ts";
@@ -43,7 +43,7 @@ export interface View {
   /** The regions that sovereignty rules allow for this client, or null if no rule applies. */
   readonly allowed: (service: string) => AllowedRegions | null;
   /** Regions that this edge considers unreachable. They are ranked last. */
-  readonly shut: ReadonlySet<RegionName>;
+  readonly avoided: ReadonlySet<RegionName>;
   /** A number in [0, 1) that selects one region if weights differ. Null selects all regions. */
   readonly draw: number | null;
 }
@@ -56,7 +56,8 @@ export function withdrawnKey(region: RegionName, service: string): string {
   return `${region}/${service}`;
 }
 
-/** The view of secondaries, and of all clients when no rule distinguishes them. */ export const plainView: View = { near: [], allowed: () => null, shut: new Set(), draw: null };
+/** The view of secondaries, and of all clients when no rule distinguishes them. */
+export const plainView: View = { near: [], allowed: () => null, avoided: new Set(), draw: null };
 
 /** The TTL of records that change only with the topology. */
 const steadyTtlSeconds = 300;
@@ -64,7 +65,7 @@ const steadyTtlSeconds = 300;
  * SOA refresh, retry and expire. The first two are short because a NOTIFY may be lost. A secondary keeps
  * serving for two weeks without a primary.
  */
-const soaSpans = [60, 15, 1_209_600] as const;
+const soaTimers = [60, 15, 1_209_600] as const;
 /** How long resolvers cache the absence of a name. */
 const negativeTtlSeconds = 5;
 
@@ -75,7 +76,7 @@ export interface ZoneSource {
   readonly records: readonly ZoneRecord[];
   readonly table: RoutingTable;
   /** Added to the serial (`edge/dns/served-zone.ts`). */
-  readonly more: number;
+  readonly serialOffset: number;
 }
 
 export function compileZone(source: ZoneSource, view: View): Zone {
@@ -89,24 +90,24 @@ export function compileZone(source: ZoneSource, view: View): Zone {
     for (const region of regionsFor(plan, named, table, view))
       found.push(...addressRecords(name, ttlSeconds, plan.regions[region] ?? []));
   }
-  const ours = new Set(found.map(({ name }) => name));
-  const aboveOurs = new Set([...ours].flatMap((name) => namesAbove(name, origin)));
+  const generatedNames = new Set(found.map(({ name }) => name));
+  const generatedAncestors = new Set([...generatedNames].flatMap((name) => ancestorsOf(name, origin)));
   const others = records.filter(
     ({ name, type }) =>
       type !== types.SOA &&
       // Generated addresses replace the file's, and a CNAME cannot coexist with other records.
-      !(ours.has(name) && (type === types.A || type === types.AAAA || type === types.CNAME)) &&
-      !(type === types.DNAME && aboveOurs.has(name)),
+      !(generatedNames.has(name) && (type === types.A || type === types.AAAA || type === types.CNAME)) &&
+      !(type === types.DNAME && generatedAncestors.has(name)),
   );
-  const moving = new Set(serviceNamesOf(plan));
-  return zoneOf(origin, [...found, ...withoutHints(withoutHidden(others, origin), moving)]);
+  const dynamicNames = new Set(serviceNamesOf(plan));
+  return zoneOf(origin, [...found, ...withoutHints(withoutOccluded(others, origin), dynamicNames)]);
 }
 
 /** A DNAME occludes all names below it (RFC 6672 section 2.4). */
-function withoutHidden(records: readonly ZoneRecord[], origin: WireName): readonly ZoneRecord[] {
+function withoutOccluded(records: readonly ZoneRecord[], origin: WireName): readonly ZoneRecord[] {
   const redirects = new Set(records.filter(({ type }) => type === types.DNAME).map(({ name }) => name));
   if (redirects.size === 0) return records;
-  return records.filter(({ name }) => !namesAbove(name, origin).some((above) => redirects.has(above)));
+  return records.filter(({ name }) => !ancestorsOf(name, origin).some((above) => redirects.has(above)));
 }
 
 export function originOf({ domain }: Pick<ZonePlan, "domain">): WireName {
@@ -122,7 +123,7 @@ export function serviceNamesOf(plan: Pick<ZonePlan, "domain" | "names">): readon
 /** Whether the service's regions have different weights. */
 export function isWeighted(plan: ZonePlan, { service }: NamedService, table: RoutingTable): boolean {
   const weights = (table.services[service]?.targets ?? [])
-    .filter(({ region, weight, isTrial }) => weight > 0 && !isTrial && hasEntrance(plan, region))
+    .filter(({ region, weight, isTrial }) => weight > 0 && !isTrial && hasAddresses(plan, region))
     .map(weightFor);
   return new Set(weights).size > 1;
 }
@@ -131,29 +132,32 @@ export function isWeighted(plan: ZonePlan, { service }: NamedService, table: Rou
  * Allows a million tables per epoch, or 65,536 if the zone has secondaries, in case generations restart at 0.
  * The serial wraps around after 4096 failovers (RFC 1982).
  */
-export function serialFor({ epoch, generation }: Pick<RoutingTable, "epoch" | "generation">, more: number) {
-  return (epoch * 2 ** 20 + generation + more) % 2 ** 32;
+export function serialFor(
+  { epoch, generation }: Pick<RoutingTable, "epoch" | "generation">,
+  serialOffset: number,
+) {
+  return (epoch * 2 ** 20 + generation + serialOffset) % 2 ** 32;
 }
 
-function soaRecord({ plan, records, table, more }: ZoneSource): ZoneRecord {
+function soaRecord({ plan, records, table, serialOffset }: ZoneSource): ZoneRecord {
   const origin = originOf(plan);
-  const written = records.find(({ name, type }) => name === origin && type === types.SOA);
-  if (written !== undefined) {
-    const numbers = written.data.length - 20;
-    const serial = serialFor(table, readU32(written.data, numbers) + more);
+  const fileSoa = records.find(({ name, type }) => name === origin && type === types.SOA);
+  if (fileSoa !== undefined) {
+    const numbers = fileSoa.data.length - 20;
+    const serial = serialFor(table, readU32(fileSoa.data, numbers) + serialOffset);
     // Cap the file's timers, which were chosen for static records. A secondary that missed a NOTIFY would
     // otherwise point to a lost region for hours.
     const [refresh, retry] = [4, 8].map((at, index) =>
-      Math.min(readU32(written.data, numbers + at), soaSpans[index] as number),
+      Math.min(readU32(fileSoa.data, numbers + at), soaTimers[index] as number),
     ) as [number, number];
     return {
-      ...written,
-      data: `${written.data.slice(0, numbers)}${[serial, refresh, retry].map(u32).join("")}${written.data.slice(numbers + 12)}`,
+      ...fileSoa,
+      data: `${fileSoa.data.slice(0, numbers)}${[serial, refresh, retry].map(u32).join("")}${fileSoa.data.slice(numbers + 12)}`,
     };
   }
   const [first] = plan.servers;
   const [primary, contact] = [parseName(first?.name ?? "ns", origin), parseName("hostmaster", origin)];
-  const numbers = [serialFor(table, more), ...soaSpans, negativeTtlSeconds].map(u32).join("");
+  const numbers = [serialFor(table, serialOffset), ...soaTimers, negativeTtlSeconds].map(u32).join("");
   return {
     name: origin,
     type: types.SOA,
@@ -190,23 +194,23 @@ function addressRecords(
   });
 }
 
-function hasEntrance(plan: ZonePlan, region: RegionName): boolean {
+function hasAddresses(plan: ZonePlan, region: RegionName): boolean {
   return Object.hasOwn(plan.regions, region);
 }
 
-function ttlOf(plan: ZonePlan, named: NamedService, table: RoutingTable, { shut }: View): number {
+function ttlOf(plan: ZonePlan, named: NamedService, table: RoutingTable, { avoided }: View): number {
   const route = table.services[named.service];
   const usualMs: SpanMs = route?.rules.ttlMs ?? plan.failingTtlMs;
-  const isWell = named.runsIn.every((region) => {
+  const isHealthy = named.runsIn.every((region) => {
     const state = table.regions[region];
     return (
-      !shut.has(region) &&
-      !shut.has(withdrawnKey(region, named.service)) &&
+      !avoided.has(region) &&
+      !avoided.has(withdrawnKey(region, named.service)) &&
       (state === "active" || state === "standby") &&
       route?.targets.some((target) => target.region === region)
     );
   });
-  return Math.ceil((isWell ? usualMs : Math.min(usualMs, plan.failingTtlMs)) / 1000);
+  return Math.ceil((isHealthy ? usualMs : Math.min(usualMs, plan.failingTtlMs)) / 1000);
 }
 
 function regionsFor(
@@ -217,32 +221,32 @@ function regionsFor(
 ): readonly RegionName[] {
   const route = table.services[named.service];
   const limit = view.allowed(named.service);
-  const allow = (route?.allow ?? named.allow).filter((region) => hasEntrance(plan, region));
+  const allow = (route?.allow ?? named.allow).filter((region) => hasAddresses(plan, region));
   const narrowed = allow.filter((region) => limit === null || limit.has(region));
   // A client that no region may serve gets its refusal from any edge.
   const permitted = narrowed.length > 0 ? narrowed : allow;
-  const serving = permitted.filter((region) => !view.shut.has(withdrawnKey(region, named.service)));
+  const serving = permitted.filter((region) => !view.avoided.has(withdrawnKey(region, named.service)));
   const allowed = serving.length > 0 ? serving : permitted;
   const targets = orderTargets({
     table,
     targets: route?.targets ?? [],
     allow: allowed,
     ownRegion: "",
-    isEjected: ({ region }) => view.shut.has(region),
+    isEjected: ({ region }) => view.avoided.has(region),
   });
   const [first] = targets;
   if (first === undefined) return allowed;
   const best = targets.filter(
     ({ region }) =>
       table.regions[region] === table.regions[first.region] &&
-      view.shut.has(region) === view.shut.has(first.region),
+      view.avoided.has(region) === view.avoided.has(first.region),
   );
   const nearest = view.near.find((region) => best.some((target) => target.region === region));
   if (nearest !== undefined) return [nearest];
-  return view.draw === null ? best.map(({ region }) => region) : drawn(best, view.draw);
+  return view.draw === null ? best.map(({ region }) => region) : pickWeighted(best, view.draw);
 }
 
-function drawn(targets: readonly Target[], draw: number): readonly RegionName[] {
+function pickWeighted(targets: readonly Target[], draw: number): readonly RegionName[] {
   if (new Set(targets.map(weightFor)).size < 2) return targets.map(({ region }) => region);
   let left = draw * targets.reduce((sum, target) => sum + weightFor(target), 0);
   for (const target of targets) {

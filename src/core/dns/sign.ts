@@ -19,7 +19,7 @@ export interface Signer {
 
 const keyTtlSeconds = 300;
 /** Enough for the RRsets of a large zone and its views. */
-const keptMax = 100_000;
+const cachedMax = 100_000;
 
 /** Both algorithms are deterministic. */
 export const algorithms = { rsaSha256: 8, ed25519: 15 } as const;
@@ -48,7 +48,7 @@ export function delegationData(origin: WireName, key: string, digest: (bytes: st
 /** Keeps signatures from one table to the next. */
 export class ZoneSigner {
   readonly #signer: Signer;
-  readonly #kept = new Map<string, string>();
+  readonly #cache = new Map<string, string>();
 
   constructor(signer: Signer) {
     this.#signer = signer;
@@ -88,10 +88,10 @@ export class ZoneSigner {
       (each) => `${name}${u16(type)}\0\x01${u32(ttlSeconds)}${u16(each.length)}${each}`,
     );
     const text = head + records.join("");
-    const kept = this.#kept.get(text) ?? head + sign(text);
-    if (keptMax <= this.#kept.size) this.#kept.clear();
-    this.#kept.set(text, kept);
-    return kept;
+    const signature = this.#cache.get(text) ?? head + sign(text);
+    if (cachedMax <= this.#cache.size) this.#cache.clear();
+    this.#cache.set(text, signature);
+    return signature;
   }
 }
 
@@ -102,9 +102,9 @@ function isBelowCut(zone: Zone, name: WireName): boolean {
 }
 
 /** RFC 4034 section 4.1.2. */
-function bitmapOf(found: readonly number[]): string {
+function bitmapOf(recordTypes: readonly number[]): string {
   const windows = new Map<number, number[]>();
-  for (const type of found) {
+  for (const type of recordTypes) {
     const bytes = windows.get(type >>> 8) ?? [];
     const at = (type & 0xff) >>> 3;
     while (bytes.length <= at) bytes.push(0);

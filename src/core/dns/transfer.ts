@@ -1,10 +1,10 @@
 /** Encodes zone transfers for secondaries: AXFR (RFC 5936) and IXFR (RFC 1995). */
-import { bits, type Query, writeSet } from "./message.ts";
+import { headerFlags, type Query, writeSet } from "./message.ts";
 import { readU32, types, u16, u32 } from "./record.ts";
 import { serialOf, soaOf, type Zone } from "./zone.ts";
 
 /** Limits on the history for IXFR: versions, and their total records (about 100 bytes each). */
-const rememberedMax = 64;
+const versionsMax = 64;
 const recordsMax = 200_000;
 /** Below the 64 KiB of a message, so that a signature fits as well. */
 const messageMaxBytes = 48_000;
@@ -37,7 +37,7 @@ export class ZoneHistory {
     this.#zones.set(serial, recordsOf(zone));
     let records = [...this.#zones.values()].reduce((sum, { length }) => sum + length, 0);
     for (const [serial, { length }] of this.#zones) {
-      if (this.#zones.size <= rememberedMax && records <= recordsMax) break;
+      if (this.#zones.size <= versionsMax && records <= recordsMax) break;
       if (serial === serialOf(zone)) break;
       this.#zones.delete(serial);
       records -= length;
@@ -49,41 +49,41 @@ export class ZoneHistory {
   *answer(query: Query): Iterable<string> {
     const zone = this.#newest;
     if (zone === null) return;
-    const soa = recordOf(zone);
-    yield* messagesOf(query, this.#tell(zone, soa, query));
+    const soa = soaRecordOf(zone);
+    yield* messagesOf(query, this.#transferRecords(zone, soa, query));
   }
 
-  #tell(zone: Zone, soa: string, { question, authority }: Query): readonly string[] {
-    const now = this.#zones.get(serialOf(zone)) ?? [];
+  #transferRecords(zone: Zone, soa: string, { question, authority }: Query): readonly string[] {
+    const current = this.#zones.get(serialOf(zone)) ?? [];
     if (question.type === types.IXFR) {
       const data = authority.find(({ type }) => type === types.SOA)?.data ?? "";
-      const has = data.length < 20 ? -1 : readU32(data, data.length - 20);
-      if (has === serialOf(zone)) return [soa];
-      const before = this.#zones.get(has);
+      const clientSerial = data.length < 20 ? -1 : readU32(data, data.length - 20);
+      if (clientSerial === serialOf(zone)) return [soa];
+      const before = this.#zones.get(clientSerial);
       if (before !== undefined) {
-        const [old, young] = [new Set(before), new Set(now)];
+        const [previousSet, currentSet] = [new Set(before), new Set(current)];
         const [oldSoa] = before;
         return [
           soa,
           oldSoa as string,
-          ...before.slice(1).filter((record) => !young.has(record)),
+          ...before.slice(1).filter((record) => !currentSet.has(record)),
           soa,
-          ...now.slice(1).filter((record) => !old.has(record)),
+          ...current.slice(1).filter((record) => !previousSet.has(record)),
           soa,
         ];
       }
     }
-    return [...now, soa];
+    return [...current, soa];
   }
 }
 
-function recordOf(zone: Zone): string {
+function soaRecordOf(zone: Zone): string {
   return writeSet(zone.origin, soaOf(zone), false)[0] as string;
 }
 
 /** The SOA record first. */
 function recordsOf(zone: Zone): readonly string[] {
-  const soa = recordOf(zone);
+  const soa = soaRecordOf(zone);
   const all = [...zone.nodes].flatMap(([name, node]) =>
     [...node.values()].flatMap((set) => writeSet(name, set, true)),
   );
@@ -94,8 +94,8 @@ function* messagesOf(query: Query, records: readonly string[]): Iterable<string>
   let text = "";
   let count = 0;
   const message = () => {
-    const flags = bits.response | bits.authoritative;
-    return `${u16(query.id)}${u16(flags)}${u16(1)}${u16(count)}${u32(0)}${query.asked}${text}`;
+    const flags = headerFlags.response | headerFlags.authoritative;
+    return `${u16(query.id)}${u16(flags)}${u16(1)}${u16(count)}${u32(0)}${query.rawQuestion}${text}`;
   };
   for (const record of records) {
     if (messageMaxBytes < text.length + record.length && count > 0) {

@@ -28,8 +28,8 @@ export function parseTsigKey(text: string): TsigKey | null {
   const short = /^\s*#?\s*hmac-(sha\d+):([^:\s]+):([A-Za-z0-9+/=]+)\s*$/im.exec(text);
   const found = clause ? [clause[1], clause[2], clause[3]] : short ? [short[2], short[1], short[3]] : null;
   if (found === null) return null;
-  const [written = "", hash = "", secret = ""] = found;
-  const name = parseName(`${written.replace(/\.$/, "")}.`);
+  const [keyName = "", hash = "", secret = ""] = found;
+  const name = parseName(`${keyName.replace(/\.$/, "")}.`);
   return name === null ? null : { name, hash: hash.toLowerCase(), secret };
 }
 
@@ -54,7 +54,7 @@ export function signMessage(
   error = 0,
 ): SignedMessage {
   const timers = time48(nowSeconds) + u16(fudgeSeconds);
-  const mac = hmac(key, digested(message, key, timers, error, before));
+  const mac = hmac(key, macInput(message, key, timers, error, before));
   return { message: withRecord(message, key.name, algorithmOf(key), timers, mac, error), mac };
 }
 
@@ -71,51 +71,55 @@ export function verifyQuery(
   nowSeconds: number,
   hmac: Mac,
 ): TsigVerification {
-  const read = tsig && readTsig(tsig);
+  const parsed = tsig && readTsig(tsig);
   const invalid = (error: number): TsigVerification => ({
     kind: "invalid",
-    answer: (told) =>
+    answer: (response) =>
       withRecord(
-        told,
+        response,
         tsig?.name ?? "\0",
-        read?.algorithm ?? "\0",
+        parsed?.algorithm ?? "\0",
         time48(nowSeconds) + u16(fudgeSeconds),
         "",
         error,
       ),
   });
-  if (!tsig || !read) return invalid(errors.badSignature);
-  const key = keys.find((each) => each.name === tsig.name && algorithmOf(each) === read.algorithm);
+  if (!tsig || !parsed) return invalid(errors.badSignature);
+  const key = keys.find((each) => each.name === tsig.name && algorithmOf(each) === parsed.algorithm);
   if (key === undefined) return invalid(errors.badKey);
-  const plain = withoutRecord(message, tsig.at, id);
-  if (hmac(key, digested(plain, key, read.timers, 0, null)) !== read.mac) return invalid(errors.badSignature);
-  if (read.fudge < Math.abs(nowSeconds - read.seconds))
+  const unsigned = withoutRecord(message, tsig.at, id);
+  if (hmac(key, macInput(unsigned, key, parsed.timers, 0, null)) !== parsed.mac)
+    return invalid(errors.badSignature);
+  if (parsed.fudge < Math.abs(nowSeconds - parsed.seconds))
     return {
       kind: "invalid",
-      answer: (told) =>
-        signMessage(told, key, nowSeconds, hmac, { mac: read.mac, isFollowing: false }, errors.badTime)
+      answer: (response) =>
+        signMessage(response, key, nowSeconds, hmac, { mac: parsed.mac, isFollowing: false }, errors.badTime)
           .message,
     };
-  return { kind: "valid", key, mac: read.mac };
+  return { kind: "valid", key, mac: parsed.mac };
 }
 
 /**
  * Verifies a response to the query that was signed with `mac`. `tsig.at` is the offset of its TSIG record.
  */
 export function hasValidSignature(
-  answer: string,
+  response: string,
   tsig: Resource & { readonly at: number },
   key: TsigKey,
   mac: string,
   hmac: Mac,
 ): boolean {
-  const read = readTsig(tsig);
-  if (read === null || tsig.name !== key.name) return false;
-  const plain = withoutRecord(answer, tsig.at, readU16(answer, 0));
-  return hmac(key, digested(plain, key, read.timers, read.error, { mac, isFollowing: false })) === read.mac;
+  const parsed = readTsig(tsig);
+  if (parsed === null || tsig.name !== key.name) return false;
+  const unsigned = withoutRecord(response, tsig.at, readU16(response, 0));
+  return (
+    hmac(key, macInput(unsigned, key, parsed.timers, parsed.error, { mac, isFollowing: false })) ===
+    parsed.mac
+  );
 }
 
-function digested(
+function macInput(
   message: string,
   key: TsigKey,
   timers: string,

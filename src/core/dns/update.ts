@@ -103,8 +103,8 @@ export function writeUpdate({ id, zone, names, from, mark, before }: Update): st
   );
 }
 
-function record(name: WireName, type: number, ofClass: number, ttl: number, data: string): string {
-  return `${name}${u16(type)}${u16(ofClass)}${u32(ttl)}${u16(data.length)}${data}`;
+function record(name: WireName, type: number, recordClass: number, ttl: number, data: string): string {
+  return `${name}${u16(type)}${u16(recordClass)}${u32(ttl)}${u16(data.length)}${data}`;
 }
 
 /** Returns a negative number if `one` is older. */

@@ -37,53 +37,58 @@ export interface ZoneViews {
   readonly plain: Zone;
   /** The view for all clients, or null if views differ between clients. */
   readonly common: Zone | null;
-  see(client: Client): ScopedView;
+  viewFor(client: Client): ScopedView;
 }
 
 /** The resolution of weighted shares. Each draw is a separate view. */
 const draws = 64;
 /** Further views are not cached, so that queries from many networks cannot exhaust memory. */
-const keptMax = 1024;
+const cachedMax = 1024;
 
 /** `sign` is applied to each view before it is served. */
 export function viewsOf(
   source: ZoneSource,
   sign: (zone: Zone) => Zone,
-  shut: ReadonlySet<RegionName> = new Set(),
+  avoided: ReadonlySet<RegionName> = new Set(),
 ): ZoneViews {
   const { plan, table } = source;
   const origin = originOf(plan);
   const plain = sign(compileZone(source, plainView));
-  const usual = shut.size === 0 ? plain : sign(compileZone(source, { ...plainView, shut }));
+  const defaultZone = avoided.size === 0 ? plain : sign(compileZone(source, { ...plainView, avoided }));
   const near = plan.near.flatMap(({ network, regions }) => {
     const parsed = parseNetwork(network);
     return parsed === null ? [] : [{ network: parsed, regions }];
   });
   const limits = limitsOf(plan, table, origin);
-  const isShared = Object.values(plan.names).some((named) => isWeighted(plan, named, table));
+  const hasWeights = Object.values(plan.names).some((named) => isWeighted(plan, named, table));
   const networks = [...near.map(({ network }) => network), ...limits.networks];
-  const kept = new Map<string, Zone>();
-  let asked = 0;
+  const cache = new Map<string, Zone>();
+  let queryCount = 0;
 
   const see = ({ address, bits }: Client): ScopedView => {
     const words = parseIp(address);
-    if (words === null) return { zone: usual, scopeBits: 0 };
+    if (words === null) return { zone: defaultZone, scopeBits: 0 };
     const offset = address.includes(":") ? 0 : 96;
-    const known = Math.min(bits, 128 - offset) + offset;
-    const rule = near.findIndex(({ network }) => isInside(network, words, known));
+    const prefixBits = Math.min(bits, 128 - offset) + offset;
+    const rule = near.findIndex(({ network }) => isInside(network, words, prefixBits));
     const allowed = new Map(limits.of.map(([service, of]) => [service, of(address)] as const));
-    const draw = isShared ? reversed(asked++ % draws) / draws : null;
+    const draw = hasWeights ? reverseBits(queryCount++ % draws) / draws : null;
     const key = [rule, draw, ...[...allowed.values()].map((set) => (set ? [...set].join() : "*"))].join("|");
-    let zone = kept.get(key);
+    let zone = cache.get(key);
     if (zone === undefined) {
       const regions: readonly RegionName[] = near[rule]?.regions ?? [];
-      const view = { near: regions, allowed: (service: string) => allowed.get(service) ?? null, shut, draw };
+      const view = {
+        near: regions,
+        allowed: (service: string) => allowed.get(service) ?? null,
+        shut: avoided,
+        draw,
+      };
       zone = sign(compileZone(source, view));
-      if (kept.size < keptMax) kept.set(key, zone);
+      if (cache.size < cachedMax) cache.set(key, zone);
     }
     return { zone, scopeBits: Math.max(0, scopeOf(networks, words) - offset) };
   };
-  return { origin, plain, common: networks.length === 0 && !isShared ? usual : null, see };
+  return { origin, plain, common: networks.length === 0 && !hasWeights ? defaultZone : null, viewFor: see };
 }
 
 type LimitOfClient = (address: string) => AllowedRegions | null;
@@ -94,19 +99,19 @@ function limitsOf(plan: ZonePlan, table: RoutingTable, origin: WireName) {
   const networks: Network[] = [];
   for (const [label, { service }] of Object.entries(plan.names)) {
     const rules = table.services[service]?.traffic?.sovereignty;
-    const marks = (rules?.limits ?? []).flatMap(({ when }) => (when.kind === "network" ? [when.cidr] : []));
-    if (rules === undefined || marks.length === 0) continue;
+    const cidrs = (rules?.limits ?? []).flatMap(({ when }) => (when.kind === "network" ? [when.cidr] : []));
+    if (rules === undefined || cidrs.length === 0) continue;
     const limitOf = compileSovereignty(rules);
     const host = formatName(parseName(label, origin) ?? origin);
     of.push([service, (client) => limitOf({ host, path: "/", headers: [], client })]);
-    networks.push(...marks.map(parseNetwork).filter((network) => network !== null));
+    networks.push(...cidrs.map(parseNetwork).filter((network) => network !== null));
   }
   return { of, networks };
 }
 
 /** `prefixBits` is the number of known bits of the address. */
-function isInside({ words, bits }: Network, address: readonly number[], known: number): boolean {
-  return bits <= known && bits <= commonBits(words, address);
+function isInside({ words, bits }: Network, address: readonly number[], prefixBits: number): boolean {
+  return bits <= prefixBits && bits <= commonBits(words, address);
 }
 
 /** The number of leading bits of an address that decide in which networks it is. */
@@ -126,7 +131,7 @@ function commonBits(one: readonly number[], other: readonly number[]): number {
 }
 
 /** Yields 0, 32, 16, 48, ..., so that even a short run of queries is spread evenly. */
-function reversed(index: number): number {
+function reverseBits(index: number): number {
   let found = 0;
   for (let bit = 1; bit < draws; bit <<= 1) found = (found << 1) | (index & bit ? 1 : 0);
   return found;

@@ -1,5 +1,5 @@
 /** Parses a zone file (RFC 1035 section 5) into records, and reports its first errors. */
-import { countOf, fillIn, parseRange, wrongModifier } from "./generate.ts";
+import { countOf, expandTemplate, findInvalidModifier, parseRange } from "./generate.ts";
 import { formatName, isWithin, parseName, type WireName } from "./name.ts";
 import { describeData, parseData, parseTtl, readU32, typeNamed, types } from "./record.ts";
 
@@ -40,7 +40,7 @@ const depthMax = 8;
 /** The limit for all `$GENERATE` lines together. It exceeds the addresses of a /16. */
 const generatedMax = 100_000;
 /** For files without $TTL and SOA record. */
-const usualTtlSeconds = 300;
+const fallbackTtlSeconds = 300;
 /** UTF-8, one character a byte. */
 const byteOrderMark = "\xef\xbb\xbf";
 const noBreakSpace = "\xc2\xa0";
@@ -53,7 +53,7 @@ interface Entry {
 }
 
 /** Rare types whose presentation format is not implemented. */
-const otherTypes: Readonly<Record<string, number>> = {
+const unsupportedTypes: Readonly<Record<string, number>> = {
   X25: 19,
   ISDN: 20,
   LOC: 29,
@@ -107,56 +107,56 @@ class ZoneFileReader implements ZoneFile {
 
   read(text: string, start: Start): void {
     let { origin, name } = start;
-    const tell = (line: number, message: string) =>
+    const report = (line: number, message: string) =>
       this.problems.push({ ...(start.file !== undefined && { file: start.file }), line, message });
 
-    for (const { line, words, isIndented } of entriesOf(text, tell)) {
+    for (const { line, words, isIndented } of entriesOf(text, report)) {
       if (problemsMax <= this.problems.length) return;
       const [first = ""] = words;
       if (first.startsWith("$")) {
-        const outcome = this.#obey(words, { ...start, origin, name });
+        const outcome = this.#applyDirective(words, { ...start, origin, name });
         if (outcome.kind === "obeyed") origin = outcome.origin;
-        else tell(line, `${words.slice(0, 2).join(" ")}: ${outcome.because}`);
+        else report(line, `${words.slice(0, 2).join(" ")}: ${outcome.because}`);
         continue;
       }
       if (!isIndented) name = parseName(first, origin);
       if (name === null) {
-        tell(line, `${JSON.stringify(first)} is not a valid DNS name`);
+        report(line, `${JSON.stringify(first)} is not a valid DNS name`);
         continue;
       }
-      const problem = this.#take(name, isIndented ? words : words.slice(1), origin);
-      if (problem !== "") tell(line, problem);
+      const problem = this.#addRecord(name, isIndented ? words : words.slice(1), origin);
+      if (problem !== "") report(line, problem);
     }
   }
 
-  #obey([directive = "", value = "", ...more]: readonly string[], start: Start): Outcome {
+  #applyDirective([directive = "", value = "", ...more]: readonly string[], start: Start): Outcome {
     const { origin } = start;
-    const unless = (because: string): Outcome =>
+    const outcomeOf = (because: string): Outcome =>
       because === "" ? { kind: "obeyed", origin } : { kind: "failed", because };
     switch (directive.toUpperCase()) {
       case "$ORIGIN": {
         const next = parseName(value, origin);
-        return next === null ? unless("a name is needed") : { kind: "obeyed", origin: next };
+        return next === null ? outcomeOf("a name is needed") : { kind: "obeyed", origin: next };
       }
       case "$TTL": {
         const ttl = parseTtl(value);
-        if (ttl === null) return unless("a TTL is needed, such as 3600 or 1h");
+        if (ttl === null) return outcomeOf("a TTL is needed, such as 3600 or 1h");
         this.#ttl = ttl;
-        return unless("");
+        return outcomeOf("");
       }
       case "$INCLUDE":
-        return unless(
+        return outcomeOf(
           this.#readIncluded(value, { ...start, origin: parseName(more[0] ?? "@", origin) ?? origin }),
         );
       case "$GENERATE":
-        return unless(this.#generate(value, more, origin));
+        return outcomeOf(this.#generate(value, more, origin));
       default:
-        return unless("only $ORIGIN, $TTL, $INCLUDE and $GENERATE are understood");
+        return outcomeOf("only $ORIGIN, $TTL, $INCLUDE and $GENERATE are understood");
     }
   }
 
   /** Returns an error message, or "" on success. */
-  #take(name: WireName, words: readonly string[], origin: WireName): string {
+  #addRecord(name: WireName, words: readonly string[], origin: WireName): string {
     const record = readRecord(name, words, origin, this.#ttl);
     if (typeof record === "string") return record;
     if (record === null) return "";
@@ -169,8 +169,8 @@ class ZoneFileReader implements ZoneFile {
   }
 
   /** Returns an error message, or "" on success. */
-  #generate(written: string, [owner = "", ...rest]: readonly string[], origin: WireName): string {
-    const range = parseRange(written);
+  #generate(rangeText: string, [owner = "", ...rest]: readonly string[], origin: WireName): string {
+    const range = parseRange(rangeText);
     if (range === null) return "the range must be START-STOP or START-STOP/STEP, such as 1-254";
     const generated = this.#generated + countOf(range);
     if (generatedMax < generated)
@@ -178,18 +178,18 @@ class ZoneFileReader implements ZoneFile {
     this.#generated = generated;
     // BIND requires the RDATA to be a single token, so it is quoted.
     const data = rest.join(" ").replaceAll('\\"', '"');
-    const wrong = wrongModifier(owner) ?? wrongModifier(data);
+    const wrong = findInvalidModifier(owner) ?? findInvalidModifier(data);
     if (wrong !== null)
       return `${wrong} must be \${OFFSET,WIDTH,BASE}, such as \${0,3,d}: WIDTH up to 127, BASE d, o, x, X, n or N`;
     for (let number = range.start; number <= range.stop; number += range.step) {
       let problem = "";
-      const [entry] = entriesOf(fillIn(data, number), (_line, message) => {
+      const [entry] = entriesOf(expandTemplate(data, number), (_line, message) => {
         problem = message;
       });
-      const text = fillIn(owner, number);
+      const text = expandTemplate(owner, number);
       const name = parseName(text, origin);
       if (name === null) problem = `${JSON.stringify(text)} is not a valid DNS name`;
-      else problem ||= this.#take(name, entry?.words ?? [], origin);
+      else problem ||= this.#addRecord(name, entry?.words ?? [], origin);
       if (problem !== "") return `for ${number}: ${problem}`;
     }
     return "";
@@ -218,7 +218,7 @@ function readRecord(
   name: WireName,
   words: readonly string[],
   origin: WireName,
-  usualTtl: number | null,
+  defaultTtl: number | null,
 ): ZoneRecord | string | null {
   let writtenTtl: number | null = null;
   let at = 0;
@@ -229,17 +229,17 @@ function readRecord(
     if (ttl !== null) writtenTtl = ttl;
     else if (word.toUpperCase() !== "IN") break;
   }
-  const written = words[at] ?? "";
-  if (signingTypes.has(written.toUpperCase())) return null;
-  const type = typeNamed(written);
+  const typeText = words[at] ?? "";
+  if (signingTypes.has(typeText.toUpperCase())) return null;
+  const type = typeNamed(typeText);
   if (type === types.RRSIG || type === types.NSEC || type === types.DNSKEY) return null;
-  if (type === null) return unknownType(written);
-  const carried = words.slice(at + 1);
-  const data = parseData(type, carried, origin);
+  if (type === null) return unknownType(typeText);
+  const rdataTokens = words.slice(at + 1);
+  const data = parseData(type, rdataTokens, origin);
   if (data === null)
-    return `${written} records must contain ${describeData(type)}, and not "${shorten(carried.join(" "))}"`;
-  const otherwise = type === types.SOA ? minimumIn(data) : usualTtlSeconds;
-  return { name, type, ttlSeconds: writtenTtl ?? usualTtl ?? otherwise, data };
+    return `${typeText} records must contain ${describeData(type)}, and not "${shorten(rdataTokens.join(" "))}"`;
+  const fallbackTtl = type === types.SOA ? minimumIn(data) : fallbackTtlSeconds;
+  return { name, type, ttlSeconds: writtenTtl ?? defaultTtl ?? fallbackTtl, data };
 }
 
 function shorten(text: string): string {
@@ -253,7 +253,7 @@ function minimumIn(data: string): number {
 
 function unknownType(written: string): string {
   if (written === "") return "the type is missing, such as A";
-  const other = otherTypes[written.toUpperCase()];
+  const other = unsupportedTypes[written.toUpperCase()];
   const what = `${JSON.stringify(written)} is not a supported record type`;
   return other === undefined
     ? what
@@ -261,16 +261,16 @@ function unknownType(written: string): string {
 }
 
 /** Splits the text into entries, joining lines within parentheses. */
-function entriesOf(text: string, tell: (line: number, message: string) => void): readonly Entry[] {
+function entriesOf(text: string, report: (line: number, message: string) => void): readonly Entry[] {
   const entries: Entry[] = [];
   let words: string[] = [];
   let depth = 0;
-  let begins = 1;
+  let startLine = 1;
   let isIndented = false;
   const written = text.startsWith(byteOrderMark) ? text.slice(byteOrderMark.length) : text;
   for (const [index, line] of written.split(/\r\n?|\n/).entries()) {
     if (depth === 0) {
-      begins = index + 1;
+      startLine = index + 1;
       isIndented = /^[ \t]/.test(line);
     }
     for (const [token] of line.matchAll(
@@ -281,25 +281,25 @@ function entriesOf(text: string, tell: (line: number, message: string) => void):
       if (token === "(") depth++;
       else if (token === ")") depth--;
       else if (token.startsWith('"')) {
-        if (token.length < 2 || !token.endsWith('"')) tell(index + 1, "a quote is not closed in its line");
+        if (token.length < 2 || !token.endsWith('"')) report(index + 1, "a quote is not closed in its line");
         words.push(token.slice(1, -1));
       } else {
         if (/\p{Cc}/u.test(token))
-          tell(index + 1, "there is a control character, perhaps from coloured terminal output: remove it");
+          report(index + 1, "there is a control character, perhaps from coloured terminal output: remove it");
         if (token.includes(noBreakSpace))
-          tell(
+          report(
             index + 1,
             "there is a no-break space (U+00A0), perhaps from a web page: use an ordinary space",
           );
         words.push(token);
       }
     }
-    if (depth < 0) tell(index + 1, "a bracket is closed that was not opened");
+    if (depth < 0) report(index + 1, "a bracket is closed that was not opened");
     depth = Math.max(0, depth);
     if (depth > 0 || words.length === 0) continue;
-    entries.push({ line: begins, isIndented, words });
+    entries.push({ line: startLine, isIndented, words });
     words = [];
   }
-  if (depth > 0) tell(begins, "the bracket that opens here is never closed");
+  if (depth > 0) report(startLine, "the bracket that opens here is never closed");
   return entries;
 }

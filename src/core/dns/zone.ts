@@ -27,8 +27,8 @@ export function zoneOf(origin: WireName, records: readonly ZoneRecord[]): Zone {
   for (const [name, sets] of found)
     nodes.set(name, new Map([...sets].map(([type, { ttl, data }]) => [type, recordSet(type, ttl, data)])));
   for (const name of found.keys())
-    for (let above = name; above !== origin; above = parentOf(above))
-      if (!nodes.has(above)) nodes.set(above, new Map());
+    for (let ancestor = name; ancestor !== origin; ancestor = parentOf(ancestor))
+      if (!nodes.has(ancestor)) nodes.set(ancestor, new Map());
   return { origin, nodes, chain: [] };
 }
 

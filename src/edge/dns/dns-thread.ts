@@ -4,7 +4,7 @@
  */
 import { createHmac } from "node:crypto";
 import { parentPort, workerData } from "node:worker_threads";
-import { codes, type Query, readQuery, writeError } from "../../core/dns/message.ts";
+import { type Query, rcodes, readQuery, writeError } from "../../core/dns/message.ts";
 import { types } from "../../core/dns/record.ts";
 import { Responder } from "../../core/dns/responder.ts";
 import { signMessage, verifyQuery } from "../../core/dns/tsig.ts";
@@ -31,7 +31,7 @@ const responder = new Responder({
   name: options.edge,
   answersPerSecond: options.answersPerSecond,
   // The MAC of DNS server cookies (RFC 7873).
-  seal: (text) =>
+  cookieMac: (text) =>
     createHmac("sha256", options.secret).update(text, "latin1").digest().toString("latin1", 0, 8),
   respondToSignedQuery,
 });
@@ -62,7 +62,7 @@ function rebuildZones(): void {
       if (key) notifier.notify(zone.views.plain, address, key);
     }
   }
-  responder.follow(new Map(zones.map(({ origin, views }) => [origin, views])));
+  responder.setZones(new Map(zones.map(({ origin, views }) => [origin, views])));
   reportState();
 }
 
@@ -93,7 +93,7 @@ function respondToSignedQuery(
 ): string | null {
   const keys = zones.flatMap((zone) => zone.keys);
   const verification = verifyQuery(message, query, keys, nowSeconds, hmac);
-  if (verification.kind === "invalid") return verification.answer(writeError(query, codes.notAuthoritative));
+  if (verification.kind === "invalid") return verification.answer(writeError(query, rcodes.NOTAUTH));
   const response = respond();
   if (response === null) return null;
   return signMessage(response, verification.key, nowSeconds, hmac, {

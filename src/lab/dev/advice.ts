@@ -3,9 +3,9 @@
  * causes.
  */
 
-const locks = /already running|another .*(instance|server)|\block\b/i;
+const lockErrorPattern = /already running|another .*(instance|server)|\block\b/i;
 
-const mends: readonly (readonly [RegExp, (command: string) => string])[] = [
+const adviceByPattern: readonly (readonly [RegExp, (command: string) => string])[] = [
   [
     /EADDRINUSE|address already in use|port \d+ is (already )?in use/i,
     (command) =>
@@ -31,18 +31,18 @@ const mends: readonly (readonly [RegExp, (command: string) => string])[] = [
       "The service logs in as the owner of its database, as in production, and not as a superuser. Holdfast creates extensions that a holdfast.yaml names (spec.databases of the DataStore)",
   ],
   [
-    locks,
+    lockErrorPattern,
     () =>
       "The instances share a directory, and this server needs exclusive access to it. Build it once, and run it as in production: holdfast dev -- npm start",
   ],
 ];
 
 /** Whether an instance exited because another one runs in the same directory. */
-export function isAboutLock(lastWords: string): boolean {
-  return locks.test(lastWords);
+export function isLockError(exitMessage: string): boolean {
+  return lockErrorPattern.test(exitMessage);
 }
 
 /** Returns "" if no advice matches. */
-export function adviceOn(lastWords: string, command: string): string {
-  return mends.find(([pattern]) => pattern.test(lastWords))?.[1](command) ?? "";
+export function adviceOn(exitMessage: string, command: string): string {
+  return adviceByPattern.find(([pattern]) => pattern.test(exitMessage))?.[1](command) ?? "";
 }

@@ -20,7 +20,7 @@ export interface CommandContext {
 /**
  * Variables that PostgreSQL clients and many frameworks read, even if the project's files do not set them.
  */
-const usual: Variables = Object.fromEntries(
+const conventionalVariables: Variables = Object.fromEntries(
   [
     ...["HOST", "PORT", "USER", "PASSWORD", "DATABASE"].map((part) => `PG${part}`),
     ...["HOST", "SERVER", "PORT", "USER", "PASSWORD", "DB"].map((part) => `POSTGRES_${part}`),
@@ -40,8 +40,8 @@ export function argvOf(command: readonly string[]): Pick<ProcessSpec, "command" 
 }
 
 /** Checked early, to fail before the three regions are started. */
-export function isFound(command: string, folder: string): boolean {
-  return command.includes("/") ? existsSync(resolve(folder, command)) : findTool(command) !== null;
+export function commandExists(command: string, directory: string): boolean {
+  return command.includes("/") ? existsSync(resolve(directory, command)) : findTool(command) !== null;
 }
 
 /** In the frameworks that we know, these variables take precedence over `.env`. */
@@ -54,23 +54,23 @@ export function environmentOf({
   pidFile,
 }: CommandContext): Variables {
   const { host, role, password, database } = login;
-  const text = String(port);
+  const portText = String(port);
   return {
-    PORT: text,
+    PORT: portText,
     REGION: region,
     DATABASE_URL: urlOf(login),
     // Frameworks that do not read PORT.
-    SERVER_PORT: text,
-    FLASK_RUN_PORT: text,
-    UVICORN_PORT: text,
-    ASPNETCORE_URLS: `http://127.0.0.1:${text}`,
+    SERVER_PORT: portText,
+    FLASK_RUN_PORT: portText,
+    UVICORN_PORT: portText,
+    ASPNETCORE_URLS: `http://127.0.0.1:${portText}`,
     // Rails refuses to start if it finds another instance's PID file.
     PIDFILE: pidFile,
     PGSSLMODE: "disable",
     SPRING_DATASOURCE_URL: `jdbc:postgresql://${host}:${login.port}/${encodeURIComponent(database)}`,
     SPRING_DATASOURCE_USERNAME: role,
     SPRING_DATASOURCE_PASSWORD: password,
-    ...redirectVariables(login, { ...usual, ...variables }),
+    ...redirectVariables(login, { ...conventionalVariables, ...variables }),
     ...Object.fromEntries(further.map((name) => [variableOf(name), urlOf({ ...login, database: name })])),
   };
 }

@@ -28,13 +28,13 @@ const healthMaxChars = 500;
 const slowStartMs = 10_000;
 const slowMs = 2000;
 /** Edges cannot replay a longer body (`client-limits.ts`). */
-const wholeBody = "1 MiB";
+const replayableBodyLimit = "1 MiB";
 /** Service managers allow at least this long for a shutdown. */
-const endWithinMs = 10_000;
+const shutdownTimeoutMs = 10_000;
 /** Edges and agents check health about once a second. */
-const goesOnMs = 3000;
+const drainMinMs = 3000;
 /** More sequential queries make a route noticeably slow in a distant region. */
-const waitsMax = 5;
+const roundTripsMax = 5;
 /** Shows jobs that run every few seconds, such as the polling of a scheduler. */
 const idleMs = 5000;
 
@@ -47,15 +47,15 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
     .filter((name) => name !== dev.primaryRegion);
   const health = dev.options.healthPath ?? (await findHealthPath(dev, other));
   const findings = [
-    ...starts(dev),
-    ...(await unlogged(dev)),
-    ...routes.flatMap((route) => judgeRoute(route)),
-    ...(await waits(dev, routes, other)),
+    ...checkStartup(dev),
+    ...(await checkUnloggedTables(dev)),
+    ...routes.flatMap((route) => checkRoute(route)),
+    ...(await checkRoundTrips(dev, routes, other)),
     ...uploads.map(
       (name): Finding =>
         note(
           name,
-          `${name} accepts uploads. Edges retry a body of up to ${wholeBody}; a longer one that is in progress when its region is lost fails, and the client has to send it again`,
+          `${name} accepts uploads. Edges retry a body of up to ${replayableBodyLimit}; a longer one that is in progress when its region is lost fails, and the client has to send it again`,
         ),
     ),
     ...refused
@@ -67,12 +67,12 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
           `${name} does not begin to answer within 10 s. If it waits on purpose, the request restarts when its region is lost; edges wait ${responseTimeoutOf({ tryTimeoutMs: 0 }) / 1000} s (rules.answerTimeout)`,
         );
       }),
-    ...(await sessions(dev, routes)),
-    ...files(dev),
-    ...(await jobs(dev)),
+    ...(await checkSessions(dev, routes)),
+    ...checkLocalFiles(dev),
+    ...(await checkJobs(dev)),
     ...(health === null
       ? [
-          hurt(
+          failure(
             "the service has no health check path (GET /healthz is the usual one): edges detect a hung instance only when requests fail",
           ),
         ]
@@ -80,7 +80,7 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
   ];
   const watch = health === null ? null : watchHealth(dev, health);
   const verdict = await drill(dev, fault);
-  findings.push(...(watch?.stop() ?? []), ...verdict.findings, ...(await ending(dev, routes, other)));
+  findings.push(...(watch?.stop() ?? []), ...verdict.findings, ...(await checkShutdown(dev, routes, other)));
   const survived = verdict.survived && findings.every(({ kind }) => kind !== "hurt");
   const order = ["hurt", "note", "good"];
   return {
@@ -96,30 +96,30 @@ function note(route: string | null, text: string): Finding {
   return { kind: "note", route, text };
 }
 
-function hurt(text: string, route: string | null = null): Finding {
+function failure(text: string, route: string | null = null): Finding {
   return { kind: "hurt", route, text };
 }
 
-function starts(dev: Dev): readonly Finding[] {
+function checkStartup(dev: Dev): readonly Finding[] {
   const longest = Math.max(...dev.startMs.values());
-  const told = `an instance answers ${(longest / 1000).toFixed(1)} s after its start`;
+  const text = `an instance answers ${(longest / 1000).toFixed(1)} s after its start`;
   return [
     longest < slowStartMs
-      ? { kind: "good", route: null, text: told }
-      : note(null, `${told}: a region that comes back is unavailable for that long`),
+      ? { kind: "good", route: null, text }
+      : note(null, `${text}: a region that comes back is unavailable for that long`),
   ];
 }
 
-async function unlogged(dev: Dev): Promise<readonly Finding[]> {
+async function checkUnloggedTables(dev: Dev): Promise<readonly Finding[]> {
   const tables = await unloggedTables(dev.databaseUrls);
   if (tables.length === 0) return [];
-  return [hurt(`unlogged tables are empty after each change of primary: ${tables.join(", ")}`)];
+  return [failure(`unlogged tables are empty after each change of primary: ${tables.join(", ")}`)];
 }
 
-function judgeRoute({ name, firstMs, isEndless, keepsKeys }: Route): readonly Finding[] {
+function checkRoute({ name, firstMs, isEndless, isIdempotent }: Route): readonly Finding[] {
   const seconds = (firstMs / 1000).toFixed(1);
   return [
-    ...(keepsKeys === false
+    ...(isIdempotent === false
       ? [
           note(
             name,
@@ -127,7 +127,7 @@ function judgeRoute({ name, firstMs, isEndless, keepsKeys }: Route): readonly Fi
           ),
         ]
       : []),
-    ...(keepsKeys === true
+    ...(isIdempotent === true
       ? [
           {
             kind: "good" as const,
@@ -151,16 +151,20 @@ function judgeRoute({ name, firstMs, isEndless, keepsKeys }: Route): readonly Fi
 }
 
 /** Counts each route's database round trips, which cross regions wherever the primary is not local. */
-async function waits(dev: Dev, routes: readonly Route[], region: string): Promise<readonly Finding[]> {
+async function checkRoundTrips(
+  dev: Dev,
+  routes: readonly Route[],
+  region: string,
+): Promise<readonly Finding[]> {
   const found: Finding[] = [];
-  const visitor = visitorIn(dev, region);
-  for (const { name, shape, isEndless } of routes) {
-    if (isWrite(shape) || isEndless) continue;
-    await visitor.ask(shape);
-    const before = (await dev.doorState(region))?.waits ?? 0;
-    await visitor.ask(shape);
-    const count = ((await dev.doorState(region))?.waits ?? 0) - before;
-    if (waitsMax < count)
+  const visitor = directClient(dev, region);
+  for (const { name, template, isEndless } of routes) {
+    if (isWrite(template) || isEndless) continue;
+    await visitor.request(template);
+    const before = (await dev.proxyState(region))?.waits ?? 0;
+    await visitor.request(template);
+    const count = ((await dev.proxyState(region))?.waits ?? 0) - before;
+    if (roundTripsMax < count)
       found.push(
         note(
           name,
@@ -174,14 +178,14 @@ async function waits(dev: Dev, routes: readonly Route[], region: string): Promis
 
 /** Returns null if no candidate path can be distinguished from a nonexistent one. */
 async function findHealthPath(dev: Dev, region: string): Promise<string | null> {
-  const visitor = visitorIn(dev, region);
+  const visitor = directClient(dev, region);
   try {
-    const absent = await visitor.ask(pageAt("/no-such-path-anywhere"));
+    const absent = await visitor.request(pageAt("/no-such-path-anywhere"));
     for (const path of healthPaths) {
-      const { status, text } = await visitor.ask(pageAt(path));
+      const { status, text } = await visitor.request(pageAt(path));
       // Some services respond to every path with their home page or a listing.
-      const isOwn = absent.status !== 200 || (text !== absent.text && text.length < healthMaxChars);
-      if (status === 200 && isOwn) return path;
+      const isDistinct = absent.status !== 200 || (text !== absent.text && text.length < healthMaxChars);
+      if (status === 200 && isDistinct) return path;
     }
     return null;
   } finally {
@@ -194,8 +198,8 @@ function pageAt(path: string): RequestTemplate {
 }
 
 /** Creates a client that bypasses the edges. */
-function visitorIn(dev: Dev, region: string): Visitor {
-  return new Visitor(dev.places.doors[region]?.http ?? 0, 0, dev.options.headers);
+function directClient(dev: Dev, region: string): Visitor {
+  return new Visitor(dev.places.proxies[region]?.http ?? 0, 0, dev.options.headers);
 }
 
 /**
@@ -203,14 +207,15 @@ function visitorIn(dev: Dev, region: string): Visitor {
  * failover.
  */
 function watchHealth(dev: Dev, path: string): { stop(): readonly Finding[] } {
-  const bad = new Map<string, number>();
+  const failureCounts = new Map<string, number>();
   const everyMs = 250;
-  const visitors = dev.places.layout.regions.map(({ name }) => [name, visitorIn(dev, name)] as const);
+  const visitors = dev.places.layout.regions.map(({ name }) => [name, directClient(dev, name)] as const);
   const timer = setInterval(() => {
     for (const [name, visitor] of visitors) {
-      if (dev.mayEnd.has(name)) continue;
-      void visitor.ask(pageAt(path), { withinMs: 1000 }).then((told) => {
-        if (!isGood(told) && !dev.mayEnd.has(name)) bad.set(name, (bad.get(name) ?? 0) + 1);
+      if (dev.expectedExits.has(name)) continue;
+      void visitor.request(pageAt(path), { withinMs: 1000 }).then((response) => {
+        if (!isGood(response) && !dev.expectedExits.has(name))
+          failureCounts.set(name, (failureCounts.get(name) ?? 0) + 1);
       });
     }
   }, everyMs);
@@ -218,7 +223,7 @@ function watchHealth(dev: Dev, path: string): { stop(): readonly Finding[] } {
     stop() {
       clearInterval(timer);
       for (const [, visitor] of visitors) visitor.close();
-      const regions = [...bad].filter(([, count]) => count > 2);
+      const regions = [...failureCounts].filter(([, count]) => count > 2);
       return regions.length === 0
         ? [
             {
@@ -228,7 +233,7 @@ function watchHealth(dev: Dev, path: string): { stop(): readonly Finding[] } {
             },
           ]
         : [
-            hurt(
+            failure(
               `GET ${path} failed in ${regions.map(([name]) => name).join(" and ")}, which were healthy, while the primary changed. It must not query the database: edges would eject all instances at once`,
               routeOf("GET", path),
             ),
@@ -237,7 +242,7 @@ function watchHealth(dev: Dev, path: string): { stop(): readonly Finding[] } {
   };
 }
 
-async function jobs(dev: Dev): Promise<readonly Finding[]> {
+async function checkJobs(dev: Dev): Promise<readonly Finding[]> {
   const before = await dev.sqlSnapshot();
   await sleep(idleMs, undefined, { signal: dev.options.signal });
   return jobFindings(before, await dev.sqlSnapshot(), idleMs);
@@ -250,41 +255,41 @@ const sessionsUnchecked = note(
 );
 
 /** If a second instance replaces the first one's cookie, the session is probably stored in memory. */
-async function sessions(dev: Dev, routes: readonly Route[]): Promise<readonly Finding[]> {
+async function checkSessions(dev: Dev, routes: readonly Route[]): Promise<readonly Finding[]> {
   const [first, second] = dev.places.layout.regions.map(({ ports }) => ports.service);
-  const page = routes.find(({ shape, isEndless }) => !isWrite(shape) && !isEndless);
+  const page = routes.find(({ template, isEndless }) => !isWrite(template) && !isEndless);
   if (!page || first === undefined || second === undefined) return [sessionsUnchecked];
-  const here = new Visitor(first, 0, dev.options.headers);
-  const there = new Visitor(second, 0, dev.options.headers);
+  const firstClient = new Visitor(first, 0, dev.options.headers);
+  const secondClient = new Visitor(second, 0, dev.options.headers);
   try {
-    await here.ask(page.shape);
-    const given = new Map(here.cookies);
-    if (given.size === 0) return [sessionsUnchecked];
-    await here.ask(page.shape);
-    for (const [name, value] of given) there.cookies.set(name, value);
-    await there.ask(page.shape);
-    const lost = [...given].filter(
-      ([name, value]) => here.cookies.get(name) === value && there.cookies.get(name) !== value,
+    await firstClient.request(page.template);
+    const issuedCookies = new Map(firstClient.cookies);
+    if (issuedCookies.size === 0) return [sessionsUnchecked];
+    await firstClient.request(page.template);
+    for (const [name, value] of issuedCookies) secondClient.cookies.set(name, value);
+    await secondClient.request(page.template);
+    const lost = [...issuedCookies].filter(
+      ([name, value]) => firstClient.cookies.get(name) === value && secondClient.cookies.get(name) !== value,
     );
     return lost.length === 0
       ? [sessionsUnchecked]
       : [
-          hurt(
+          failure(
             `the cookie ${lost.map(([name]) => name).join(", ")} of one region is unknown in another: users are logged out when their region is lost. Keep sessions in the database, or in a signed cookie`,
           ),
         ];
   } finally {
-    here.close();
-    there.close();
+    firstClient.close();
+    secondClient.close();
   }
 }
 
-const leftOut =
+const ignoredNames =
   /^(node_modules|vendor|target|dist|build|out|coverage|__pycache__|log|logs|tmp|cache|venv)$|^\.|\.(log|pyc|pid|lock|map)$/;
 const filesMax = 20_000;
 
 /** Finds files that the service wrote to its own directory. Other regions would not have them. */
-function files(dev: Dev): readonly Finding[] {
+function checkLocalFiles(dev: Dev): readonly Finding[] {
   const { folder } = dev.options;
   const found: string[] = [];
   let seen = 0;
@@ -296,7 +301,7 @@ function files(dev: Dev): readonly Finding[] {
       // The directory belongs to another user.
     }
     for (const entry of entries) {
-      if (leftOut.test(entry.name) || filesMax < ++seen) continue;
+      if (ignoredNames.test(entry.name) || filesMax < ++seen) continue;
       const at = join(path, entry.name);
       if (entry.isDirectory()) walk(at);
       else if (entry.isFile() && dev.startedAt < (statSync(at, { throwIfNoEntry: false })?.mtimeMs ?? 0))
@@ -313,56 +318,65 @@ function files(dev: Dev): readonly Finding[] {
     ];
   const shown = `${found.slice(0, 3).join(", ")}${found.length > 3 ? `, and ${found.length - 3} more` : ""}`;
   return [
-    hurt(
+    failure(
       `the service has written files (${shown}), and on real hosts each region has its own: keep what users need in the database, or in an object store`,
     ),
   ];
 }
 
 /** Checks that in-flight requests complete after SIGTERM, as a rolling deployment requires. */
-async function ending(dev: Dev, routes: readonly Route[], region: string): Promise<readonly Finding[]> {
-  const path = routes.find(({ shape }) => isWrite(shape))?.shape.path ?? "/";
+async function checkShutdown(
+  dev: Dev,
+  routes: readonly Route[],
+  region: string,
+): Promise<readonly Finding[]> {
+  const path = routes.find(({ template }) => isWrite(template))?.template.path ?? "/";
   const service = dev.world.one(region, "service");
-  dev.mayEnd.add(region);
+  dev.expectedExits.add(region);
   dev.options.say(`stopping the service in ${region} (SIGTERM)`);
-  const socket = connect(dev.places.doors[region]?.http ?? 0, "127.0.0.1");
-  let answer = "";
-  let isOver = false;
+  const socket = connect(dev.places.proxies[region]?.http ?? 0, "127.0.0.1");
+  let response = "";
+  let isClosed = false;
   socket.on("data", (chunk: Buffer) => {
-    answer += chunk.toString("latin1");
+    response += chunk.toString("latin1");
   });
   socket
     .on("error", () => undefined)
     .on("close", () => {
-      isOver = true;
+      isClosed = true;
     });
   socket.write(
     `POST ${path} HTTP/1.1\r\nhost: localhost\r\ncontent-type: text/plain\r\ncontent-length: 2\r\nconnection: close\r\n\r\na`,
   );
   await sleep(300);
   const pids = service.pids;
-  const askedAt = performance.now();
-  const isLeft = () => service.pids.some((pid) => pids.includes(pid));
+  const signalledAt = performance.now();
+  const isRunning = () => service.pids.some((pid) => pids.includes(pid));
   service.signal("SIGTERM");
   await sleep(500);
   socket.write("b");
-  while (isLeft() && performance.now() - askedAt < endWithinMs) await sleep(50);
-  const stayed = isLeft();
-  const tookMs = performance.now() - askedAt;
-  while (!isOver && performance.now() - askedAt < endWithinMs) await sleep(50);
+  while (isRunning() && performance.now() - signalledAt < shutdownTimeoutMs) await sleep(50);
+  const ignoredSignal = isRunning();
+  const tookMs = performance.now() - signalledAt;
+  while (!isClosed && performance.now() - signalledAt < shutdownTimeoutMs) await sleep(50);
   socket.destroy();
-  if (stayed) service.signal("SIGKILL");
+  if (ignoredSignal) service.signal("SIGKILL");
   return [
-    answer.startsWith("HTTP/")
+    response.startsWith("HTTP/")
       ? { kind: "good", route: null, text: "after SIGTERM the service finishes requests in progress" }
       : note(
           null,
           "after SIGTERM the service drops requests that are in progress: each deploy fails some. Stop accepting connections, finish open requests, then exit",
         ),
-    ...(stayed
-      ? [note(null, `${endWithinMs / 1000} s after SIGTERM the service was still running, and was killed`)]
+    ...(ignoredSignal
+      ? [
+          note(
+            null,
+            `${shutdownTimeoutMs / 1000} s after SIGTERM the service was still running, and was killed`,
+          ),
+        ]
       : []),
-    ...(!stayed && answer !== "" && tookMs < goesOnMs
+    ...(!ignoredSignal && response !== "" && tookMs < drainMinMs
       ? [
           note(
             null,

@@ -12,21 +12,21 @@ export interface Login {
 }
 
 export type Variables = Readonly<Record<string, string>>;
-type Part = keyof Login;
+type LoginField = keyof Login;
 
-const url =
+const urlPattern =
   /^(?<scheme>(?:jdbc:)?(?:postgres|postgresql|postgis|pgsql|ecto)(?:\+\w+)?):\/\/(?:(?<role>[^:@/]*)(?::(?<password>[^@/]*))?@)?(?<host>[^/?]*)(?:\/(?<database>[^?]*))?(?<query>\?.*)?$/i;
 /** Such as `host=localhost dbname=shop`, or `Host=localhost;Database=shop`. */
-const words =
+const keywordPattern =
   /\b(host|server|port|user ?name|user ?id|user|uid|password|pwd|dbname|database|sslmode|ssl mode)\s*=\s*([^;\s]*)/gi;
 /** Such as `DB_HOST` or `SHOP_DATABASE_PASSWORD`. */
-const single =
+const fieldVariablePattern =
   /^(?:\w+_)?(?:DB|DATABASE|POSTGRES|POSTGRESQL|PG|PSQL|SQL|TYPEORM)_?(HOST|HOSTNAME|SERVER|ADDRESS|PORT|USER|USERNAME|PASSWORD|PASS|PWD|DB|DATABASE|NAME|DBNAME)$/i;
 
 /** Such as `DB_CLIENT=pg`, which selects PostgreSQL in a service that supports several engines. */
-const choice = /^(?:\w+_)?(?:DB|DATABASE)\w*=(?:pg|pgsql|postgres|postgresql)$/i;
+const engineVariablePattern = /^(?:\w+_)?(?:DB|DATABASE)\w*=(?:pg|pgsql|postgres|postgresql)$/i;
 
-const partOf: Readonly<Record<string, Part>> = {
+const partOf: Readonly<Record<string, LoginField>> = {
   host: "host",
   hostname: "host",
   server: "host",
@@ -46,7 +46,7 @@ const partOf: Readonly<Record<string, Part>> = {
 };
 
 export function urlOf(login: Login): string {
-  return urlTo(login, "postgresql://");
+  return rewriteUrl(login, "postgresql://");
 }
 
 /** Returns the PostgreSQL-related variables, rewritten to point to `login`. */
@@ -54,28 +54,29 @@ export function redirectVariables(login: Login, variables: Variables): Variables
   const found: Record<string, string> = {};
   for (const [name, value] of Object.entries(variables)) {
     const part = partNamed(name);
-    if (url.test(value)) found[name] = urlTo(login, value);
-    else if (isWords(value)) found[name] = wordsTo(login, value);
+    if (urlPattern.test(value)) found[name] = rewriteUrl(login, value);
+    else if (isKeywordString(value)) found[name] = rewriteKeywords(login, value);
     else if (part !== null) found[name] = String(login[part]);
-    else if (choice.test(`${name}=${value}`)) found[name] = value;
+    else if (engineVariablePattern.test(`${name}=${value}`)) found[name] = value;
   }
   return found;
 }
 
 /** The role, password and database that the variables name. */
 export function namesIn(variables: Variables): Partial<Pick<Login, "role" | "password" | "database">> {
-  const found: Partial<Record<Part, string>> = {};
-  const take = (part: Part | undefined, value = "") => {
+  const found: Partial<Record<LoginField, string>> = {};
+  const setField = (part: LoginField | undefined, value = "") => {
     // Skip unexpanded references such as `${DB_USER}`.
     if (part !== undefined && value !== "" && !value.includes("$")) found[part] ??= value;
   };
   for (const value of Object.values(variables)) {
-    const { role, password, database } = url.exec(value)?.groups ?? {};
+    const { role, password, database } = urlPattern.exec(value)?.groups ?? {};
     for (const [part, text] of Object.entries({ role, password, database }))
-      take(part as Part, decoded(text));
-    if (isWords(value)) for (const [, word = "", text] of value.matchAll(words)) take(partOfWord(word), text);
+      setField(part as LoginField, decoded(text));
+    if (isKeywordString(value))
+      for (const [, word = "", text] of value.matchAll(keywordPattern)) setField(partOfWord(word), text);
   }
-  for (const [name, value] of Object.entries(variables)) take(partNamed(name) ?? undefined, value);
+  for (const [name, value] of Object.entries(variables)) setField(partNamed(name) ?? undefined, value);
   const { role, password, database } = found;
   return { ...(role && { role }), ...(password && { password }), ...(database && { database }) };
 }
@@ -92,32 +93,34 @@ export function otherEngineIn(
   return null;
 }
 
-function partNamed(name: string): Part | null {
-  return partOf[single.exec(name)?.[1]?.toLowerCase() ?? ""] ?? null;
+function partNamed(name: string): LoginField | null {
+  return partOf[fieldVariablePattern.exec(name)?.[1]?.toLowerCase() ?? ""] ?? null;
 }
 
-function partOfWord(word: string): Part | undefined {
+function partOfWord(word: string): LoginField | undefined {
   return partOf[word.toLowerCase().replace(" ", "")];
 }
 
-function isWords(value: string): boolean {
-  const found = new Set([...value.matchAll(words)].map(([, word = ""]) => partOfWord(word)));
+function isKeywordString(value: string): boolean {
+  const found = new Set([...value.matchAll(keywordPattern)].map(([, word = ""]) => partOfWord(word)));
   return found.has("host") && found.has("database");
 }
 
-function urlTo({ host, port, role, password, database }: Login, value: string): string {
-  const { scheme = "", query = "" } = url.exec(value)?.groups ?? {};
+function rewriteUrl({ host, port, role, password, database }: Login, value: string): string {
+  const { scheme = "", query = "" } = urlPattern.exec(value)?.groups ?? {};
   const rest = query
     .replace(/\bsslmode=[\w-]+/i, "sslmode=disable")
     .replace(/\bssl=true/i, "ssl=false")
     .replace(/\buser=[^&]*/i, `user=${encodeURIComponent(role)}`)
     .replace(/\bpassword=[^&]*/i, `password=${encodeURIComponent(password)}`);
-  const who = /^jdbc:/i.test(scheme) ? "" : `${encodeURIComponent(role)}:${encodeURIComponent(password)}@`;
-  return `${scheme}://${who}${host}:${port}/${encodeURIComponent(database)}${rest}`;
+  const userInfo = /^jdbc:/i.test(scheme)
+    ? ""
+    : `${encodeURIComponent(role)}:${encodeURIComponent(password)}@`;
+  return `${scheme}://${userInfo}${host}:${port}/${encodeURIComponent(database)}${rest}`;
 }
 
-function wordsTo(login: Login, value: string): string {
-  const text = value.replace(words, (_whole, word: string) => {
+function rewriteKeywords(login: Login, value: string): string {
+  const text = value.replace(keywordPattern, (_whole, word: string) => {
     const part = partOfWord(word);
     return `${word}=${part === undefined ? "disable" : login[part]}`;
   });

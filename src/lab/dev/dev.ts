@@ -16,13 +16,13 @@ import { mountMemberDisks } from "../hung-disk.ts";
 import { Observer } from "../observer.ts";
 import { openSession } from "../sql-session.ts";
 import { World } from "../world.ts";
-import { adviceOn, isAboutLock } from "./advice.ts";
-import { isFound, variableOf, argvOf as wordsOfCommand } from "./command.ts";
+import { adviceOn, isLockError } from "./advice.ts";
+import { commandExists, variableOf, argvOf as wordsOfCommand } from "./command.ts";
 import { type Login, urlOf } from "./database-variables.ts";
 import { loadDump } from "./dump.ts";
-import { type DevLayout, furtherDatabases } from "./layout.ts";
+import { additionalDatabases, type DevLayout } from "./layout.ts";
 import { lockedDirectories, privateDirectories } from "./private-directories.ts";
-import { portsBeside, privateNetwork } from "./private-network.ts";
+import { otherServerPorts, privateNetwork } from "./private-network.ts";
 import { type Prepared, prepare, processesOf } from "./processes.ts";
 import { inspectProject } from "./project-files.ts";
 import { isWrite, type RequestTemplate } from "./request-template.ts";
@@ -30,7 +30,7 @@ import { type FoundRoutes, findRoutes, firstWithinMs, type Route } from "./route
 import { ServiceLog } from "./service-log.ts";
 import type { ServiceProxyState } from "./service-proxy.ts";
 import type { SqlSnapshot } from "./sql-findings.ts";
-import type { Story } from "./verdict.ts";
+import type { DrillObservations } from "./verdict.ts";
 import { Visitor } from "./visitor.ts";
 
 export interface DevOptions {
@@ -59,7 +59,7 @@ export interface DevOptions {
 
 const visitorsMax = 24;
 const startWithinMs = 300_000;
-const sayEveryMs = 15_000;
+const progressEveryMs = 15_000;
 const settleMs = 1500;
 
 /** An error that the user can fix. It is printed without a stack trace. */
@@ -79,12 +79,12 @@ export class Dev {
   #found: FoundRoutes | null = null;
   readonly startedAt = Date.now();
   /** Instances that exited unexpectedly. */
-  ended: Story["ended"][number][] = [];
+  ended: DrillObservations["ended"][number][] = [];
   /** Each region's command prefix for a private network or private directories. */
-  readonly #apart = new Map<string, readonly string[]>();
-  readonly #withFolders = new Set<string>();
+  readonly #isolationPrefixes = new Map<string, readonly string[]>();
+  readonly #withPrivateDirectories = new Set<string>();
   /** Regions whose instance is currently expected to exit. */
-  readonly mayEnd = new Set<string>();
+  readonly expectedExits = new Set<string>();
 
   private constructor(options: DevOptions, prepared: Prepared) {
     const { places, topology, login, token, publicKeys } = prepared;
@@ -101,8 +101,8 @@ export class Dev {
       more: processesOf(prepared, {
         command,
         folder,
-        prefixIn: (region) => this.#apart.get(region) ?? [],
-        onEnd: (region, how) => this.#onEnd(region, how),
+        prefixIn: (region) => this.#isolationPrefixes.get(region) ?? [],
+        onEnd: (region, how) => this.#onExit(region, how),
       }),
       client: login,
       stateFile: null,
@@ -125,15 +125,15 @@ export class Dev {
   static async start(options: DevOptions): Promise<Dev> {
     const { folder, say, command } = options;
     const { command: program = "" } = wordsOfCommand(command);
-    if (!isFound(program, folder))
+    if (!commandExists(program, folder))
       throw new DevError(`there is no command "${program}" here: is it installed, and on the PATH?`);
-    const around = inspectProject(folder);
-    for (const note of around.notes) say(`note: ${note}`);
+    const project = inspectProject(folder);
+    for (const note of project.notes) say(`note: ${note}`);
     const root = mkdtempSync(join(tmpdir(), "holdfast-"));
     let dev: Dev | null = null;
     try {
-      dev = new Dev(options, await prepare(root, options, around));
-      await dev.#begin([...around.dumps, ...options.dumps]);
+      dev = new Dev(options, await prepare(root, options, project));
+      await dev.#startRegions([...project.dumps, ...options.dumps]);
       return dev;
     } catch (error) {
       if (dev) await dev.close();
@@ -142,10 +142,10 @@ export class Dev {
     }
   }
 
-  async #begin(dumps: readonly string[]): Promise<void> {
+  async #startRegions(dumps: readonly string[]): Promise<void> {
     const { say, signal } = this.options;
     say(`starting three regions with PostgreSQL in ${this.places.layout.root}`);
-    const further = furtherDatabases(this.topology).map(variableOf);
+    const further = additionalDatabases(this.topology).map(variableOf);
     if (further.length > 0)
       say(
         `note: the other databases of holdfast.yaml are in the same PostgreSQL here: ${further.join(", ")}`,
@@ -153,53 +153,53 @@ export class Dev {
     if (this.options.withDisks) mountMemberDisks(this.places.layout);
     await this.world.start(signal);
     this.#observer = await Observer.open(this.topology, this.places.layout.secretsDir);
-    await this.#untilDatabaseAnswers();
+    await this.#waitForDatabase();
     for (const dump of dumps) {
       say(`filling the database from ${dump}`);
-      const left = await loadDump(dump, this.databaseUrl).catch((error: Error) => {
+      const skipped = await loadDump(dump, this.databaseUrl).catch((error: Error) => {
         throw new DevError(`cannot load the dump: ${error.message}`, { cause: error });
       });
-      for (const line of left.slice(0, 5)) say(`left out: ${line}`);
+      for (const line of skipped.slice(0, 5)) say(`left out: ${line}`);
     }
-    const [first = "", ...others] = this.#regionsByLead();
+    const [first = "", ...others] = this.#regionsPrimaryFirst();
     say(`the database answers; starting "${this.options.command.join(" ")}" in ${first}`);
     const state = await this.#startService(first);
     const port = state.service?.port ?? 0;
-    if (port !== this.places.doors[first]?.port) this.#separate(port, others);
+    if (port !== this.places.proxies[first]?.port) this.#isolateNetworks(port, others);
     await Promise.all([
       untilRedundant(this.#observer, this.topology, 120_000, signal),
-      this.#askFirst(first),
+      this.#sendFirstRequest(first),
     ]);
     say(`${first} answers; starting ${others.join(" and ")}`);
     await Promise.all(others.map((region) => this.#startService(region)));
     // Some services open their port first, and only then detect another instance and exit.
-    let apart: number;
+    let isolatedCount: number;
     do {
-      apart = this.#withFolders.size;
+      isolatedCount = this.#withPrivateDirectories.size;
       await sleep(settleMs, undefined, { signal });
       await this.untilAllServe();
-    } while (apart < this.#withFolders.size);
-    await this.#untilFrontAnswers();
+    } while (isolatedCount < this.#withPrivateDirectories.size);
+    await this.#waitForFrontEdge();
   }
 
   /** Some services, often in PHP, run migrations on their first request. */
-  async #askFirst(region: string): Promise<void> {
-    const visitor = new Visitor(this.places.doors[region]?.http ?? 0, 0, this.options.headers);
-    await visitor.ask({ method: "GET", path: "/", headers: {}, body: null }, { withinMs: firstWithinMs });
+  async #sendFirstRequest(region: string): Promise<void> {
+    const visitor = new Visitor(this.places.proxies[region]?.http ?? 0, 0, this.options.headers);
+    await visitor.request({ method: "GET", path: "/", headers: {}, body: null }, { withinMs: firstWithinMs });
     visitor.close();
   }
 
   /** Gives the other instances networks of their own, in which the port is free. */
-  #separate(port: number, others: readonly string[]): void {
+  #isolateNetworks(port: number, others: readonly string[]): void {
     const { say } = this.options;
-    const beside = portsBeside([port, this.places.front.http]);
+    const forwardedPorts = otherServerPorts([port, this.places.front.http]);
     for (const region of others) {
-      const door = this.places.doors[region];
-      const network = door && privateNetwork(door.folder, [...beside, door.sql.listen]);
-      if (network) this.#apart.set(region, network);
+      const proxy = this.places.proxies[region];
+      const network = proxy && privateNetwork(proxy.folder, [...forwardedPorts, proxy.sql.listen]);
+      if (network) this.#isolationPrefixes.set(region, network);
     }
     say(
-      this.#apart.size > 0
+      this.#isolationPrefixes.size > 0
         ? `note: your service listens on port ${port}, and ignores PORT. In ${others.join(" and ")} it gets a network of its own: it reaches servers of this machine, and the Internet only through HTTPS_PROXY, which is set`
         : `note: your service listens on port ${port}, and ignores PORT. If no second instance can start beside it, name the port in the command: holdfast dev -- '... --port $PORT'`,
     );
@@ -223,23 +223,23 @@ export class Dev {
   }
 
   get primaryRegion(): string {
-    return this.#regionsByLead()[0] ?? "";
+    return this.#regionsPrimaryFirst()[0] ?? "";
   }
 
   /** Whether any instance has opened a session at the database that it was given. */
-  async asksDatabase(): Promise<boolean> {
-    const states = await Promise.all(this.places.layout.regions.map(({ name }) => this.doorState(name)));
+  async hasUsedDatabase(): Promise<boolean> {
+    const states = await Promise.all(this.places.layout.regions.map(({ name }) => this.proxyState(name)));
     return states.some((state) => 0 < (state?.sessions ?? 0));
   }
 
   async sqlSnapshot(): Promise<SqlSnapshot> {
     const names = this.places.layout.regions.map(({ name }) => name);
-    const states = await Promise.all(names.map((name) => this.doorState(name)));
+    const states = await Promise.all(names.map((name) => this.proxyState(name)));
     return new Map(names.map((name, at) => [name, states[at]?.transactions ?? []]));
   }
 
-  async doorState(region: string): Promise<ServiceProxyState | undefined> {
-    return (await (await this.ask(region, ""))?.json()) as ServiceProxyState | undefined;
+  async proxyState(region: string): Promise<ServiceProxyState | undefined> {
+    return (await (await this.callProxy(region, ""))?.json()) as ServiceProxyState | undefined;
   }
 
   /** Discovers the service's routes. A non-empty result is cached. */
@@ -248,30 +248,30 @@ export class Dev {
     const [visitor] = this.visitors;
     if (!visitor) throw new Error("no clients are running");
     const { requests } = this.options;
-    this.brief(true);
+    this.setQuiet(true);
     try {
-      this.#found = await findRoutes(visitor, requests, makeRun(), this.databaseUrls);
+      this.#found = await findRoutes(visitor, requests, newRunId(), this.databaseUrls);
       await this.#warm(this.#found.routes);
     } finally {
-      this.brief(false);
+      this.setQuiet(false);
     }
     return this.#found;
   }
 
   /** Warms up every instance, because development servers compile a page on its first request. */
   async #warm(routes: readonly Route[]): Promise<void> {
-    const reads = routes.filter(({ shape, isEndless }) => !isWrite(shape) && !isEndless);
+    const reads = routes.filter(({ template, isEndless }) => !isWrite(template) && !isEndless);
     await Promise.all(
       this.places.layout.regions.map(async ({ ports }) => {
         const visitor = new Visitor(ports.service, 0, this.options.headers);
-        for (const { shape } of reads) await visitor.ask(shape);
+        for (const { template } of reads) await visitor.request(template);
         visitor.close();
       }),
     );
   }
 
   async close(): Promise<void> {
-    for (const { name } of this.places.layout.regions) this.mayEnd.add(name);
+    for (const { name } of this.places.layout.regions) this.expectedExits.add(name);
     for (const visitor of this.visitors) visitor.close();
     for (const log of this.#logs.values()) log.close();
     await this.#observer?.close();
@@ -295,22 +295,22 @@ export class Dev {
   async untilServing(region: string): Promise<ServiceProxyState> {
     const { say, signal, healthPath } = this.options;
     const beganAt = performance.now();
-    let saidAt = beganAt;
+    let reportedAt = beganAt;
     for (;;) {
       signal.throwIfAborted();
       const ended = this.ended.find((one) => one.region === region);
-      if (ended) throw new DevError(this.#whyEnded(ended));
-      const state = await this.doorState(region);
-      if (state?.service && (await this.ask(region, "/health"))?.ok) return state;
+      if (ended) throw new DevError(this.#describeExit(ended));
+      const state = await this.proxyState(region);
+      if (state?.service && (await this.callProxy(region, "/health"))?.ok) return state;
       const now = performance.now();
       if (startWithinMs < now - beganAt)
         throw new DevError(
           state?.service
-            ? `your service in ${region} does not answer ${healthPath ?? this.places.doors[region]?.healthPath} with 200: name another path with --health`
+            ? `your service in ${region} does not answer ${healthPath ?? this.places.proxies[region]?.healthPath} with 200: name another path with --health`
             : `your command in ${region} listens on no port: it has to be a server that stays in the foreground`,
         );
-      if (sayEveryMs < now - saidAt) {
-        saidAt = now;
+      if (progressEveryMs < now - reportedAt) {
+        reportedAt = now;
         say(
           `${region}: still waiting until your service ${state?.service ? "passes its health check" : "listens on a port"}`,
         );
@@ -319,20 +319,21 @@ export class Dev {
     }
   }
 
-  #whyEnded({ region, how, lastWords }: Story["ended"][number]): string {
+  #describeExit({ region, how, lastWords }: DrillObservations["ended"][number]): string {
     const command = this.options.command.join(" ");
-    const told = `"${command}" has exited in ${region} (${how})${lastWords && `: ${lastWords}`}`;
+    const message = `"${command}" has exited in ${region} (${how})${lastWords && `: ${lastWords}`}`;
     const advice = adviceOn(lastWords, command);
-    if (advice !== "") return `${told}\n${advice}`;
-    if (how === "exit code 0") return `${told}\nThe command has to stay in the foreground, as a server does`;
-    return told;
+    if (advice !== "") return `${message}\n${advice}`;
+    if (how === "exit code 0")
+      return `${message}\nThe command has to stay in the foreground, as a server does`;
+    return message;
   }
 
-  #onEnd(region: string, how: string): void {
-    if (this.mayEnd.has(region)) return;
+  #onExit(region: string, how: string): void {
+    if (this.expectedExits.has(region)) return;
     const ended = { region, how, lastWords: this.#logs.get(region)?.lastWords ?? "" };
     // The instance is restarted shortly, and then uses the private directories.
-    if (isAboutLock(ended.lastWords) && this.#giveFolders(region)) return;
+    if (isLockError(ended.lastWords) && this.#isolateDirectories(region)) return;
     this.ended.push(ended);
     this.options.say(
       `your service in ${region} has exited (${how})${/ENOENT/.test(how) ? "" : ", and is started again"}`,
@@ -340,29 +341,29 @@ export class Dev {
   }
 
   /** Returns false if the region already has private directories, or none can be created. */
-  #giveFolders(region: string): boolean {
+  #isolateDirectories(region: string): boolean {
     const { folder, say } = this.options;
     const place = this.places.layout.regions.find(({ name }) => name === region);
     const names = lockedDirectories(folder, this.startedAt);
-    if (this.#withFolders.has(region) || place === undefined || names.length === 0) return false;
+    if (this.#withPrivateDirectories.has(region) || place === undefined || names.length === 0) return false;
     const own = privateDirectories(folder, names, join(place.dir, "own"));
     if (own === null) return false;
-    this.#withFolders.add(region);
-    this.#apart.set(region, [...(this.#apart.get(region) ?? []), ...own]);
+    this.#withPrivateDirectories.add(region);
+    this.#isolationPrefixes.set(region, [...(this.#isolationPrefixes.get(region) ?? []), ...own]);
     say(
       `note: your command locks ${names.join(" and ")}. In ${region} it gets a private directory at that path`,
     );
     return true;
   }
 
-  async ask(region: string, path: string): Promise<Response | null> {
-    const door = this.places.doors[region];
-    return await fetch(`http://127.0.0.1:${door?.http}${door?.ownPath}${path}`, {
+  async callProxy(region: string, path: string): Promise<Response | null> {
+    const proxy = this.places.proxies[region];
+    return await fetch(`http://127.0.0.1:${proxy?.http}${proxy?.ownPath}${path}`, {
       signal: AbortSignal.timeout(5000),
     }).catch(() => null);
   }
 
-  async #untilDatabaseAnswers(): Promise<void> {
+  async #waitForDatabase(): Promise<void> {
     const { signal } = this.options;
     const until = performance.now() + 120_000;
     for (;;) {
@@ -379,20 +380,20 @@ export class Dev {
   }
 
   /** Waits until the front edge has a routing table with the service. */
-  async #untilFrontAnswers(): Promise<void> {
+  async #waitForFrontEdge(): Promise<void> {
     const { signal } = this.options;
     for (const until = performance.now() + 30_000; performance.now() < until; ) {
-      const answer = await fetch(`http://127.0.0.1:${this.places.front.http}/`, {
+      const response = await fetch(`http://127.0.0.1:${this.places.front.http}/`, {
         signal: AbortSignal.any([signal, AbortSignal.timeout(20_000)]),
         redirect: "manual",
       }).catch(() => null);
       signal.throwIfAborted();
-      if (answer && !(answer.headers.get("content-type") ?? "").includes("problem+json")) return;
+      if (response && !(response.headers.get("content-type") ?? "").includes("problem+json")) return;
       await sleep(200, undefined, { signal });
     }
   }
 
-  brief(isBrief: boolean): void {
+  setQuiet(isBrief: boolean): void {
     for (const log of this.#logs.values()) {
       log.read();
       log.isBrief = isBrief;
@@ -400,15 +401,15 @@ export class Dev {
   }
 
   /** Resets `troubles`, so that it reports only later errors. */
-  forgetTroubles(): void {
-    for (const log of this.#logs.values()) log.forgetTrouble();
+  clearLoggedErrors(): void {
+    for (const log of this.#logs.values()) log.clearError();
   }
 
   /** Region -> the first error that the service has printed there. */
   get troubles(): ReadonlyMap<string, string> {
     return new Map(
-      [...this.#logs].flatMap(([region, { trouble }]) =>
-        trouble === null ? [] : [[region, trouble] as const],
+      [...this.#logs].flatMap(([region, { firstError }]) =>
+        firstError === null ? [] : [[region, firstError] as const],
       ),
     );
   }
@@ -422,14 +423,17 @@ export class Dev {
     return (store && regionIn(store, member)) ?? member;
   }
 
-  #regionsByLead(): readonly string[] {
+  #regionsPrimaryFirst(): readonly string[] {
     const names = this.places.layout.regions.map(({ name }) => name);
-    const leader = this.regionOf(this.lease?.holder ?? "");
-    return [...names.filter((name) => name === leader), ...names.filter((name) => name !== leader)];
+    const primaryRegion = this.regionOf(this.lease?.holder ?? "");
+    return [
+      ...names.filter((name) => name === primaryRegion),
+      ...names.filter((name) => name !== primaryRegion),
+    ];
   }
 }
 
 /** Creates an ID that distinguishes one run's row markers from those of other runs. */
-export function makeRun(): string {
+export function newRunId(): string {
   return randomBytes(2).toString("hex");
 }

@@ -4,15 +4,15 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { runFault, untilRedundant } from "../drill.ts";
 import { faultDurationMs } from "../faults.ts";
 import { grayFaultMs, isGrayFault, untilEvacuated } from "../gray-faults.ts";
-import { type Dev, DevError, makeRun } from "./dev.ts";
+import { type Dev, DevError, newRunId } from "./dev.ts";
 import { externalRequestsSince } from "./external-requests.ts";
 import { countRows, markersOf } from "./marked-rows.ts";
 import { transactionFindings } from "./sql-findings.ts";
 import { Traffic } from "./traffic.ts";
-import { judge, type Story, type Verdict } from "./verdict.ts";
+import { type DrillObservations, judge, type Verdict } from "./verdict.ts";
 import { Visitor } from "./visitor.ts";
 
-export type DevFault = Story["fault"];
+export type DevFault = DrillObservations["fault"];
 
 /** Long enough to measure each route's baseline latency. */
 const beforeMs = 2500;
@@ -21,7 +21,7 @@ const baselineVisits = 50;
 const slowLinkMs = 8000;
 const afterMs = 2000;
 /** A typical intercontinental round trip. */
-const defaultFarMs = 80;
+const defaultRoundTripMs = 80;
 
 const actions = {
   "region-kill": "killing everything",
@@ -32,7 +32,7 @@ const actions = {
 
 export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
   const { observer, topology, world, options } = dev;
-  const { say, signal, perSecond, roundTripMs: farMs = defaultFarMs } = options;
+  const { say, signal, perSecond, roundTripMs: linkRoundTripMs = defaultRoundTripMs } = options;
   const { routes } = await dev.routes();
   if (routes.length === 0)
     throw new DevError(
@@ -43,40 +43,40 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
   await dev.untilAllServe();
   const region = dev.primaryRegion;
   const epoch = dev.lease?.epoch ?? 0;
-  const { word, pattern } = markersOf(makeRun());
-  dev.brief(true);
+  const { word, pattern } = markersOf(newRunId());
+  dev.setQuiet(true);
   // `link-slow` compares with the time before, so it adds the distance itself.
   await using _distance = keepDistance(dev, fault === "link-slow" ? undefined : options.roundTripMs);
   const sqlBefore = await dev.sqlSnapshot();
   const beganAt = monotonicNow();
   // Only a region's own edge judges its latency, and the edge in front belongs to no region.
-  const local =
+  const regionalClients =
     fault === "region-slow"
       ? dev.visitors.map((_, number) => new Visitor(world.region(region).ports.edge, number, options.headers))
       : null;
-  const traffic = new Traffic(routes, local ?? dev.visitors, { perSecond, word });
+  const traffic = new Traffic(routes, regionalClients ?? dev.visitors, { perSecond, word });
   try {
     await sleep(beforeMs, undefined, { signal });
     const until = monotonicNow() + grayFaultMs;
-    while (local && traffic.visits.length < baselineVisits && monotonicNow() < until)
+    while (regionalClients && traffic.visits.length < baselineVisits && monotonicNow() < until)
       await sleep(200, undefined, { signal });
     let faultAt = monotonicNow();
-    dev.forgetTroubles();
+    dev.clearLoggedErrors();
     let evacuatedAt: number | null = null;
     if (isGrayFault(fault)) {
       say(
         `your service in ${region} passes its health check, and ${fault === "region-slow" ? "is slow for" : "fails"} its users`,
       );
-      await dev.ask(region, `/fault/${fault}`);
+      await dev.callProxy(region, `/fault/${fault}`);
       try {
         evacuatedAt = await untilEvacuated(observer, region, 3 * grayFaultMs, signal);
         await sleep(afterMs, undefined, { signal });
       } finally {
-        await dev.ask(region, "/fault/none");
+        await dev.callProxy(region, "/fault/none");
       }
     } else if (fault === "link-slow") {
-      say(`the database in ${region} is ${farMs} ms away from everywhere else`);
-      await delayOthers(dev, region, Math.round(farMs / 2));
+      say(`the database in ${region} is ${linkRoundTripMs} ms away from everywhere else`);
+      await delayOthers(dev, region, Math.round(linkRoundTripMs / 2));
       try {
         await sleep(slowLinkMs, undefined, { signal });
       } finally {
@@ -84,7 +84,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
       }
     } else {
       say(`${actions[fault]} in ${region}`);
-      if (fault !== "disk-hang" && fault !== "switchover") dev.mayEnd.add(region);
+      if (fault !== "disk-hang" && fault !== "switchover") dev.expectedExits.add(region);
       const { injection } = await runFault(
         { world, observer, topology, fault, signal },
         region,
@@ -98,11 +98,11 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
     }
     await sleep(afterMs, undefined, { signal });
     const visits = [...(await traffic.stop()), ...externalRequestsSince(dev.places.front.accessLog, beganAt)];
-    const turn = observer.turns.find(
+    const promotion = observer.turns.find(
       ({ at, record }) => faultAt < at && record.phase === "committed" && epoch < record.epoch,
     );
     if (isGrayFault(fault)) await observer.removeDrain(region, topology.services[0]?.name ?? "");
-    const keepsData = await dev.asksDatabase();
+    const keepsData = await dev.hasUsedDatabase();
     const isContinuityOn = [...topology.dataStores, ...(options.own?.dataStores ?? [])].every(
       ({ replication, sessionContinuity }) => replication === "synchronous" && sessionContinuity !== false,
     );
@@ -110,8 +110,10 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
       fault,
       region,
       faultAt,
-      change: turn ? { leader: dev.regionOf(turn.record.holder), afterMs: turn.at - faultAt } : null,
-      ...(fault === "link-slow" && { roundTripMs: farMs }),
+      change: promotion
+        ? { leader: dev.regionOf(promotion.record.holder), afterMs: promotion.at - faultAt }
+        : null,
+      ...(fault === "link-slow" && { roundTripMs: linkRoundTripMs }),
       ...(isGrayFault(fault) && { evacuatedAfterMs: evacuatedAt && evacuatedAt - faultAt }),
       holdMaxMs: topology.services[0]?.rules.holdMaxMs ?? 0,
       visits,
@@ -123,17 +125,17 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
       troubles: dev.troubles,
     });
   } finally {
-    dev.mayEnd.clear();
+    dev.expectedExits.clear();
     await traffic.stop();
-    for (const visitor of local ?? []) visitor.close();
-    dev.brief(false);
+    for (const visitor of regionalClients ?? []) visitor.close();
+    dev.setQuiet(false);
   }
 }
 
 /** Delays the database traffic of every region but the primary's, in its service proxy. */
 export async function delayOthers(dev: Dev, primary: string, ms: number): Promise<void> {
   const { regions } = dev.places.layout;
-  await Promise.all(regions.map(({ name }) => dev.ask(name, `/delay/${name === primary ? 0 : ms}`)));
+  await Promise.all(regions.map(({ name }) => dev.callProxy(name, `/delay/${name === primary ? 0 : ms}`)));
 }
 
 /** Sets the delays repeatedly, because the primary moves and a restarted region forgets its delay. */

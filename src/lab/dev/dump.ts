@@ -3,7 +3,7 @@ import { gunzipSync } from "node:zlib";
 import type pg from "pg";
 import { readBounded } from "../../host/files/bounded-file.ts";
 import { openSession } from "../sql-session.ts";
-import { partsOf, type SqlPart } from "./sql-text.ts";
+import { type SqlPart, splitDump } from "./sql-text.ts";
 
 /** A longer text does not fit into one string of Node. */
 const bytesMax = 400 * 2 ** 20;
@@ -21,23 +21,23 @@ export async function loadDump(file: string, databaseUrl: string): Promise<reado
     .toString("utf8")
     .replace(/^\uFEFF/, "");
   await using client = await openSession(databaseUrl);
-  const left: string[] = [];
-  for (const part of partsOf(text)) {
+  const skipped: string[] = [];
+  for (const part of splitDump(text)) {
     try {
       await (part.rows === undefined ? client.query(part.text) : copyIn(client, part));
     } catch (error) {
       const { code = "", message } = error as { code?: string; message: string };
-      const place = `${file}:${part.line}: ${message}`;
+      const locatedError = `${file}:${part.line}: ${message}`;
       // Skip ownership and grants for missing roles, and statements that need a superuser.
       if (
         !/^(alter .* owner to|grant|revoke|comment on extension|set)\b/is.test(part.text) ||
         !code.startsWith("42")
       )
-        throw new Error(place, { cause: error });
-      left.push(place);
+        throw new Error(locatedError, { cause: error });
+      skipped.push(locatedError);
     }
   }
-  return left;
+  return skipped;
 }
 
 /** Implements the COPY IN subprotocol, which `pg` leaves to its caller. */

@@ -3,7 +3,7 @@
  */
 
 const textMax = 120;
-const isError =
+const errorPattern =
   /\berror (?:has |was )?(?:occurr?ed|happened|encountered)|\b(?:internal|fatal|database|connection|server|query|sql) error\b|uncaught \w*(?:error|exception)|SQLSTATE|(?:something|things?) went wrong|try again later|temporarily unavailable|\b(?:could not|cannot|can't|unable to|failed to) connect\b/i;
 
 /** Returns the service's error text, or null if the body has none. */
@@ -21,11 +21,11 @@ export function errorInPage(text: string, type: string): string | null {
 function inJson(text: string): string | null {
   if (!/"(?:errors?|exception)"/i.test(text)) return null;
   try {
-    const answer: unknown = JSON.parse(text);
-    if (typeof answer !== "object" || answer === null) return null;
-    const [, error] = Object.entries(answer).find(([name]) => /^(errors?|exception)$/i.test(name)) ?? [];
+    const body: unknown = JSON.parse(text);
+    if (typeof body !== "object" || body === null) return null;
+    const [, error] = Object.entries(body).find(([name]) => /^(errors?|exception)$/i.test(name)) ?? [];
     const isNone = !error || (Array.isArray(error) && error.length === 0);
-    return isNone ? null : wordsOf(error);
+    return isNone ? null : messageOf(error);
   } catch {
     // The body was truncated.
     return null;
@@ -33,14 +33,14 @@ function inJson(text: string): string | null {
 }
 
 /** Extracts `x` from `"x"`, `{"message":"x"}` or `[{"message":"x"}]`. */
-function wordsOf(error: unknown): string {
+function messageOf(error: unknown): string {
   const [first] = [error].flat();
   const { message } = (typeof first === "object" && first !== null ? first : {}) as { message?: unknown };
   return typeof message === "string" ? message : typeof first === "string" ? first : JSON.stringify(first);
 }
 
 function inLines(lines: readonly string[]): string | null {
-  return lines.find((line) => isError.test(line))?.trim() ?? null;
+  return lines.find((line) => errorPattern.test(line))?.trim() ?? null;
 }
 
 /** Extracts the visible text, one line per element. */

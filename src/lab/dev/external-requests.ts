@@ -5,7 +5,7 @@ import { routeOf } from "./request-template.ts";
 import type { Visit } from "./traffic.ts";
 import { isVisitor } from "./visitor.ts";
 
-interface Line {
+interface AccessLogEntry {
   readonly time: string;
   readonly client: string;
   readonly method: string | null;
@@ -26,12 +26,12 @@ export function externalRequestsSince(file: string, since: number): readonly Vis
     .split("\n")
     .slice(0, -1)
     .flatMap((text): readonly Visit[] => {
-      const line = JSON.parse(text) as Line;
+      const line = JSON.parse(text) as AccessLogEntry;
       const { method, path, status, durationMs, region, heldMs, code } = line;
       const endedAt = Date.parse(line.time) + toMonotonic;
       // Aborted requests and WebSockets have no response to evaluate.
-      const isOther = isVisitor(line.client) || ["gone", "switched"].includes(line.outcome);
-      if (isOther || method === null || path === null || endedAt < since) return [];
+      const isIgnored = isVisitor(line.client) || ["gone", "switched"].includes(line.outcome);
+      if (isIgnored || method === null || path === null || endedAt < since) return [];
       return [
         {
           route: routeOf(method, path),

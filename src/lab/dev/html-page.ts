@@ -14,29 +14,29 @@ export interface Form {
 }
 
 /** Actions that the crawler avoids, because they may delete data, cost money or contact users. */
-const isDelicate =
+const sensitivePattern =
   /log-?out|sign-?out|delete|destroy|remove|unsubscribe|pay|checkout|charge|mail|invite|sms|notify|webhook|admin/i;
 
 /** Returns same-origin paths, excluding static files. */
 export function linksIn(html: string, page: string): readonly string[] {
   const found = [...html.matchAll(/<a\b[^>]*?\bhref\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s>]+))/gi)];
   const paths = found.flatMap(([, a, b, c]) => pathTo(unescaped(a ?? b ?? c ?? ""), page) ?? []);
-  return [...new Set(paths)].filter((path) => !isDelicate.test(path) && !/\.\w{2,5}$/.test(path));
+  return [...new Set(paths)].filter((path) => !sensitivePattern.test(path) && !/\.\w{2,5}$/.test(path));
 }
 
 /** Returns the paths in a JSON response, where many APIs list their collections. Skips URL templates. */
 export function linksInJson(text: string, page: string): readonly string[] {
   const found = [...text.matchAll(/"((?:https?:\/)?\/[^"\s{}]*)"/g)];
-  const paths = found.flatMap(([, link = ""]) => pathTo(link.replace(thisMachine, ""), page) ?? []);
-  return [...new Set(paths)].filter((path) => !isDelicate.test(path) && !/\.\w{2,5}$/.test(path));
+  const paths = found.flatMap(([, link = ""]) => pathTo(link.replace(localOrigin, ""), page) ?? []);
+  return [...new Set(paths)].filter((path) => !sensitivePattern.test(path) && !/\.\w{2,5}$/.test(path));
 }
 
-const thisMachine = /^https?:\/\/(localhost|127\.0\.0\.1)(:\d+)?/;
+const localOrigin = /^https?:\/\/(localhost|127\.0\.0\.1)(:\d+)?/;
 
 export function formsIn(html: string, page: string): readonly Form[] {
   return [...html.matchAll(/<form\b([^>]*)>([\s\S]*?)<\/form>/gi)].flatMap(([, head = "", inner = ""]) => {
-    const of = attributesOf(head);
-    const action = pathTo(of.action || page, page);
+    const formAttributes = attributesOf(head);
+    const action = pathTo(formAttributes.action || page, page);
     if (action === null) return [];
     const fields = [
       ...inner.matchAll(
@@ -45,7 +45,7 @@ export function formsIn(html: string, page: string): readonly Form[] {
     ];
     return [
       {
-        method: (of.method ?? "get").toUpperCase(),
+        method: (formAttributes.method ?? "get").toUpperCase(),
         action,
         fields: fields.flatMap(([, kind = "", attributes = "", rest = ""]) => {
           const { name = "", type = kind.toLowerCase(), value = "" } = attributesOf(attributes);
@@ -61,10 +61,16 @@ export function formsIn(html: string, page: string): readonly Form[] {
 
 /** Returns null for search, upload and login forms, and for sensitive actions. */
 export function templateOf({ method, action, fields }: Form, page: string): RequestTemplate | null {
-  const isOther = fields.some(({ type }) => ["file", "password"].includes(type));
-  const isDelicateHere =
-    isDelicate.test(action) || fields.some(({ value }) => isDelicate.test(value) && value.length < 20);
-  if (method !== "POST" || isOther || isDelicateHere || fields.every(({ type }) => type === "hidden"))
+  const hasUnsupportedField = fields.some(({ type }) => ["file", "password"].includes(type));
+  const isSensitive =
+    sensitivePattern.test(action) ||
+    fields.some(({ value }) => sensitivePattern.test(value) && value.length < 20);
+  if (
+    method !== "POST" ||
+    hasUnsupportedField ||
+    isSensitive ||
+    fields.every(({ type }) => type === "hidden")
+  )
     return null;
   const pairs = fields
     .filter(({ type }) => !["submit", "button", "reset", "hidden", "checkbox", "radio"].includes(type))
@@ -115,8 +121,8 @@ function unescaped(text: string): string {
 
 /** Returns null for a fragment or an external link. */
 function pathTo(link: string, page: string): string | null {
-  const here = "http://here.invalid";
-  if (link.startsWith("#") || !URL.canParse(link, here + page)) return null;
-  const url = new URL(link, here + page);
-  return url.origin === here ? url.pathname + url.search : null;
+  const baseUrl = "http://here.invalid";
+  if (link.startsWith("#") || !URL.canParse(link, baseUrl + page)) return null;
+  const url = new URL(link, baseUrl + page);
+  return url.origin === baseUrl ? url.pathname + url.search : null;
 }

@@ -13,7 +13,7 @@ export const frontRegion = "clients";
 
 export interface DevLayout {
   readonly layout: LabLayout;
-  readonly doors: Readonly<Record<string, ServiceProxyConfig>>;
+  readonly proxies: Readonly<Record<string, ServiceProxyConfig>>;
   readonly front: {
     readonly http: number;
     readonly admin: number;
@@ -37,30 +37,30 @@ export interface LayoutOptions {
 }
 
 export async function planLayout(options: LayoutOptions): Promise<DevLayout> {
-  const { root, own, id, client } = options;
-  const ownService = serviceIn(own);
-  const [ownStore] = storesIn(own);
-  const [first, ...others] = databasesIn(own);
+  const { root, own: userTopology, id, client } = options;
+  const ownService = serviceIn(userTopology);
+  const [ownStore] = storesIn(userTopology);
+  const [first, ...others] = databasesIn(userTopology);
   const databases = [
     { name: client.database, extensions: first?.extensions ?? [] },
     ...others.filter(({ name }) => name !== client.database),
   ];
-  const names = regionsOf(own);
+  const names = regionsOf(userTopology);
   let regions: Awaited<ReturnType<typeof layOutRegions>>;
-  let further: readonly number[];
+  let extraPorts: readonly number[];
   let taken: readonly number[];
   // No process listens on these ports yet, so each search can find one that is already assigned.
   do {
     regions = await layOutRegions({ root, names, witness: false });
-    further = await findFreePorts(2 + 2 * regions.length);
+    extraPorts = await findFreePorts(2 + 2 * regions.length);
     taken = regions.flatMap(({ ports }) => Object.values(ports));
   } while (
-    further.includes(options.front) ||
-    [options.front, ...further].some((port) => taken.includes(port))
+    extraPorts.includes(options.front) ||
+    [options.front, ...extraPorts].some((port) => taken.includes(port))
   );
-  const [admin = 0, sql = 0, ...more] = further;
+  const [admin = 0, sql = 0, ...proxyPorts] = extraPorts;
   const service = ownService?.name ?? nameFrom(basename(options.folder));
-  const profile = own?.profile.name ?? "balanced";
+  const profile = userTopology?.profile.name ?? "balanced";
   const storeFile = join(root, "control", "store.db");
   const ownPath = `/.holdfast-${id}`;
   const doors = Object.fromEntries(
@@ -68,8 +68,8 @@ export async function planLayout(options: LayoutOptions): Promise<DevLayout> {
       name,
       {
         http: ports.service,
-        port: more[2 * at] as number,
-        sql: { listen: more[2 * at + 1] as number, target: ports.edgeTcp },
+        port: proxyPorts[2 * at] as number,
+        sql: { listen: proxyPorts[2 * at + 1] as number, target: ports.edgeTcp },
         mark: `${id}-${name}`,
         ownPath,
         folder: dir,
@@ -118,22 +118,22 @@ export async function planLayout(options: LayoutOptions): Promise<DevLayout> {
       storeFile,
       regions,
     },
-    doors,
+    proxies: doors,
     front: { http: options.front, admin, sql, accessLog: join(root, frontRegion, "access.jsonl") },
     service,
   };
 }
 
-function serviceIn(own: Topology | null): Service | undefined {
-  return own?.services.find(({ dataStores }) => dataStores.length > 0) ?? own?.services[0];
+function serviceIn(userTopology: Topology | null): Service | undefined {
+  return userTopology?.services.find(({ dataStores }) => dataStores.length > 0) ?? userTopology?.services[0];
 }
 
 /**
  * Returns the service's data stores and one part of each active-active store. Falls back to the first store.
  */
-function storesIn(own: Topology | null): readonly DataStore[] {
-  const all = own?.dataStores ?? [];
-  const named = (serviceIn(own)?.dataStores ?? []).flatMap((wanted) =>
+function storesIn(userTopology: Topology | null): readonly DataStore[] {
+  const all = userTopology?.dataStores ?? [];
+  const named = (serviceIn(userTopology)?.dataStores ?? []).flatMap((wanted) =>
     all.filter(({ name }) => name === wanted),
   );
   const parts = all.filter(({ shared, members }) => shared?.members[0]?.name === members[0]?.name);
@@ -144,18 +144,20 @@ function storesIn(own: Topology | null): readonly DataStore[] {
  * Lists the service's databases in a `holdfast.yaml`. The first is for DATABASE_URL, and is null if the file
  * names none. Any other data store without `databases` gets one named after the store.
  */
-export function databasesIn(own: Topology | null): readonly [DatabaseSpec | null, ...DatabaseSpec[]] {
-  const [main, ...stores] = storesIn(own);
-  const [first = null, ...beside] = main?.databases ?? [];
+export function databasesIn(
+  userTopology: Topology | null,
+): readonly [DatabaseSpec | null, ...DatabaseSpec[]] {
+  const [main, ...stores] = storesIn(userTopology);
+  const [first = null, ...additional] = main?.databases ?? [];
   const others = stores.flatMap(
     ({ name, shared, databases }) =>
       databases ?? { name: shared?.of ?? name, owner: defaultRole, extensions: [] },
   );
-  return [first, ...new Map([...beside, ...others].map((one) => [one.name, one])).values()];
+  return [first, ...new Map([...additional, ...others].map((one) => [one.name, one])).values()];
 }
 
 /** Lists the databases in the topology of `planLayout`, except the one for DATABASE_URL. */
-export function furtherDatabases({ dataStores }: Topology): readonly string[] {
+export function additionalDatabases({ dataStores }: Topology): readonly string[] {
   return (dataStores[0]?.databases ?? []).slice(1).map(({ name }) => name);
 }
 
@@ -181,9 +183,10 @@ function composedRegion({ name, dir, ports, member }: RegionLayout) {
 }
 
 /** Returns three region names, preferring the user's own. */
-function regionsOf(own: Topology | null): readonly string[] {
+function regionsOf(userTopology: Topology | null): readonly string[] {
   const named =
-    own?.regions.filter(({ role, agent }) => role !== "witness" && agent).map(({ name }) => name) ?? [];
+    userTopology?.regions.filter(({ role, agent }) => role !== "witness" && agent).map(({ name }) => name) ??
+    [];
   return [...named, ...regionNames.filter((name) => !named.includes(name))].slice(0, regionNames.length);
 }
 

@@ -16,12 +16,12 @@ export interface Listener extends Address {
 
 /** Returns the marked processes' listeners, sorted by port. */
 export function listenersOf(mark: string): readonly Listener[] {
-  const here = linkOf("/proc/self/ns/net");
+  const ownNamespace = linkOf("/proc/self/ns/net");
   return markedWith(mark)
     .filter((pid) => !isRelay(pid))
     .flatMap((pid) => {
       const sockets = socketsOf(pid);
-      const isApart = linkOf(`/proc/${pid}/ns/net`) !== here;
+      const isApart = linkOf(`/proc/${pid}/ns/net`) !== ownNamespace;
       return sockets.size === 0
         ? []
         : listening(pid).flatMap((one) => {

@@ -5,7 +5,7 @@ import { openSession } from "../sql-session.ts";
 
 /** Scanning a larger table would take minutes. */
 const tableMaxBytes = 512 * 2 ** 20;
-const withinMs = 60_000;
+const queryTimeoutMs = 60_000;
 
 /**
  * Generates markers such as `hf3k9n17z`. They are short and lower-case, because services normalize and
@@ -24,7 +24,7 @@ export async function countRows(
   pattern: string,
 ): Promise<ReadonlyMap<string, number>> {
   const found = new Map<string, number>();
-  await inEach(databaseUrls, async (client) => {
+  await withEachDatabase(databaseUrls, async (client) => {
     const { rows: tables } = await client.query<{ name: string }>(
       `select format('%I.%I', n.nspname, c.relname) as name
        from pg_class c join pg_namespace n on n.oid = c.relnamespace
@@ -48,7 +48,7 @@ export async function countRows(
 /** Tables that PostgreSQL empties with each change of primary. */
 export async function unloggedTables(databaseUrls: readonly string[]): Promise<readonly string[]> {
   const found: string[] = [];
-  await inEach(databaseUrls, async (client) => {
+  await withEachDatabase(databaseUrls, async (client) => {
     const { rows } = await client.query<{ name: string }>(
       "select oid::regclass::text as name from pg_class where relkind = 'r' and relpersistence = 'u' order by 1",
     );
@@ -57,12 +57,12 @@ export async function unloggedTables(databaseUrls: readonly string[]): Promise<r
   return found;
 }
 
-async function inEach(
+async function withEachDatabase(
   databaseUrls: readonly string[],
-  ask: (client: pg.Client) => Promise<void>,
+  query: (client: pg.Client) => Promise<void>,
 ): Promise<void> {
   for (const connectionString of databaseUrls) {
-    await using client = await openSession(connectionString, 20_000, withinMs);
-    await ask(client);
+    await using client = await openSession(connectionString, 20_000, queryTimeoutMs);
+    await query(client);
   }
 }

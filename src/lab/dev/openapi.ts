@@ -25,11 +25,11 @@ export function templatesIn(document: unknown): readonly RequestTemplate[] {
     path.includes("{")
       ? []
       : Object.entries(objectOf(item)).flatMap(([method, operation]): readonly RequestTemplate[] => {
-          const of = objectOf(operation);
-          const query = queryOf(of, root);
+          const definition = objectOf(operation);
+          const query = queryOf(definition, root);
           if (method === "get")
             return [{ method: "GET", path: prefix + path + query, headers: {}, body: null }];
-          const schema = bodyOf(of);
+          const schema = bodyOf(definition);
           if (method !== "post" || schema === null) return [];
           const body = JSON.stringify(exampleOf(schema, root, 0));
           return [
@@ -49,7 +49,9 @@ export function uploadsIn(document: unknown): readonly string[] {
   const root = objectOf(document);
   return Object.entries(objectOf(root.paths)).flatMap(([path, item]) =>
     Object.entries(objectOf(item))
-      .filter(([, of]) => JSON.stringify(objectOf(of).requestBody ?? {}).includes("multipart/form-data"))
+      .filter(([, operation]) =>
+        JSON.stringify(objectOf(operation).requestBody ?? {}).includes("multipart/form-data"),
+      )
       .map(([method]) => `${method.toUpperCase()} ${serverPath(root)}${path}`),
   );
 }
@@ -65,7 +67,7 @@ function serverPath(root: Json): string {
 function queryOf(operation: Json, root: Json): string {
   const parameters = Array.isArray(operation.parameters) ? operation.parameters : [];
   const pairs = parameters
-    .map((one) => resolved(one, root))
+    .map((one) => resolveRef(one, root))
     .filter((one) => one.in === "query" && one.required === true)
     .map((one): [string, string] => [String(one.name), String(exampleOf(one.schema ?? one, root, 0))]);
   return pairs.length === 0 ? "" : `?${new URLSearchParams(pairs)}`;
@@ -81,34 +83,39 @@ function bodyOf(operation: Json): unknown {
 }
 
 function exampleOf(schema: unknown, root: Json, depth: number): unknown {
-  const of = resolved(schema, root);
-  const given = of.example ?? of.default ?? (Array.isArray(of.enum) ? of.enum[0] : undefined) ?? of.const;
-  if (given !== undefined) return given;
-  const [one] = [of.anyOf, of.oneOf].flatMap((each) => (Array.isArray(each) ? each : []));
+  const definition = resolveRef(schema, root);
+  const example =
+    definition.example ??
+    definition.default ??
+    (Array.isArray(definition.enum) ? definition.enum[0] : undefined) ??
+    definition.const;
+  if (example !== undefined) return example;
+  const [one] = [definition.anyOf, definition.oneOf].flatMap((each) => (Array.isArray(each) ? each : []));
   if (one !== undefined) return exampleOf(one, root, depth + 1);
-  const parts = Array.isArray(of.allOf) ? of.allOf : [];
+  const parts = Array.isArray(definition.allOf) ? definition.allOf : [];
   if (parts.length > 0) return Object.assign({}, ...parts.map((part) => exampleOf(part, root, depth + 1)));
-  switch (of.type) {
+  switch (definition.type) {
     case "integer":
     case "number":
-      return typeof of.minimum === "number" ? of.minimum : 1;
+      return typeof definition.minimum === "number" ? definition.minimum : 1;
     case "boolean":
       return false;
     case "array":
-      return depth < depthMax && typeof of.minItems === "number"
-        ? [exampleOf(of.items, root, depth + 1)]
+      return depth < depthMax && typeof definition.minItems === "number"
+        ? [exampleOf(definition.items, root, depth + 1)]
         : [];
     case "string":
-      return textFor(textOf(of.format)).padEnd(Number(of.minLength ?? 0), "-");
+      return textFor(textOf(definition.format)).padEnd(Number(definition.minLength ?? 0), "-");
     default: {
       if (depthMax <= depth) return {};
-      const required = Array.isArray(of.required) ? of.required : [];
-      const properties = Object.entries(objectOf(of.properties)).filter(
+      const required = Array.isArray(definition.required) ? definition.required : [];
+      const properties = Object.entries(objectOf(definition.properties)).filter(
         ([name, property]) =>
-          required.includes(name) || ["string", undefined].includes(resolved(property, root).type as string),
+          required.includes(name) ||
+          ["string", undefined].includes(resolveRef(property, root).type as string),
       );
       const wanted = properties.filter(
-        ([name, property]) => name !== "id" && resolved(property, root).readOnly !== true,
+        ([name, property]) => name !== "id" && resolveRef(property, root).readOnly !== true,
       );
       return Object.fromEntries(
         wanted.map(([name, property]) => [name, exampleOf(property, root, depth + 1)]),
@@ -129,10 +136,10 @@ function textFor(format: string): string {
 }
 
 /** Follows `#/components/schemas/Todo`. */
-function resolved(schema: unknown, root: Json): Json {
-  const of = objectOf(schema);
-  if (typeof of.$ref !== "string") return of;
-  const parts = of.$ref.replace(/^#\//, "").split("/");
+function resolveRef(schema: unknown, root: Json): Json {
+  const definition = objectOf(schema);
+  if (typeof definition.$ref !== "string") return definition;
+  const parts = definition.$ref.replace(/^#\//, "").split("/");
   return objectOf(
     parts.reduce<unknown>((at, part) => objectOf(at)[part.replace(/~1/g, "/").replace(/~0/g, "~")], root),
   );

@@ -6,26 +6,29 @@ import { type Dirent, mkdirSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { tryTool } from "../net/tool.ts";
 
-const isLock = /^(\.?lock|.+\.(lock|pid))$/i;
-const leftOut = /^(node_modules|\.git|vendor|target|venv|\.venv)$/;
+const lockFilePattern = /^(\.?lock|.+\.(lock|pid))$/i;
+const ignoredNames = /^(node_modules|\.git|vendor|target|venv|\.venv)$/;
 const depthMax = 3;
 const seenMax = 10_000;
 
 /** Lists the subdirectories that contain a lock file modified after `since`. */
-export function lockedDirectories(folder: string, since: number): readonly string[] {
+export function lockedDirectories(directory: string, since: number): readonly string[] {
   let seen = 0;
   const hasLock = (path: string, depth: number): boolean => {
     const entries: readonly Dirent[] = tryRead(path);
     return entries.some((entry) => {
       const at = join(path, entry.name);
       if (seenMax < ++seen) return false;
-      if (entry.isDirectory()) return depth < depthMax && !leftOut.test(entry.name) && hasLock(at, depth + 1);
-      return isLock.test(entry.name) && since < (statSync(at, { throwIfNoEntry: false })?.mtimeMs ?? 0);
+      if (entry.isDirectory())
+        return depth < depthMax && !ignoredNames.test(entry.name) && hasLock(at, depth + 1);
+      return (
+        lockFilePattern.test(entry.name) && since < (statSync(at, { throwIfNoEntry: false })?.mtimeMs ?? 0)
+      );
     });
   };
-  return tryRead(folder)
-    .filter((entry) => entry.isDirectory() && !leftOut.test(entry.name))
-    .filter((entry) => hasLock(join(folder, entry.name), 1))
+  return tryRead(directory)
+    .filter((entry) => entry.isDirectory() && !ignoredNames.test(entry.name))
+    .filter((entry) => hasLock(join(directory, entry.name), 1))
     .map(({ name }) => name);
 }
 
@@ -43,21 +46,21 @@ function tryRead(path: string): readonly Dirent[] {
  * mount namespaces are unavailable.
  */
 export function privateDirectories(
-  folder: string,
+  directory: string,
   names: readonly string[],
-  place: string,
+  storageDir: string,
 ): readonly string[] | null {
   const [uid = 0, gid = 0] = [process.geteuid?.(), process.getegid?.()];
   const isRoot = uid === 0;
-  const apart = ["unshare", "--mount", ...(isRoot ? [] : ["--user", "--map-root-user"])];
-  const again = isRoot ? "" : `unshare --user --map-user=${uid} --map-group=${gid} `;
+  const unshare = ["unshare", "--mount", ...(isRoot ? [] : ["--user", "--map-root-user"])];
+  const restoreUser = isRoot ? "" : `unshare --user --map-user=${uid} --map-group=${gid} `;
   const pairs = names.flatMap((name) => {
-    const own = join(place, name);
+    const own = join(storageDir, name);
     mkdirSync(own, { recursive: true });
-    return [own, join(folder, name)];
+    return [own, join(directory, name)];
   });
-  const mount = `while [ "$1" != -- ]; do mount --bind "$1" "$2" || exit 1; shift 2; done; shift; cd "$PWD" && exec ${again}"$@"`;
-  const prefix = [...apart, "sh", "-c", mount, "sh", ...pairs, "--"];
+  const mount = `while [ "$1" != -- ]; do mount --bind "$1" "$2" || exit 1; shift 2; done; shift; cd "$PWD" && exec ${restoreUser}"$@"`;
+  const prefix = [...unshare, "sh", "-c", mount, "sh", ...pairs, "--"];
   const [tool = "", ...args] = prefix;
   return tryTool(tool, [...args, "true"]).kind === "failed" ? null : prefix;
 }

@@ -16,7 +16,7 @@ import type { ProcessSpec } from "../process.ts";
 import { prepareDirectories } from "../world.ts";
 import { argvOf, environmentOf } from "./command.ts";
 import type { Login, Variables } from "./database-variables.ts";
-import { type DevLayout, databasesIn, frontRegion, furtherDatabases, planLayout } from "./layout.ts";
+import { additionalDatabases, type DevLayout, databasesIn, frontRegion, planLayout } from "./layout.ts";
 import type { ProjectFiles } from "./project-files.ts";
 
 export interface Prepared {
@@ -42,9 +42,9 @@ export async function prepare(
   { names, variables }: ProjectFiles,
 ): Promise<Prepared> {
   const { own, folder, healthPath, port } = options;
-  const [wished] = databasesIn(own);
-  const role = wished?.owner ?? names.role ?? defaultRole;
-  const database = wished?.name ?? names.database ?? defaultRole;
+  const [configured] = databasesIn(own);
+  const role = configured?.owner ?? names.role ?? defaultRole;
+  const database = configured?.name ?? names.database ?? defaultRole;
   const client = {
     role: reservedRoles.includes(role) || role.startsWith("pg_") ? defaultRole : role,
     database: ["postgres", "template0", "template1"].includes(database) ? defaultRole : database,
@@ -95,14 +95,14 @@ function regionSpecs(
   { places, topology, login, variables }: Prepared,
   { command, folder, prefixIn, onEnd }: ServiceCommand,
 ): readonly ProcessSpec[] {
-  const door = places.doors[region];
-  if (!door) return [];
+  const proxy = places.proxies[region];
+  if (!proxy) return [];
   return [
     {
       name: `door ${region}`,
       role: "door",
       region,
-      args: [programFile("src/lab/dev/service-proxy-main.ts"), JSON.stringify(door)],
+      args: [programFile("src/lab/dev/service-proxy-main.ts"), JSON.stringify(proxy)],
       env: {},
       logFile: join(dir, "logs", "door.log"),
       readyText: '"ready":true',
@@ -118,15 +118,15 @@ function regionSpecs(
       cwd: folder,
       env: environmentOf({
         region,
-        port: door.port,
-        login: { ...login, port: door.sql.listen },
-        further: furtherDatabases(topology),
+        port: proxy.port,
+        login: { ...login, port: proxy.sql.listen },
+        further: additionalDatabases(topology),
         variables,
         pidFile: join(dir, "service.pid"),
       }),
       logFile: join(dir, "logs", "service.log"),
       readyText: "",
-      mark: door.mark,
+      mark: proxy.mark,
       startsLater: true,
       onEnd: (how) => onEnd(region, how),
     },

@@ -36,10 +36,10 @@ interface ComposeService {
 
 type Services = Readonly<Record<string, ComposeService>>;
 
-export function inspectProject(folder: string): ProjectFiles {
+export function inspectProject(directory: string): ProjectFiles {
   const notes: string[] = [];
   const read = (file: string): string | null => {
-    const path = join(folder, file);
+    const path = join(directory, file);
     if (!existsSync(path) || !statSync(path).isFile()) return null;
     try {
       const decoded = decodeText(readBounded(path, bytesMax));
@@ -54,14 +54,14 @@ export function inspectProject(folder: string): ProjectFiles {
   for (const file of environmentFiles)
     variables = { ...(parseEnv(read(file) ?? "") as Variables), ...variables };
 
-  const { file: composeFile, services } = findCompose(folder, (file) =>
+  const { file: composeFile, services } = findCompose(directory, (file) =>
     servicesIn(read(file) ?? "", file, notes),
   );
   const databases = Object.entries(services).filter(([, one]) => isPostgres(one));
   const environments = Object.entries(services).map(
     ([name, one]) => [name, environmentOf(one, variables)] as const,
   );
-  const ofDatabase =
+  const databaseEnvironment =
     environments.find(([name]) => databases.some(([database]) => database === name))?.[1] ?? {};
   for (const [name, environment] of environments)
     if (!databases.some(([database]) => database === name)) variables = { ...environment, ...variables };
@@ -71,35 +71,35 @@ export function inspectProject(folder: string): ProjectFiles {
     notes.push(
       `${other.name} names ${other.engine}, and Holdfast replicates only PostgreSQL: what the service stores there is lost with its region`,
     );
-  const beside = Object.entries(services)
+  const otherServices = Object.entries(services)
     .filter(
       ([name, one]) => typeof one.image === "string" && !databases.some(([database]) => database === name),
     )
     // A Compose service that depends on the database is the one that `holdfast dev` runs.
-    .filter(([, one]) => !databases.some(([database]) => needs(one, database)))
+    .filter(([, one]) => !databases.some(([database]) => dependsOn(one, database)))
     .map(([name]) => name);
-  if (beside.length > 0)
+  if (otherServices.length > 0)
     notes.push(
-      `${composeFile} also names ${beside.join(", ")}: start those that your service needs yourself`,
+      `${composeFile} also names ${otherServices.join(", ")}: start those that your service needs yourself`,
     );
   return {
     variables,
-    names: { ...namesIn(ofDatabase), ...namesIn(variables) },
-    dumps: databases.flatMap(([, one]) => dumpsOf(one, folder)),
+    names: { ...namesIn(databaseEnvironment), ...namesIn(variables) },
+    dumps: databases.flatMap(([, one]) => dumpsOf(one, directory)),
     notes,
   };
 }
 
 /** Returns the first Compose file with a PostgreSQL service, or else the default one. */
 function findCompose(
-  folder: string,
+  directory: string,
   servicesOf: (file: string) => Services,
 ): { readonly file: string | undefined; readonly services: Services } {
-  const usual = composeFiles.find((file) => existsSync(join(folder, file)));
-  const others = readdirSync(folder)
+  const defaultFile = composeFiles.find((file) => existsSync(join(directory, file)));
+  const others = readdirSync(directory)
     .filter((file) => otherComposeFile.test(file))
     .sort();
-  const first = { file: usual, services: usual === undefined ? {} : servicesOf(usual) };
+  const first = { file: defaultFile, services: defaultFile === undefined ? {} : servicesOf(defaultFile) };
   if (Object.values(first.services).some(isPostgres)) return first;
   for (const file of others) {
     const services = servicesOf(file);
@@ -124,7 +124,7 @@ function servicesIn(text: string, file: string, notes: string[]): Services {
 }
 
 /** `depends_on` is a list of names, or a map. */
-function needs({ depends_on: needed }: ComposeService, name: string): boolean {
+function dependsOn({ depends_on: needed }: ComposeService, name: string): boolean {
   return Array.isArray(needed) ? needed.includes(name) : Object.hasOwn((needed ?? {}) as object, name);
 }
 
@@ -144,19 +144,19 @@ function environmentOf({ environment }: ComposeService, variables: Variables): V
         return at < 0 ? [text, null] : [text.slice(0, at), text.slice(at + 1)];
       })
     : Object.entries((environment ?? {}) as Record<string, unknown>);
-  const filled = (value: unknown) =>
-    String(value).replace(/\$\{(\w+)(?::?-([^}]*))?\}/g, (_all, name: string, otherwise = "") =>
-      String(variables[name] ?? otherwise),
+  const interpolate = (value: unknown) =>
+    String(value).replace(/\$\{(\w+)(?::?-([^}]*))?\}/g, (_all, name: string, fallback = "") =>
+      String(variables[name] ?? fallback),
     );
   return Object.fromEntries(
     pairs
       .filter(([, value]) => value !== null && value !== undefined)
-      .map(([name, value]) => [name, filled(value)]),
+      .map(([name, value]) => [name, interpolate(value)]),
   );
 }
 
 /** What the image runs at its first start: https://hub.docker.com/_/postgres, "Initialization scripts". */
-function dumpsOf({ volumes }: ComposeService, folder: string): readonly string[] {
+function dumpsOf({ volumes }: ComposeService, directory: string): readonly string[] {
   if (!Array.isArray(volumes)) return [];
   const sources = volumes.flatMap((volume: unknown) => {
     const { source, target } = (typeof volume === "object" && volume !== null ? volume : {}) as Record<
@@ -165,7 +165,7 @@ function dumpsOf({ volumes }: ComposeService, folder: string): readonly string[]
     >;
     const [from = "", to = ""] =
       typeof volume === "string" ? volume.split(":") : [String(source), String(target)];
-    return to.startsWith("/docker-entrypoint-initdb.d") ? [resolve(folder, from)] : [];
+    return to.startsWith("/docker-entrypoint-initdb.d") ? [resolve(directory, from)] : [];
   });
   return sources.flatMap((path) => {
     if (!existsSync(path)) return [];

@@ -13,7 +13,7 @@ export interface Address {
 }
 
 /** Allows for connections to the Internet. */
-const connectWithinMs = 5000;
+const connectTimeoutMs = 5000;
 /** A host name has 253 characters at most. */
 const lineMax = 300;
 
@@ -21,15 +21,17 @@ const lineMax = 300;
  * Connects directly, or from the namespace behind `relaySocket`. Returns null on failure. Tries both
  * addresses of `localhost`.
  */
-export function dial(address: Address, through: string | null = null): Promise<Socket | null> {
+export function dial(address: Address, relaySocket: string | null = null): Promise<Socket | null> {
   return new Promise((resolve) => {
     const options = { noDelay: true, allowHalfOpen: true };
-    const socket = connect(through === null ? { ...address, ...options } : { path: through, ...options });
+    const socket = connect(
+      relaySocket === null ? { ...address, ...options } : { path: relaySocket, ...options },
+    );
     const fail = () => {
       socket.destroy();
       resolve(null);
     };
-    socket.setTimeout(connectWithinMs, fail);
+    socket.setTimeout(connectTimeoutMs, fail);
     socket.once("error", fail);
     const open = () => {
       socket.setTimeout(0);
@@ -37,7 +39,7 @@ export function dial(address: Address, through: string | null = null): Promise<S
       socket.on("error", () => undefined);
       resolve(socket);
     };
-    if (through === null) socket.once("connect", open);
+    if (relaySocket === null) socket.once("connect", open);
     else {
       socket.write(`${address.host} ${address.port}\n`);
       // The relay sends one byte when it has connected.
@@ -53,7 +55,7 @@ export async function serveRelay(path: string): Promise<Server> {
     client.once("data", (line: Buffer) => {
       client.pause();
       const [host = "", port = ""] = line.subarray(0, lineMax).toString("latin1").trim().split(" ");
-      void passOn(client, { host, port: Number(port) });
+      void forward(client, { host, port: Number(port) });
     });
   });
   // A killed relay leaves its socket file behind.
@@ -62,7 +64,7 @@ export async function serveRelay(path: string): Promise<Server> {
   return server;
 }
 
-async function passOn(client: Socket, address: Address): Promise<void> {
+async function forward(client: Socket, address: Address): Promise<void> {
   const target = await dial(address);
   if (target === null) {
     client.destroy();

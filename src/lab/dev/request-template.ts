@@ -46,36 +46,36 @@ export function isWrite({ method }: Pick<RequestTemplate, "method">): boolean {
  * Returns variants with the placeholder in all, one or none of the text fields, in that order. A service may
  * reject arbitrary values in some fields.
  */
-export function variantsOf(shape: RequestTemplate): readonly RequestTemplate[] {
-  const { body } = shape;
-  if (body === null || body.includes(placeholder) || !isWrite(shape)) return [shape];
-  const with_ = (text: string): RequestTemplate => ({ ...shape, body: text });
-  const places = textsIn(body);
-  const all = places.length > 1 ? [with_(marked(body, places))] : [];
-  const each = places.slice(0, variantsMax - 2).map((place) => with_(marked(body, [place])));
-  return [...all, ...each, shape];
+export function variantsOf(template: RequestTemplate): readonly RequestTemplate[] {
+  const { body } = template;
+  if (body === null || body.includes(placeholder) || !isWrite(template)) return [template];
+  const withBody = (text: string): RequestTemplate => ({ ...template, body: text });
+  const indexes = freeTextIndexes(body);
+  const all = indexes.length > 1 ? [withBody(withPlaceholders(body, indexes))] : [];
+  const each = indexes.slice(0, variantsMax - 2).map((index) => withBody(withPlaceholders(body, [index])));
+  return [...all, ...each, template];
 }
 
 /** Returns the indexes of the body's free-text values, at any depth. */
-function textsIn(body: string): readonly number[] {
-  const places: number[] = [];
-  mapFreeTexts(body, (text, place) => {
-    places.push(place);
+function freeTextIndexes(body: string): readonly number[] {
+  const indexes: number[] = [];
+  mapFreeTexts(body, (text, index) => {
+    indexes.push(index);
     return text;
   });
-  return places;
+  return indexes;
 }
 
-function marked(body: string, places: readonly number[]): string {
-  return mapFreeTexts(body, (text, place) =>
-    !places.includes(place) ? text : text.includes("@") ? `${placeholder}@example.com` : placeholder,
+function withPlaceholders(body: string, indexes: readonly number[]): string {
+  return mapFreeTexts(body, (text, index) =>
+    !indexes.includes(index) ? text : text.includes("@") ? `${placeholder}@example.com` : placeholder,
   );
 }
 
-function mapFreeTexts(body: string, change: (text: string, place: number) => string): string {
-  let place = 0;
+function mapFreeTexts(body: string, change: (text: string, index: number) => string): string {
+  let index = 0;
   const changed = (value: unknown) =>
-    typeof value === "string" && isFree(value) ? change(value, place++) : value;
+    typeof value === "string" && isFreeText(value) ? change(value, index++) : value;
   if (isJson(body)) return JSON.stringify(JSON.parse(body), (_name, value: unknown) => changed(value));
   const pairs = [...new URLSearchParams(body)].map(([name, value]): [string, string] => [
     name,
@@ -85,7 +85,7 @@ function mapFreeTexts(body: string, change: (text: string, place: number) => str
 }
 
 /** Numbers, dates, IDs and URLs must keep their format. */
-function isFree(value: string): boolean {
+function isFreeText(value: string): boolean {
   return !/^\d|^(true|false|null|on|off)$|^[0-9a-f-]{32,}$|^https?:/i.test(value);
 }
 

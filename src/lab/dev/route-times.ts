@@ -1,7 +1,7 @@
 /** Measures each route from each region while the database is at a distance from all but the primary's. */
 import { percentile } from "../../core/model/primitives/percentile.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import { type Dev, makeRun } from "./dev.ts";
+import { type Dev, newRunId } from "./dev.ts";
 import { delayOthers } from "./drill.ts";
 import type { Route } from "./routes.ts";
 import { Visitor } from "./visitor.ts";
@@ -22,40 +22,40 @@ export interface RouteTimes {
 export async function measureRoutes(dev: Dev, roundTripMs: SpanMs): Promise<readonly RouteTimes[]> {
   const { routes } = await dev.routes();
   const primary = dev.primaryRegion;
-  const regions = [...new Set([primary, ...Object.keys(dev.places.doors)])];
+  const regions = [...new Set([primary, ...Object.keys(dev.places.proxies)])];
   const times: RouteTimes[] = [];
-  dev.brief(true);
+  dev.setQuiet(true);
   await delayOthers(dev, primary, Math.round(roundTripMs / 2));
   try {
     for (const route of routes.filter(({ isEndless }) => !isEndless)) {
       const localMs: Record<string, SpanMs | null> = {};
       for (const region of regions) localMs[region] = await medianMs(dev, route, region);
-      const besideMs = localMs[primary] ?? null;
+      const primaryMs = localMs[primary] ?? null;
       times.push({
         route: route.name,
         localMs,
-        forwardedMs: besideMs === null ? null : besideMs + roundTripMs,
+        forwardedMs: primaryMs === null ? null : primaryMs + roundTripMs,
       });
     }
     return times;
   } finally {
     await delayOthers(dev, primary, 0);
-    dev.brief(false);
+    dev.setQuiet(false);
   }
 }
 
 async function medianMs(
   dev: Dev,
-  { shape, status, needsKey }: Route,
+  { template, status, needsKey }: Route,
   region: string,
 ): Promise<SpanMs | null> {
-  const visitor = new Visitor(dev.places.doors[region]?.http ?? 0, 0, dev.options.headers);
+  const visitor = new Visitor(dev.places.proxies[region]?.http ?? 0, 0, dev.options.headers);
   const times: SpanMs[] = [];
   try {
     for (let sample = 0; sample < samples; sample++) {
       dev.options.signal.throwIfAborted();
-      const word = `hf${makeRun()}${makeRun()}z`;
-      const response = await visitor.ask(shape, needsKey ? { word, key: word } : { word });
+      const word = `hf${newRunId()}${newRunId()}z`;
+      const response = await visitor.request(template, needsKey ? { word, key: word } : { word });
       if (response.status !== status) return null;
       times.push(response.ms);
     }

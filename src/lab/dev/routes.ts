@@ -11,7 +11,7 @@ import type { Visitor, VisitorResponse } from "./visitor.ts";
 /** A request that the service handles successfully. */
 export interface Route {
   readonly name: string;
-  readonly shape: RequestTemplate;
+  readonly template: RequestTemplate;
   /** The response status without a fault. */
   readonly status: number;
   /** Error text that the response contains even without a fault, if any. */
@@ -27,7 +27,7 @@ export interface Route {
    * Whether a retry with the same `Idempotency-Key` has no effect and gets the same response. Null if
    * unknown.
    */
-  readonly keepsKeys: boolean | null;
+  readonly isIdempotent: boolean | null;
 }
 
 export interface FoundRoutes {
@@ -39,7 +39,7 @@ export interface FoundRoutes {
 }
 
 /** The markers of two requests with an idempotency key: one sent once, and one sent twice. */
-interface Keyed {
+interface KeyProbe {
   readonly once: string;
   readonly twice: string;
   readonly isAnsweredAlike: boolean;
@@ -47,57 +47,63 @@ interface Keyed {
 
 const routesMax = 12;
 const pagesMax = 8;
-const askWithinMs = 10_000;
+const requestTimeoutMs = 10_000;
 /** A development server begins to compile with the first request. */
 export const firstWithinMs = 60_000;
 
 /** If `explicit` is not empty, only those requests are sent. */
 export async function findRoutes(
   visitor: Visitor,
-  named: readonly RequestTemplate[],
+  explicit: readonly RequestTemplate[],
   run: string,
   databaseUrls: readonly string[],
-  withinMs: SpanMs = askWithinMs,
+  withinMs: SpanMs = requestTimeoutMs,
 ): Promise<FoundRoutes> {
   const uploads = new Set<string>();
   const refused: string[] = [];
-  const shapes = named.length > 0 ? named : await discover(visitor, { uploads, refused, withinMs });
+  const shapes = explicit.length > 0 ? explicit : await discover(visitor, { uploads, refused, withinMs });
   const { word, pattern } = markersOf(run);
   const tried: {
-    shape: RequestTemplate;
+    template: RequestTemplate;
     told: VisitorResponse;
     words: readonly string[];
     needsKey: boolean;
-    keyed: Keyed | null;
+    keyed: KeyProbe | null;
   }[] = [];
   let number = 0;
-  for (const shape of shapes) {
-    if (named.length === 0 && routesMax <= tried.length) break;
+  for (const template of shapes) {
+    if (explicit.length === 0 && routesMax <= tried.length) break;
     let last: VisitorResponse | null = null;
-    for (const variant of [shape, ...fromItsPage(shape)].flatMap(variantsOf)) {
+    for (const variant of [template, ...withFormPage(template)].flatMap(variantsOf)) {
       const first = word(number++);
       const withKey = (word: string) => ({ word, key: `${word}-key`, withinMs });
-      const bare = await visitor.ask(variant, { word: first, withinMs });
+      const withoutKey = await visitor.request(variant, { word: first, withinMs });
       // A service may refuse writes without a key.
-      const needsKey = isWrite(variant) && 400 <= bare.status && bare.status < 500;
-      const told = needsKey ? await visitor.ask(variant, withKey(first)) : bare;
-      if (variant.page === shape.page) last = bare;
-      if (!isGood(told) || (isWrite(variant) && refusalIn(told) !== null)) continue;
+      const needsKey = isWrite(variant) && 400 <= withoutKey.status && withoutKey.status < 500;
+      const response = needsKey ? await visitor.request(variant, withKey(first)) : withoutKey;
+      if (variant.page === template.page) last = withoutKey;
+      if (!isGood(response) || (isWrite(variant) && refusalIn(response) !== null)) continue;
       if (!isWrite(variant)) {
         // The first response may have waited for a compiler.
-        const again = told.isEndless ? told : await visitor.ask(variant, { withinMs });
-        tried.push({ shape: variant, told: isGood(again) ? again : told, words: [], needsKey, keyed: null });
+        const again = response.isEndless ? response : await visitor.request(variant, { withinMs });
+        tried.push({
+          template: variant,
+          told: isGood(again) ? again : response,
+          words: [],
+          needsKey,
+          keyed: null,
+        });
       } else {
         const [second, once, twice] = [word(number++), word(number++), word(number++)];
-        const again = await visitor.ask(variant, needsKey ? withKey(second) : { word: second, withinMs });
-        await visitor.ask(variant, withKey(once));
+        const again = await visitor.request(variant, needsKey ? withKey(second) : { word: second, withinMs });
+        await visitor.request(variant, withKey(once));
         const [one, other] = [
-          await visitor.ask(variant, withKey(twice)),
-          await visitor.ask(variant, withKey(twice)),
+          await visitor.request(variant, withKey(twice)),
+          await visitor.request(variant, withKey(twice)),
         ];
         tried.push({
-          shape: variant,
-          told: isGood(again) ? again : told,
+          template: variant,
+          told: isGood(again) ? again : response,
           words: [first, second],
           needsKey,
           keyed: { once, twice, isAnsweredAlike: isGood(one) && one.status === other.status },
@@ -108,16 +114,18 @@ export async function findRoutes(
     }
     if (last !== null)
       refused.push(
-        `${routeOf(shape.method, shape.path)}: ${refusalIn(last) ?? (last.failure || last.status)}`,
+        `${routeOf(template.method, template.path)}: ${refusalIn(last) ?? (last.failure || last.status)}`,
       );
   }
   const counts = tried.some(({ keyed }) => keyed !== null)
     ? await countRows(databaseUrls, pattern)
     : new Map<string, number>();
-  const routes = tried.map(({ shape, told, words, needsKey, keyed }, at): Route => {
-    const name = routeOf(shape.method, shape.path);
+  const routes = tried.map(({ template, told: response, words, needsKey, keyed }, at): Route => {
+    const name = routeOf(template.method, template.path);
     // Users may name several requests to one path, as with JSON-RPC and GraphQL.
-    const alike = tried.slice(0, at).filter((one) => routeOf(one.shape.method, one.shape.path) === name);
+    const sameRoute = tried
+      .slice(0, at)
+      .filter((one) => routeOf(one.template.method, one.template.path) === name);
     const [one = 0, other = 0] = words.map((each) => counts.get(each) ?? 0);
     // A service may store the request along with its idempotency key.
     const [once = 0, twice = 0] = [keyed?.once, keyed?.twice].map((each) => counts.get(each ?? "") ?? 0);
@@ -125,24 +133,24 @@ export async function findRoutes(
     const keepsKeys = keyed === null || !isFound ? null : keyed.isAnsweredAlike && once > 0 && once === twice;
     const rows = !isFound ? null : keepsKeys === true ? once : one;
     return {
-      name: alike.length === 0 ? name : `${name} (${alike.length + 1})`,
-      shape,
-      status: told.status,
-      complaint: errorInPage(told.text, String(told.headers["content-type"])),
-      firstMs: told.firstMs,
-      isEndless: told.isEndless,
+      name: sameRoute.length === 0 ? name : `${name} (${sameRoute.length + 1})`,
+      template,
+      status: response.status,
+      complaint: errorInPage(response.text, String(response.headers["content-type"])),
+      firstMs: response.firstMs,
+      isEndless: response.isEndless,
       rows,
       needsKey,
-      keepsKeys,
+      isIdempotent: keepsKeys,
     };
   });
   return { routes, refused, uploads: [...uploads] };
 }
 
 /** A form request from the user may need the CSRF token of its page. */
-function fromItsPage(shape: RequestTemplate): readonly RequestTemplate[] {
-  const isForm = shape.headers["content-type"] === formType && shape.page === undefined;
-  return isForm ? [{ ...shape, page: shape.path }] : [];
+function withFormPage(template: RequestTemplate): readonly RequestTemplate[] {
+  const isForm = template.headers["content-type"] === formType && template.page === undefined;
+  return isForm ? [{ ...template, page: template.path }] : [];
 }
 
 /** JSON-RPC and GraphQL refuse with status 200. */
@@ -165,19 +173,19 @@ async function discover(
   }: { readonly uploads: Set<string>; readonly refused: string[]; readonly withinMs: SpanMs },
 ): Promise<readonly RequestTemplate[]> {
   const get = (path: string, longest = withinMs) =>
-    visitor.ask({ method: "GET", path, headers: {}, body: null }, { withinMs: longest });
+    visitor.request({ method: "GET", path, headers: {}, body: null }, { withinMs: longest });
   await get("/", firstWithinMs);
   const seen = new Map<string, RequestTemplate>();
-  const add = (shape: RequestTemplate) => {
-    const name = routeOf(shape.method, shape.path);
-    if (!seen.has(name)) seen.set(name, shape);
+  const add = (template: RequestTemplate) => {
+    const name = routeOf(template.method, template.path);
+    if (!seen.has(name)) seen.set(name, template);
   };
   for (const path of openApiPaths) {
     const { status, text } = await get(path);
     if (status !== 200 || !text.trimStart().startsWith("{")) continue;
     try {
       const document: unknown = JSON.parse(text);
-      for (const shape of templatesIn(document)) add(shape);
+      for (const template of templatesIn(document)) add(template);
       for (const name of uploadsIn(document)) uploads.add(name);
       break;
     } catch {
@@ -191,21 +199,21 @@ async function discover(
     const route = routeOf("GET", path);
     if (visited.has(route)) continue;
     visited.add(route);
-    const told = await get(path);
+    const response = await get(path);
     // Report timeouts, which may be long polling. Broken links are skipped silently.
-    if (told.failure !== "") refused.push(`${route}: ${told.failure}`);
-    if (!isGood(told)) continue;
+    if (response.failure !== "") refused.push(`${route}: ${response.failure}`);
+    if (!isGood(response)) continue;
     add({ method: "GET", path, headers: {}, body: null });
-    const { location } = told.headers;
+    const { location } = response.headers;
     if (location?.startsWith("/")) queue.push(location);
-    const type = String(told.headers["content-type"]);
-    if (type.includes("json")) queue.push(...linksInJson(told.text, path));
+    const type = String(response.headers["content-type"]);
+    if (type.includes("json")) queue.push(...linksInJson(response.text, path));
     if (!type.includes("html")) continue;
-    queue.push(...linksIn(told.text, path));
-    for (const form of formsIn(told.text, path)) {
+    queue.push(...linksIn(response.text, path));
+    for (const form of formsIn(response.text, path)) {
       if (form.fields.some(({ type }) => type === "file")) uploads.add(routeOf(form.method, form.action));
-      const shape = templateOf(form, path);
-      if (shape !== null) add(shape);
+      const template = templateOf(form, path);
+      if (template !== null) add(template);
     }
   }
   // Writes first: they are what can be lost.

@@ -8,22 +8,22 @@ const fileMaxBytes = 64 * 2 ** 20;
 const chunkBytes = 2 ** 18;
 const everyMs = 150;
 /** The limit per drill, because every request repeats the same error. */
-const troublesMax = 5;
-const isReason = /(Error|Exception)\b.*:|panic:|fatal|already (running|in use)/i;
+const shownErrorsMax = 5;
+const errorReasonPattern = /(Error|Exception)\b.*:|panic:|fatal|already (running|in use)/i;
 /** What drivers say when a connection breaks. Frameworks print lines of their own before it. */
-const isAboutDatabase = /connect|terminat|clos(ed|ing)|database|sql|\bpg\b|read-only|shutting down/i;
-const isRefusal = /\b(could not|cannot|can't|unable to|not found|no such)\b/i;
-const isTrouble = /error|exception|fatal|panic|fail|refused/i;
+const databaseErrorPattern = /connect|terminat|clos(ed|ing)|database|sql|\bpg\b|read-only|shutting down/i;
+const refusalPattern = /\b(could not|cannot|can't|unable to|not found|no such)\b/i;
+const errorPattern = /error|exception|fatal|panic|fail|refused/i;
 
 export class ServiceLog {
   readonly #file: string;
-  readonly #tell: (line: string) => void;
+  readonly #onLine: (line: string) => void;
   readonly #timer: NodeJS.Timeout;
   readonly #buffer = Buffer.allocUnsafe(chunkBytes);
   #decoder = new StringDecoder("utf8");
-  #at = 0;
-  #rest = "";
-  #left = 0;
+  #offset = 0;
+  #partialLine = "";
+  #suppressed = 0;
   #shown = 0;
   /** Under load, only error lines are shown. */
   isBrief = false;
@@ -31,47 +31,47 @@ export class ServiceLog {
   #error: string | null = null;
   #databaseError: string | null = null;
 
-  constructor(file: string, tell: (line: string) => void) {
+  constructor(file: string, onLine: (line: string) => void) {
     this.#file = file;
-    this.#tell = tell;
+    this.#onLine = onLine;
     this.#timer = setInterval(() => this.read(), everyMs);
   }
 
   /** Flushes the remaining lines, so that the file can be removed. */
   close(): void {
     clearInterval(this.#timer);
-    this.#left = 0;
+    this.#suppressed = 0;
     this.read();
   }
 
   read(): void {
     const size = statSync(this.#file, { throwIfNoEntry: false })?.size ?? 0;
-    if (size < this.#at) this.#at = 0;
-    if (size === this.#at) return;
+    if (size < this.#offset) this.#offset = 0;
+    if (size === this.#offset) return;
     const fd = openSync(this.#file, "r");
     try {
-      for (let read = 1; read > 0; this.#at += read) {
-        read = readSync(fd, this.#buffer, 0, chunkBytes, this.#at);
-        const lines = (this.#rest + this.#decoder.write(this.#buffer.subarray(0, read))).split("\n");
-        this.#rest = lines.pop() ?? "";
-        for (const line of lines) this.#take(line);
+      for (let read = 1; read > 0; this.#offset += read) {
+        read = readSync(fd, this.#buffer, 0, chunkBytes, this.#offset);
+        const lines = (this.#partialLine + this.#decoder.write(this.#buffer.subarray(0, read))).split("\n");
+        this.#partialLine = lines.pop() ?? "";
+        for (const line of lines) this.#handleLine(line);
       }
     } finally {
       closeSync(fd);
     }
-    if (fileMaxBytes < this.#at) {
+    if (fileMaxBytes < this.#offset) {
       truncateSync(this.#file);
-      this.#at = 0;
+      this.#offset = 0;
     }
   }
 
-  forgetTrouble(): void {
+  clearError(): void {
     this.read();
     this.#error = this.#databaseError = null;
   }
 
   /** The first error since `clearError`, preferring database errors. Null if there was none. */
-  get trouble(): string | null {
+  get firstError(): string | null {
     this.read();
     return this.#databaseError ?? this.#error;
   }
@@ -79,29 +79,30 @@ export class ServiceLog {
   /** The line that best explains why the process exited. */
   get lastWords(): string {
     this.read();
-    const last = [...this.lines, this.#rest]
+    const last = [...this.lines, this.#partialLine]
       .map(shortened)
       .filter((line) => line !== "")
       .slice(-80);
     const lastWith = (pattern: RegExp) => last.findLast((line) => pattern.test(line));
-    return lastWith(isReason) ?? lastWith(isRefusal) ?? last.at(-1) ?? "";
+    return lastWith(errorReasonPattern) ?? lastWith(refusalPattern) ?? last.at(-1) ?? "";
   }
 
-  #take(line: string): void {
+  #handleLine(line: string): void {
     this.lines.push(line);
     if (this.lines.length > 200) this.lines.shift();
-    if (isReason.test(line)) this.#error ??= shortened(line);
-    if (isReason.test(line) && isAboutDatabase.test(line)) this.#databaseError ??= shortened(line);
-    if (this.isBrief && (this.#shown >= troublesMax || !isTrouble.test(line))) {
-      this.#left++;
+    if (errorReasonPattern.test(line)) this.#error ??= shortened(line);
+    if (errorReasonPattern.test(line) && databaseErrorPattern.test(line))
+      this.#databaseError ??= shortened(line);
+    if (this.isBrief && (this.#shown >= shownErrorsMax || !errorPattern.test(line))) {
+      this.#suppressed++;
       return;
     }
     if (this.isBrief) this.#shown++;
-    else if (this.#left > 0) {
-      this.#tell(`... ${this.#left} more lines in ${this.#file}`);
-      this.#left = this.#shown = 0;
+    else if (this.#suppressed > 0) {
+      this.#onLine(`... ${this.#suppressed} more lines in ${this.#file}`);
+      this.#suppressed = this.#shown = 0;
     }
-    this.#tell(line.replace(/\r$/, ""));
+    this.#onLine(line.replace(/\r$/, ""));
   }
 }
 

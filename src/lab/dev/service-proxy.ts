@@ -45,8 +45,8 @@ export interface ServiceProxyState {
 
 /** A service may open the port of its debugger or its reloader first. */
 const settleMs: SpanMs = 1500;
-const lookEveryMs: SpanMs = 250;
-const answerWithinMs: SpanMs = 5000;
+const pollEveryMs: SpanMs = 250;
+const responseTimeoutMs: SpanMs = 5000;
 const requestLine = /^[A-Z]+ \S+ HTTP\/1\.1\r\n/;
 const queueMaxBytes = 2 ** 20;
 
@@ -54,7 +54,7 @@ export class ServiceProxy {
   readonly #config: ServiceProxyConfig;
   readonly #servers: Server[] = [];
   #isClosed = false;
-  #place: Listener | null = null;
+  #listener: Listener | null = null;
   #delayMs: SpanMs = 0;
   #sessions = 0;
   #fault: { readonly fails: boolean; readonly delayMs: SpanMs } = noGrayFault;
@@ -75,11 +75,8 @@ export class ServiceProxy {
   async listen(): Promise<void> {
     const { http, sql } = this.#config;
     const servers: readonly (readonly [Server, number])[] = [
-      [createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#meetEdge(client)), http],
-      [
-        createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#meetClient(client)),
-        sql.listen,
-      ],
+      [createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#acceptHttp(client)), http],
+      [createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#acceptSql(client)), sql.listen],
     ];
     for (const [server, port] of servers)
       await new Promise<void>((resolve, reject) => {
@@ -89,46 +86,51 @@ export class ServiceProxy {
       ...servers.map(([server]) => server),
       await serveRelay(join(this.#config.folder, "outside.sock")),
     );
-    void this.#search();
+    void this.#watchListener();
   }
 
   get state(): ServiceProxyState {
     const waits = [...this.#open].reduce((sum, { count }) => sum + count, this.#endedWaits);
-    return { service: this.#place, sessions: this.#sessions, waits, transactions: this.#transactions.kinds };
+    return {
+      service: this.#listener,
+      sessions: this.#sessions,
+      waits,
+      transactions: this.#transactions.kinds,
+    };
   }
 
   /** Polls for the service's listener, and finds it again if it changes. */
-  async #search(): Promise<void> {
+  async #watchListener(): Promise<void> {
     let since: number | null = null;
     while (!this.#isClosed) {
-      if (this.#place !== null && isListening(this.#place)) since = null;
+      if (this.#listener !== null && isListening(this.#listener)) since = null;
       else {
-        this.#place = null;
+        this.#listener = null;
         const found = listenersOf(this.#config.mark);
         const wanted = found.find(({ port }) => port === this.#config.port);
         if (found.length > 0) since ??= performance.now();
-        if (wanted) this.#place = wanted;
+        if (wanted) this.#listener = wanted;
         else if (since !== null && settleMs < performance.now() - since)
-          this.#place = await this.#firstThatSpeaksHttp(found);
+          this.#listener = await this.#firstThatSpeaksHttp(found);
       }
-      await sleep(lookEveryMs);
+      await sleep(pollEveryMs);
     }
   }
 
-  #meetEdge(edge: Socket): void {
+  #acceptHttp(edge: Socket): void {
     edge.on("error", () => edge.destroy());
     edge.once("data", (first: Buffer) => {
       edge.pause();
       const path = /^GET (\/\S*) /.exec(first.toString("latin1"))?.[1] ?? "";
       const { ownPath } = this.#config;
       void (path.startsWith(ownPath)
-        ? this.#answer(edge, path.slice(ownPath.length))
-        : this.#letIn(edge, first));
+        ? this.#handleControlRequest(edge, path.slice(ownPath.length))
+        : this.#forwardToService(edge, first));
     });
   }
 
-  async #letIn(edge: Socket, first: Buffer): Promise<void> {
-    const service = this.#place && (await this.#dial(this.#place));
+  async #forwardToService(edge: Socket, first: Buffer): Promise<void> {
+    const service = this.#listener && (await this.#dial(this.#listener));
     // The request did not reach the service, so the edge may retry it.
     if (!service) return reply(edge, 503, "", "x-holdfast-retry: nothing-done\r\nretry-after: 1\r\n");
     joinSockets(edge, service);
@@ -150,57 +152,57 @@ export class ServiceProxy {
     });
   }
 
-  async #answer(edge: Socket, asked: string): Promise<void> {
-    const delay = /^\/delay\/(\d+)$/.exec(asked)?.[1];
+  async #handleControlRequest(edge: Socket, path: string): Promise<void> {
+    const delay = /^\/delay\/(\d+)$/.exec(path)?.[1];
     if (delay !== undefined) this.#delayMs = Number(delay);
-    const fault = /^\/fault\/(.+)$/.exec(asked)?.[1];
+    const fault = /^\/fault\/(.+)$/.exec(path)?.[1];
     if (fault !== undefined) this.#fault = isGrayFault(fault) ? grayFaults[fault] : noGrayFault;
-    if (asked !== "/health") return reply(edge, 200, JSON.stringify(this.state));
+    if (path !== "/health") return reply(edge, 200, JSON.stringify(this.state));
     const { healthPath } = this.#config;
-    const place = this.#place;
-    const isWell =
-      place !== null &&
-      isListening(place) &&
-      (healthPath === null || (await this.#isHealthy(place, healthPath)));
-    reply(edge, isWell ? 200 : 503, "");
+    const listener = this.#listener;
+    const isHealthy =
+      listener !== null &&
+      isListening(listener) &&
+      (healthPath === null || (await this.#isHealthy(listener, healthPath)));
+    reply(edge, isHealthy ? 200 : 503, "");
   }
 
-  #dial(place: Listener): Promise<Socket | null> {
-    return dial(place, place.isApart ? join(this.#config.folder, "inside.sock") : null);
+  #dial(listener: Listener): Promise<Socket | null> {
+    return dial(listener, listener.isApart ? join(this.#config.folder, "inside.sock") : null);
   }
 
   async #firstThatSpeaksHttp(found: readonly Listener[]): Promise<Listener | null> {
-    for (const place of found)
-      if (!isDebugger(place) && (await this.#statusAt(place, "/")) !== null) return place;
+    for (const listener of found)
+      if (!isDebugger(listener) && (await this.#statusAt(listener, "/")) !== null) return listener;
     return null;
   }
 
-  async #isHealthy(place: Listener, path: string): Promise<boolean> {
-    const status = await this.#statusAt(place, path);
+  async #isHealthy(listener: Listener, path: string): Promise<boolean> {
+    const status = await this.#statusAt(listener, path);
     return status !== null && 200 <= status && status < 300;
   }
 
   /** Returns null on a timeout or a non-HTTP response. */
-  async #statusAt(place: Listener, path: string): Promise<number | null> {
-    const socket = await this.#dial(place);
+  async #statusAt(listener: Listener, path: string): Promise<number | null> {
+    const socket = await this.#dial(listener);
     if (socket === null) return null;
     return new Promise((resolve) => {
       const end = (status: number | null) => {
         socket.destroy();
         resolve(status);
       };
-      socket.setTimeout(answerWithinMs, () => end(null));
+      socket.setTimeout(responseTimeoutMs, () => end(null));
       socket.once("close", () => end(null));
       socket.once("data", (head: Buffer) => {
         const status = /^HTTP\/1\.\d (\d{3})/.exec(head.toString("latin1"))?.[1];
         end(status === undefined ? null : Number(status));
       });
-      socket.write(`GET ${path} HTTP/1.1\r\nhost: localhost:${place.port}\r\nconnection: close\r\n\r\n`);
+      socket.write(`GET ${path} HTTP/1.1\r\nhost: localhost:${listener.port}\r\nconnection: close\r\n\r\n`);
     });
   }
 
   /** A SQL client of the service. */
-  #meetClient(client: Socket): void {
+  #acceptSql(client: Socket): void {
     this.#sessions++;
     const waits = new SqlWaits();
     this.#open.add(waits);
@@ -211,26 +213,26 @@ export class ServiceProxy {
       allowHalfOpen: true,
     });
     joinSockets(client, edge);
-    client.once("data", (chunk: Buffer) => waits.asked(chunk));
+    client.once("data", (chunk: Buffer) => waits.onClientData(chunk));
     client.on("data", this.#transactions.session());
-    edge.on("data", (chunk: Buffer) => waits.answered(chunk));
+    edge.on("data", (chunk: Buffer) => waits.onServerData(chunk));
     edge.once("close", () => {
       this.#open.delete(waits);
       this.#endedWaits += waits.count;
     });
-    this.#carry(client, edge);
-    this.#carry(edge, client);
+    this.#pipeWithDelay(client, edge);
+    this.#pipeWithDelay(edge, client);
   }
 
   /** Delays each chunk by the current delay, preserving order. */
-  #carry(from: Socket, to: Socket): void {
+  #pipeWithDelay(from: Socket, to: Socket): void {
     let queuedBytes = 0;
     let lastAt = 0;
-    const after = (act: () => void) => {
+    const after = (callback: () => void) => {
       const now = performance.now();
       lastAt = Math.max(lastAt, now + this.#delayMs);
-      if (this.#delayMs === 0 && queuedBytes === 0) act();
-      else setTimeout(act, lastAt - now);
+      if (this.#delayMs === 0 && queuedBytes === 0) callback();
+      else setTimeout(callback, lastAt - now);
     };
     from.on("data", (chunk: Buffer) => {
       queuedBytes += chunk.length;
@@ -250,8 +252,8 @@ export class ServiceProxy {
 /** Ports of debuggers, which speak HTTP too. */
 const isDebugger = ({ port }: Listener) => 9229 <= port && port <= 9240;
 
-function reply(socket: Socket, status: number, body: string, more = ""): void {
-  const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${more}`;
+function reply(socket: Socket, status: number, body: string, extraHeaders = ""): void {
+  const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${extraHeaders}`;
   socket.end(
     `${head}content-type: application/json\r\ncontent-length: ${Buffer.byteLength(body)}\r\nconnection: close\r\n\r\n${body}`,
   );

@@ -14,10 +14,10 @@ const token =
 /**
  * Skips psql meta-commands (`\connect`, `\restrict`), and statements that create, alter or drop a database.
  */
-export function* partsOf(sql: string): Generator<SqlPart> {
+export function* splitDump(sql: string): Generator<SqlPart> {
   let [from, at, line] = [0, 0, 1];
   while (at < sql.length) {
-    if (sql[at] === "\\" && withoutRemarks(sql.slice(from, at)) === "") {
+    if (sql[at] === "\\" && stripLeadingComments(sql.slice(from, at)) === "") {
       const end = endOfLine(sql, at);
       line += linesIn(sql.slice(from, end));
       from = at = end;
@@ -28,8 +28,8 @@ export function* partsOf(sql: string): Generator<SqlPart> {
     at += found.length;
     if (found !== ";" && at < sql.length) continue;
     const whole = sql.slice(from, at);
-    const text = withoutRemarks(whole);
-    const begins = line + linesIn(whole.slice(0, Math.max(0, whole.indexOf(text.slice(0, 20)))));
+    const text = stripLeadingComments(whole);
+    const startLine = line + linesIn(whole.slice(0, Math.max(0, whole.indexOf(text.slice(0, 20)))));
     line += linesIn(whole);
     from = at;
     if (/^copy\b[\s\S]*\bfrom\s+stdin\b/i.test(text)) {
@@ -39,13 +39,13 @@ export function* partsOf(sql: string): Generator<SqlPart> {
       const rows = sql.slice(rowsFrom, rowsEnd);
       from = at = endOfLine(sql, rowsEnd);
       line += linesIn(sql.slice(rowsFrom - 1, from));
-      yield { text, line: begins, rows };
+      yield { text, line: startLine, rows };
     } else if (text !== "" && text !== ";" && !/^(create|drop|alter) database\b/i.test(text))
-      yield { text, line: begins };
+      yield { text, line: startLine };
   }
 }
 
-function withoutRemarks(text: string): string {
+function stripLeadingComments(text: string): string {
   return text.replace(/^(?:\s+|--[^\n]*|\/\*[\s\S]*?\*\/)+/, "").trim();
 }
 

@@ -20,7 +20,7 @@ export interface TransactionKind {
   readonly count: number;
 }
 
-interface Sent {
+interface SentQuery {
   readonly text: string;
   readonly statements: readonly Statement[];
 }
@@ -47,10 +47,10 @@ export class SqlTransactions {
 
   /** Returns the reader of the bytes that one client sends. */
   session(): (chunk: Buffer) => void {
-    const prepared = new Map<string, Sent>();
-    let open: Sent[] = [];
+    const prepared = new Map<string, SentQuery>();
+    let open: SentQuery[] = [];
     let isInBlock = false;
-    const run = (sent: Sent) => {
+    const run = (sent: SentQuery) => {
       if (open.length < statementsMax) open.push(sent);
       for (const { kind } of sent.statements)
         if (kind === "begin" || kind === "commit" || kind === "rollback") isInBlock = kind === "begin";
@@ -68,7 +68,7 @@ export class SqlTransactions {
     });
   }
 
-  #count(sent: readonly Sent[]): void {
+  #count(sent: readonly SentQuery[]): void {
     const statements = sent.flatMap((one) => one.statements);
     if (!statements.some(({ kind }) => ["read", "call", "write", "utility", "opaque"].includes(kind))) return;
     const text = [...new Set(sent.map((one) => one.text))].join("; ").slice(0, textMaxChars);
@@ -83,7 +83,7 @@ function isWrite({ kind }: Statement): boolean {
   return kind === "write" || kind === "utility";
 }
 
-function sentOf(sql: string): Sent {
+function sentOf(sql: string): SentQuery {
   const text = sql
     .slice(0, 2000)
     .replace(/'[^']*(?:'|$)|(?<![\w$])\d+(?:\.\d+)?/g, "?")
@@ -93,7 +93,7 @@ function sentOf(sql: string): Sent {
   return { text: 60 < text.length ? `${text.slice(0, 57)}...` : text, statements: classify(sql) };
 }
 
-function outlookOf(sent: readonly Sent[]): Outlook {
+function outlookOf(sent: readonly SentQuery[]): Outlook {
   const statements = sent.flatMap((one) => one.statements);
   const has = (wanted: Statement["kind"]) => statements.some(({ kind }) => kind === wanted);
   if (sent.some(({ text }) => /^listen\b/i.test(text))) return "listens";
@@ -118,7 +118,7 @@ function outlookOf(sent: readonly Sent[]): Outlook {
 }
 
 /** Splits a client's bytes into messages. A long message is cut off at `messageMaxBytes`. */
-function messageReader(take: (type: string, body: Buffer) => void): (chunk: Buffer) => void {
+function messageReader(onMessage: (type: string, body: Buffer) => void): (chunk: Buffer) => void {
   let rest: Buffer = Buffer.alloc(0);
   let skip = 0;
   let hasStarted = false;
@@ -133,7 +133,8 @@ function messageReader(take: (type: string, body: Buffer) => void): (chunk: Buff
       if (rest.length < (hasStarted ? 5 : 8)) return;
       const end = lengthAt + Math.max(4, rest.readUInt32BE(lengthAt));
       if (rest.length < Math.min(end, messageMaxBytes)) return;
-      if (hasStarted) take(rest.toString("latin1", 0, 1), rest.subarray(5, Math.min(end, messageMaxBytes)));
+      if (hasStarted)
+        onMessage(rest.toString("latin1", 0, 1), rest.subarray(5, Math.min(end, messageMaxBytes)));
       else hasStarted = rest.readUInt16BE(4) !== specialRequest;
       skip = end;
     }

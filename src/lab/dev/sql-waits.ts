@@ -7,20 +7,20 @@ const readyForQuery = 0x5a;
 export class SqlWaits {
   count = 0;
   /** SSL and GSS requests whose one-byte response has not arrived yet. */
-  #letters = 0;
+  #pendingNegotiations = 0;
   #isOpen = false;
   #head = Buffer.alloc(0);
   #skip = 0;
 
   /** The first bytes of a client, before it has logged in. */
-  asked(chunk: Buffer): void {
+  onClientData(chunk: Buffer): void {
     if (this.#isOpen || chunk.length !== 8) return;
-    if ([sslRequest, gssRequest].includes(chunk.readInt32BE(4))) this.#letters++;
+    if ([sslRequest, gssRequest].includes(chunk.readInt32BE(4))) this.#pendingNegotiations++;
   }
 
-  answered(chunk: Buffer): void {
+  onServerData(chunk: Buffer): void {
     let at = 0;
-    for (; this.#letters > 0 && at < chunk.length; at++) this.#letters--;
+    for (; this.#pendingNegotiations > 0 && at < chunk.length; at++) this.#pendingNegotiations--;
     while (at < chunk.length) {
       this.#isOpen = true;
       if (this.#skip > 0) {

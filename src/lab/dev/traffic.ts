@@ -25,11 +25,11 @@ export interface Visit {
   readonly complaint: string | null;
 }
 
-const readsEach = 2;
+const readsPerWrite = 2;
 /** Three instances share this machine with everything else: a slow route gets fewer requests. */
-const restEach = 1;
+const pacingFactor = 1;
 /** Exceeds the number of workers that a service of this size has. */
-const underWayMax = 400;
+const inFlightMax = 400;
 
 export class Traffic {
   readonly visits: Visit[] = [];
@@ -37,7 +37,7 @@ export class Traffic {
   readonly #visitors: readonly Visitor[];
   readonly #word: (number: number) => string;
   readonly #timer: NodeJS.Timeout;
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   #reads = 0;
   #writes = 0;
 
@@ -49,55 +49,55 @@ export class Traffic {
     this.#routes = routes.filter(({ isEndless }) => !isEndless);
     this.#visitors = visitors;
     this.#word = word;
-    const usualMs =
+    const meanLatencyMs =
       this.#routes.reduce((sum, { firstMs }) => sum + firstMs, 0) / Math.max(1, this.#routes.length);
-    this.#timer = setInterval(() => this.#send(), Math.max(1000 / perSecond, restEach * usualMs));
+    this.#timer = setInterval(() => this.#send(), Math.max(1000 / perSecond, pacingFactor * meanLatencyMs));
   }
 
   /** Resolves when all requests have ended. */
   async stop(): Promise<readonly Visit[]> {
     clearInterval(this.#timer);
-    while (this.#underWay.size > 0) await Promise.all(this.#underWay);
+    while (this.#inFlight.size > 0) await Promise.all(this.#inFlight);
     return this.visits;
   }
 
   #send(): void {
     const number = this.#reads + this.#writes;
-    const writes = this.#routes.filter(({ shape }) => isWrite(shape));
-    const reads = this.#routes.filter(({ shape }) => !isWrite(shape));
-    const isWriting = reads.length === 0 || (writes.length > 0 && number % (readsEach + 1) === 0);
-    const among = isWriting ? writes : reads;
+    const writes = this.#routes.filter(({ template }) => isWrite(template));
+    const reads = this.#routes.filter(({ template }) => !isWrite(template));
+    const isWriting = reads.length === 0 || (writes.length > 0 && number % (readsPerWrite + 1) === 0);
+    const candidates = isWriting ? writes : reads;
     const turn = isWriting ? this.#writes++ : this.#reads++;
-    const [round, at] = [Math.floor(turn / among.length), turn % among.length];
-    const route = among[at];
+    const [round, at] = [Math.floor(turn / candidates.length), turn % candidates.length];
+    const route = candidates[at];
     // Each route comes from each visitor in turn, and so reaches every region.
     const visitor = this.#visitors[(round + at * 7) % this.#visitors.length];
-    if (!route || !visitor || underWayMax <= this.#underWay.size) return;
+    if (!route || !visitor || inFlightMax <= this.#inFlight.size) return;
     const visit = this.#visit(route, visitor, this.#word(number));
-    this.#underWay.add(visit);
-    void visit.finally(() => this.#underWay.delete(visit));
+    this.#inFlight.add(visit);
+    void visit.finally(() => this.#inFlight.delete(visit));
   }
 
   async #visit(
-    { name, shape, rows, needsKey, keepsKeys }: Route,
+    { name, template, rows, needsKey, isIdempotent }: Route,
     visitor: Visitor,
     word: string,
   ): Promise<void> {
-    const told = await visitor.ask(shape, {
+    const response = await visitor.request(template, {
       word,
-      ...((needsKey || keepsKeys === true) && { key: word }),
-      onPage: (path, page) => this.#keep(routeOf("GET", path), page, null),
+      ...((needsKey || isIdempotent === true) && { key: word }),
+      onPage: (path, page) => this.#record(routeOf("GET", path), page, null),
     });
-    if (!told.isOfPage) this.#keep(name, told, rows === null ? null : word);
+    if (!response.isOfPage) this.#record(name, response, rows === null ? null : word);
   }
 
-  #keep(route: string, told: VisitorResponse, word: string | null): void {
-    this.visits.push({ route, at: monotonicNow() - told.ms, ...endOf(told), word });
+  #record(route: string, response: VisitorResponse, word: string | null): void {
+    this.visits.push({ route, at: monotonicNow() - response.ms, ...outcomeOf(response), word });
   }
 }
 
-function endOf(told: VisitorResponse): Omit<Visit, "route" | "at" | "word"> {
-  const { ms, status, failure, headers, text } = told;
+function outcomeOf(response: VisitorResponse): Omit<Visit, "route" | "at" | "word"> {
+  const { ms, status, failure, headers, text } = response;
   const type = String(headers["content-type"]);
   const region = String(headers["x-holdfast-region"] ?? "");
   // The SDK has codes too, and its responses come from a region.
@@ -108,7 +108,7 @@ function endOf(told: VisitorResponse): Omit<Visit, "route" | "at" | "word"> {
     failure,
     region,
     heldMs: Number(headers["x-holdfast-held-ms"] ?? 0),
-    code: isOfEdge && !isGood(told) ? (/"code":"(HOLDFAST_\w+)"/.exec(text)?.[1] ?? null) : null,
-    complaint: isGood(told) ? errorInPage(text, type) : null,
+    code: isOfEdge && !isGood(response) ? (/"code":"(HOLDFAST_\w+)"/.exec(text)?.[1] ?? null) : null,
+    complaint: isGood(response) ? errorInPage(text, type) : null,
   };
 }

@@ -6,7 +6,7 @@ import { isWrite } from "./request-template.ts";
 import { isGood, type Route } from "./routes.ts";
 import type { Visit } from "./traffic.ts";
 
-export interface Story {
+export interface DrillObservations {
   readonly fault: "region-kill" | "region-freeze" | "link-slow" | "disk-hang" | "switchover" | GrayFault;
   /** For a gray fault, the time until traffic left the region, or null if it never did. */
   readonly evacuatedAfterMs?: number | null;
@@ -47,27 +47,27 @@ export interface Verdict {
   readonly findings: readonly Finding[];
 }
 
-export function judge(told: Story): Verdict {
-  const story = { ...told, visits: withoutUsualComplaints(told) };
-  const { faultAt, visits, fault, region } = story;
+export function judge(raw: DrillObservations): Verdict {
+  const observations = { ...raw, visits: withoutUsualComplaints(raw) };
+  const { faultAt, visits, fault, region } = observations;
   const during = visits.filter(({ at, ms }) => faultAt <= at + ms);
   // These errors are the injected fault itself.
   const isInjected = (visit: Visit) =>
     fault === "region-errors" && visit.region === region && visit.status === 500;
-  const others = { ...story, visits: visits.filter((visit) => !isInjected(visit)) };
+  const others = { ...observations, visits: visits.filter((visit) => !isInjected(visit)) };
   const judged = during.filter((visit) => !isInjected(visit));
   const findings = [
     ...[
-      ...new Set([...story.routes, ...visits].map((one) => ("route" in one ? one.route : one.name))),
+      ...new Set([...observations.routes, ...visits].map((one) => ("route" in one ? one.route : one.name))),
     ].flatMap((route) => judgeRoute(route, judged, others)),
-    ...evacuation(story),
-    ...[...groupBy(story.ended, ({ region }) => region).values()].flatMap(([first]) =>
-      first ? [died(first)] : [],
+    ...evacuation(observations),
+    ...[...groupBy(observations.ended, ({ region }) => region).values()].flatMap(([first]) =>
+      first ? [exitFinding(first)] : [],
     ),
-    ...(story.keepsData ? [] : [elsewhere]),
-    ...rowFindings(during, story),
-    ...summary(during, story),
-    ...(story.transactions ?? []),
+    ...(observations.keepsData ? [] : [unusedDatabaseFinding]),
+    ...rowFindings(during, observations),
+    ...summary(during, observations),
+    ...(observations.transactions ?? []),
   ];
   const survived = during.length > 0 && findings.every(({ kind }) => kind !== "hurt");
   const what = {
@@ -91,7 +91,7 @@ export function judge(told: Story): Verdict {
   };
 }
 
-function evacuation({ evacuatedAfterMs: afterMs, region }: Story): readonly Finding[] {
+function evacuation({ evacuatedAfterMs: afterMs, region }: DrillObservations): readonly Finding[] {
   if (afterMs === undefined) return [];
   if (afterMs !== null)
     return [{ kind: "good", route: null, text: `traffic left ${region} after ${seconds(afterMs)}` }];
@@ -100,7 +100,7 @@ function evacuation({ evacuatedAfterMs: afterMs, region }: Story): readonly Find
 }
 
 /** Ignores error text that a page also shows without a fault. */
-function withoutUsualComplaints({ visits, routes, faultAt }: Story): readonly Visit[] {
+function withoutUsualComplaints({ visits, routes, faultAt }: DrillObservations): readonly Visit[] {
   const usual = new Set([
     ...routes.map(({ name, complaint }) => `${name} ${complaint}`),
     ...visits.filter(({ at, ms }) => at + ms < faultAt).map((visit) => `${visit.route} ${visit.complaint}`),
@@ -110,30 +110,34 @@ function withoutUsualComplaints({ visits, routes, faultAt }: Story): readonly Vi
   );
 }
 
-function isWell(visit: Visit): boolean {
+function isSuccessful(visit: Visit): boolean {
   return isGood(visit) && visit.complaint === null;
 }
 
-function judgeRoute(name: string, during: readonly Visit[], story: Story): readonly Finding[] {
-  const here = during.filter((visit) => visit.route === name);
-  const before = story.visits.filter((visit) => visit.route === name && !during.includes(visit));
+function judgeRoute(
+  name: string,
+  during: readonly Visit[],
+  observations: DrillObservations,
+): readonly Finding[] {
+  const routeVisits = during.filter((visit) => visit.route === name);
+  const before = observations.visits.filter((visit) => visit.route === name && !during.includes(visit));
   const usual = new Set(before.map(({ status }) => status));
-  const known = story.routes.find((route) => route.name === name)?.status;
+  const known = observations.routes.find((route) => route.name === name)?.status;
   if (known !== undefined) usual.add(known);
-  const hurt = here.filter(
+  const failed = routeVisits.filter(
     (visit) =>
       visit.failure !== "" ||
       visit.complaint !== null ||
       !(usual.has(visit.status) || (usual.size === 0 && isGood(visit))),
   );
-  const groups = groupBy(hurt, (visit) => reasonOf(visit, story));
+  const groups = groupBy(failed, (visit) => reasonOf(visit, observations));
   return [
-    ...[...groups].map(([reason, group]) => explain(reason, group, here, story)),
-    ...(story.fault === "link-slow" ? farAway(name, here, before, story) : []),
+    ...[...groups].map(([reason, group]) => explain(reason, group, routeVisits, observations)),
+    ...(observations.fault === "link-slow" ? distanceFindings(name, routeVisits, before, observations) : []),
   ];
 }
 
-const elsewhere: Finding = {
+const unusedDatabaseFinding: Finding = {
   kind: "note",
   route: null,
   text: "the service has never queried the database of DATABASE_URL: what it stores elsewhere is lost with its region",
@@ -150,7 +154,10 @@ type Reason =
   | "session"
   | "refused";
 
-function reasonOf({ route, code, status, failure, complaint, ms }: Visit, { holdMaxMs }: Story): Reason {
+function reasonOf(
+  { route, code, status, failure, complaint, ms }: Visit,
+  { holdMaxMs }: DrillObservations,
+): Reason {
   if (code === "HOLDFAST_OUTCOME_UNKNOWN") return "unknown";
   if (code !== null) return "held";
   if (failure !== "" || status === 0) return "silence";
@@ -161,18 +168,23 @@ function reasonOf({ route, code, status, failure, complaint, ms }: Visit, { hold
   return [301, 302, 303, 307, 401, 403].includes(status) ? "session" : "refused";
 }
 
-function explain(reason: Reason, group: readonly Visit[], here: readonly Visit[], story: Story): Finding {
+function explain(
+  reason: Reason,
+  group: readonly Visit[],
+  routeVisits: readonly Visit[],
+  observations: DrillObservations,
+): Finding {
   const route = group[0]?.route ?? "";
-  const share = `${group.length} of ${here.length} requests`;
+  const share = `${group.length} of ${routeVisits.length} requests`;
   const statuses = [...new Set(group.map(({ status }) => status))].join(" and ");
   const regions = [...new Set(group.map(({ region }) => region).filter(Boolean))].join(" and ");
-  const lastedMs = Math.max(...group.map(({ at, ms }) => at + ms)) - story.faultAt;
+  const lastedMs = Math.max(...group.map(({ at, ms }) => at + ms)) - observations.faultAt;
   const where = regions && ` in ${regions}`;
-  const done = group.filter(({ word }) => word !== null && (story.rows.get(word) ?? 0) > 0).length;
+  const done = group.filter(({ word }) => word !== null && (observations.rows.get(word) ?? 0) > 0).length;
   const known = group.some(({ word }) => word !== null) ? ` (${done} of them were done)` : "";
   const until = `until ${seconds(lastedMs)} after the fault`;
-  const trouble = group.flatMap(({ region }) => story.troubles.get(region) ?? [])[0];
-  const logged = trouble === undefined ? "" : `. Its log says "${trouble}"`;
+  const loggedError = group.flatMap(({ region }) => observations.troubles.get(region) ?? [])[0];
+  const logged = loggedError === undefined ? "" : `. Its log says "${loggedError}"`;
   const instead = `Answer 503 with "x-holdfast-retry: nothing-done" while the database is unavailable, and edges hold the request instead`;
   switch (reason) {
     case "unknown":
@@ -197,7 +209,7 @@ function explain(reason: Reason, group: readonly Visit[], here: readonly Visit[]
       return {
         kind: "hurt",
         route,
-        text: `${route} answered 503 to ${share}${where}, ${until}${known}. They had waited longer than edges hold a request (${seconds(story.holdMaxMs)}, rules.holdMax)`,
+        text: `${route} answered 503 to ${share}${where}, ${until}${known}. They had waited longer than edges hold a request (${seconds(observations.holdMaxMs)}, rules.holdMax)`,
       };
     case "silence":
       return {
@@ -209,7 +221,7 @@ function explain(reason: Reason, group: readonly Visit[], here: readonly Visit[]
       return {
         kind: "hurt",
         route,
-        text: `${route} answered ${statuses} to ${share}${where}, ${until}${known}${logged}${story.keepsData ? `. ${instead}` : ""}`,
+        text: `${route} answered ${statuses} to ${share}${where}, ${until}${known}${logged}${observations.keepsData ? `. ${instead}` : ""}`,
       };
     case "complaint":
       return {
@@ -235,21 +247,21 @@ function explain(reason: Reason, group: readonly Visit[], here: readonly Visit[]
 }
 
 /** Estimates a route's database round trips from its slowdown in remote regions. */
-function farAway(
+function distanceFindings(
   route: string,
-  here: readonly Visit[],
+  routeVisits: readonly Visit[],
   before: readonly Visit[],
-  story: Story,
+  observations: DrillObservations,
 ): readonly Finding[] {
-  const { roundTripMs = 0, region } = story;
-  const of = (visits: readonly Visit[]) => {
-    const well = visits.filter((visit) => visit.region !== region && isWell(visit));
+  const { roundTripMs = 0, region } = observations;
+  const remoteMedianMs = (visits: readonly Visit[]) => {
+    const successful = visits.filter((visit) => visit.region !== region && isSuccessful(visit));
     return percentile(
-      well.map(({ ms }) => ms).sort((a, b) => a - b),
+      successful.map(({ ms }) => ms).sort((a, b) => a - b),
       0.5,
     );
   };
-  const [near, far] = [of(before), of(here)];
+  const [near, far] = [remoteMedianMs(before), remoteMedianMs(routeVisits)];
   if (near === null || far === null || roundTripMs === 0) return [];
   const waits = Math.round((far - near) / roundTripMs);
   if (waits < 1) return [];
@@ -265,7 +277,7 @@ function farAway(
   ];
 }
 
-function died({ region, how, lastWords }: Story["ended"][number]): Finding {
+function exitFinding({ region, how, lastWords }: DrillObservations["ended"][number]): Finding {
   return {
     kind: "note",
     route: null,
@@ -273,9 +285,12 @@ function died({ region, how, lastWords }: Story["ended"][number]): Finding {
   };
 }
 
-function rowFindings(during: readonly Visit[], { rows, routes, visits }: Story): readonly Finding[] {
+function rowFindings(
+  during: readonly Visit[],
+  { rows, routes, visits }: DrillObservations,
+): readonly Finding[] {
   const usual = new Map(routes.map(({ name, rows: each }) => [name, each]));
-  const written = visits.filter((visit) => visit.word !== null && isWell(visit));
+  const written = visits.filter((visit) => visit.word !== null && isSuccessful(visit));
   const countOf = ({ word }: Visit) => rows.get(word ?? "") ?? 0;
   const lost = written.filter((visit) => countOf(visit) === 0);
   const doubled = visits.filter(
@@ -311,17 +326,22 @@ function rowFindings(during: readonly Visit[], { rows, routes, visits }: Story):
       route: null,
       text: `no write was sent, so this result covers reads only. Name a request that writes: --request 'POST /todos {"title":"tea"}'`,
     });
-  const blind = routes.filter(({ shape, rows: each }) => each === null && shape.method === "POST");
-  if (during.length > 0 && blind.length > 0)
+  const untraceable = routes.filter(
+    ({ template, rows: each }) => each === null && template.method === "POST",
+  );
+  if (during.length > 0 && untraceable.length > 0)
     found.push({
       kind: "note",
       route: null,
-      text: `it is unknown whether writes of ${blind.map(({ name }) => name).join(", ")} were lost: no row contains the data that was sent`,
+      text: `it is unknown whether writes of ${untraceable.map(({ name }) => name).join(", ")} were lost: no row contains the data that was sent`,
     });
   return found;
 }
 
-function summary(during: readonly Visit[], { change, visits, routes, faultAt }: Story): readonly Finding[] {
+function summary(
+  during: readonly Visit[],
+  { change, visits, routes, faultAt }: DrillObservations,
+): readonly Finding[] {
   if (during.length === 0) return [];
   const before = visits.filter(({ at, ms }) => at + ms < faultAt);
   const slowest = Math.max(
@@ -331,10 +351,10 @@ function summary(during: readonly Visit[], { change, visits, routes, faultAt }: 
   );
   const waited = during.filter(({ heldMs, ms }) => heldMs > 0 || slowest < ms);
   const longest = Math.max(0, ...waited.map(({ ms }) => ms));
-  const well = during.filter(isWell).length;
-  const some =
+  const successful = during.filter(isSuccessful).length;
+  const waitSummary =
     waited.length === 0 ? "no request had to wait" : `${waited.length} waited, ${seconds(longest)} at most`;
-  const led = change && [
+  const promotionFinding = change && [
     {
       kind: "good" as const,
       route: null,
@@ -342,8 +362,12 @@ function summary(during: readonly Visit[], { change, visits, routes, faultAt }: 
     },
   ];
   return [
-    { kind: "good", route: null, text: `successful requests: ${well} of ${during.length}; ${some}` },
-    ...(led ?? []),
+    {
+      kind: "good",
+      route: null,
+      text: `successful requests: ${successful} of ${during.length}; ${waitSummary}`,
+    },
+    ...(promotionFinding ?? []),
   ];
 }
 

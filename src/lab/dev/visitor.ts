@@ -48,8 +48,8 @@ export class Visitor {
   }
 
   /** `word` takes the place of `{unique}`. Never rejects. */
-  async ask(
-    shape: RequestTemplate,
+  async request(
+    template: RequestTemplate,
     {
       word = "",
       key,
@@ -59,26 +59,26 @@ export class Visitor {
       readonly word?: string;
       readonly key?: string;
       readonly withinMs?: SpanMs;
-      readonly onPage?: (path: string, told: VisitorResponse) => void;
+      readonly onPage?: (path: string, response: VisitorResponse) => void;
     } = {},
   ): Promise<VisitorResponse> {
-    let body = shape.body?.replaceAll(placeholder, word) ?? null;
-    if (shape.page !== undefined) {
+    let body = template.body?.replaceAll(placeholder, word) ?? null;
+    if (template.page !== undefined) {
       const page = await this.#send(
-        { method: "GET", path: shape.page, headers: {}, body: null },
+        { method: "GET", path: template.page, headers: {}, body: null },
         null,
         {},
         withinMs,
       );
-      onPage?.(shape.page, page);
+      onPage?.(template.page, page);
       if (page.failure !== "" || 400 <= page.status) return { ...page, isOfPage: true };
-      const hidden = hiddenFieldsIn(page.text, shape.page, shape.path).map(
+      const hidden = hiddenFieldsIn(page.text, template.page, template.path).map(
         ([name, value]): [string, string] => [name, value],
       );
       if (hidden.length > 0) body = [new URLSearchParams(hidden).toString(), body].filter(Boolean).join("&");
     }
     return this.#send(
-      { ...shape, path: shape.path.replaceAll(placeholder, word) },
+      { ...template, path: template.path.replaceAll(placeholder, word) },
       body,
       key === undefined ? {} : { "idempotency-key": key },
       withinMs,
@@ -90,64 +90,67 @@ export class Visitor {
   }
 
   #send(
-    shape: RequestTemplate,
+    template: RequestTemplate,
     body: string | null,
-    more: Readonly<Record<string, string>>,
+    extraHeaders: Readonly<Record<string, string>>,
     withinMs: SpanMs,
   ): Promise<VisitorResponse> {
     const beganAt = performance.now();
     return new Promise((resolve) => {
       let response: IncomingMessage | null = null;
       let [text, firstMs] = ["", 0];
-      const end = (failure: string, isEndless = false) => {
+      const finish = (failure: string, isEndless = false) => {
         clearTimeout(timer);
         const { statusCode: status = 0, headers = {} } = response ?? {};
         resolve({ status, failure, headers, text, firstMs, ms: performance.now() - beganAt, isEndless });
       };
-      const given = (this.#headers.cookie ?? "")
+      const configuredCookies = (this.#headers.cookie ?? "")
         .split(/; */)
         .filter((one) => one !== "" && !this.cookies.has(one.split("=")[0] ?? ""));
-      const cookie = [...given, ...[...this.cookies].map(([name, value]) => `${name}=${value}`)].join("; ");
+      const cookie = [
+        ...configuredCookies,
+        ...[...this.cookies].map(([name, value]) => `${name}=${value}`),
+      ].join("; ");
       const request = httpRequest({
         host: this.#host,
         port: this.#port,
         localAddress: this.#address,
         agent: this.#agent,
-        method: shape.method,
-        path: shape.path.replace(/[^!-~]+/g, encodeURIComponent),
+        method: template.method,
+        path: template.path.replace(/[^!-~]+/g, encodeURIComponent),
         headers: {
           host: `localhost:${this.#port}`,
           accept: "text/html, application/json;q=0.9, */*;q=0.8",
           ...(body !== null && { "content-length": Buffer.byteLength(body) }),
           ...this.#headers,
           ...(cookie !== "" && { cookie }),
-          ...shape.headers,
-          ...more,
+          ...template.headers,
+          ...extraHeaders,
         },
       });
-      const leave = () => {
-        end(response === null ? "no answer in time" : "", response !== null);
+      const abort = () => {
+        finish(response === null ? "no answer in time" : "", response !== null);
         request.destroy();
       };
-      let timer = setTimeout(leave, withinMs);
-      request.on("error", (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
-      request.on("response", (got) => {
-        response = got;
+      let timer = setTimeout(abort, withinMs);
+      request.on("error", (error: NodeJS.ErrnoException) => finish(error.code ?? error.message));
+      request.on("response", (incoming) => {
+        response = incoming;
         firstMs = performance.now() - beganAt;
-        for (const line of got.headers["set-cookie"] ?? []) {
+        for (const line of incoming.headers["set-cookie"] ?? []) {
           const [, name = "", value = ""] = /^([^=;]+)=([^;]*)/.exec(line) ?? [];
           this.cookies.set(name, value);
         }
-        if (got.headers["content-type"]?.startsWith("text/event-stream")) {
+        if (incoming.headers["content-type"]?.startsWith("text/event-stream")) {
           clearTimeout(timer);
-          timer = setTimeout(leave, Math.min(streamMs, withinMs));
+          timer = setTimeout(abort, Math.min(streamMs, withinMs));
         }
-        got.setEncoding("utf8");
-        got.on("data", (chunk: string) => {
+        incoming.setEncoding("utf8");
+        incoming.on("data", (chunk: string) => {
           if (text.length < textMax) text += chunk;
         });
-        got.on("end", () => end(""));
-        got.on("error", (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
+        incoming.on("end", () => finish(""));
+        incoming.on("error", (error: NodeJS.ErrnoException) => finish(error.code ?? error.message));
       });
       request.end(body ?? undefined);
     });

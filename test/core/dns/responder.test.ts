@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { codes } from "../../../src/core/dns/message.ts";
+import { rcodes } from "../../../src/core/dns/message.ts";
 import { parseData, types, u16 } from "../../../src/core/dns/record.ts";
 import { originOf, withdrawnKey } from "../../../src/core/dns/service-zone.ts";
 import { type Asked, ask, read, show } from "./parts/ask.ts";
@@ -153,7 +153,7 @@ long DNAME ${Array.from({ length: 3 }, () => "a".repeat(62)).join(".")}
   assert.equal(answers("a.one", types.A).length, 5);
   assert.equal(answers("a.self", types.A)[0], 0);
   assert.deepEqual(answers(`${"b".repeat(63)}.long`, types.A).length, 2);
-  assert.equal(answers(`${"b".repeat(63)}.long`, types.A)[0], codes.nameTooLong);
+  assert.equal(answers(`${"b".repeat(63)}.long`, types.A)[0], rcodes.YXDOMAIN);
 });
 
 test("a DNAME record above the name of a service is left out, since nobody would find the service", () => {
@@ -188,7 +188,7 @@ test("no such name, and no such record, are two answers with the SOA, kept for s
   const between = told(served, "b.c.shop.example.com", types.A);
   assert.deepEqual(
     [absent, other, between].map(({ code }) => code),
-    [codes.noSuchName, codes.ok, codes.ok],
+    [rcodes.NXDOMAIN, rcodes.NOERROR, rcodes.NOERROR],
   );
   for (const { answers, authority } of [absent, other, between]) {
     assert.deepEqual(answers, []);
@@ -200,10 +200,10 @@ test("no such name, and no such record, are two answers with the SOA, kept for s
 });
 
 test("what is outside is refused, and a zone without a table sends resolvers to another server", () => {
-  assert.equal(told(serve(), "example.org", types.A).code, codes.refused);
-  assert.equal(told(serve(), "myshop.example.com", types.A).code, codes.refused);
-  assert.equal(told(serve(), "com", types.NS).code, codes.refused);
-  assert.equal(told(serve(null), "www.shop.example.com", types.A).code, codes.failed);
+  assert.equal(told(serve(), "example.org", types.A).code, rcodes.REFUSED);
+  assert.equal(told(serve(), "myshop.example.com", types.A).code, rcodes.REFUSED);
+  assert.equal(told(serve(), "com", types.NS).code, rcodes.REFUSED);
+  assert.equal(told(serve(null), "www.shop.example.com", types.A).code, rcodes.SERVFAIL);
 });
 
 test("a question is repeated to the letter, whatever its case", () => {
@@ -227,15 +227,15 @@ test("over UDP an answer has 512 bytes without EDNS, 1232 with it, and ANY is to
 
 /** ISC's list of what servers get wrong: https://ednscomp.isc.org */
 const probes: readonly (readonly [string, Asked, code: number, hasOpt: boolean])[] = [
-  ["plain DNS", { edns: null }, codes.ok, false],
-  ["plain EDNS", {}, codes.ok, true],
-  ["a version that is unknown", { edns: { version: 1 } }, codes.badVersion, true],
-  ["an option that is unknown", { edns: { options: u16(100) + u16(0) } }, codes.ok, true],
-  ["a flag that is unknown", { edns: { flags: 0x0080 } }, codes.ok, true],
-  ["both unknown", { edns: { version: 1, options: u16(100) + u16(0) } }, codes.badVersion, true],
-  ["version and flag unknown", { edns: { version: 1, flags: 0x80 } }, codes.badVersion, true],
-  ["signatures wanted", { edns: { flags: 0x8000 } }, codes.ok, true],
-  ["512 bytes", { edns: { bytes: 512 } }, codes.ok, true],
+  ["plain DNS", { edns: null }, rcodes.NOERROR, false],
+  ["plain EDNS", {}, rcodes.NOERROR, true],
+  ["a version that is unknown", { edns: { version: 1 } }, rcodes.BADVERS, true],
+  ["an option that is unknown", { edns: { options: u16(100) + u16(0) } }, rcodes.NOERROR, true],
+  ["a flag that is unknown", { edns: { flags: 0x0080 } }, rcodes.NOERROR, true],
+  ["both unknown", { edns: { version: 1, options: u16(100) + u16(0) } }, rcodes.BADVERS, true],
+  ["version and flag unknown", { edns: { version: 1, flags: 0x80 } }, rcodes.BADVERS, true],
+  ["signatures wanted", { edns: { flags: 0x8000 } }, rcodes.NOERROR, true],
+  ["512 bytes", { edns: { bytes: 512 } }, rcodes.NOERROR, true],
   [
     "a list of options",
     {
@@ -243,7 +243,7 @@ const probes: readonly (readonly [string, Asked, code: number, hasOpt: boolean])
         options: `${u16(3)}${u16(0)}${u16(8)}${u16(4)}\0\x01\0\0${u16(9)}${u16(0)}${u16(10)}${u16(8)}12345678`,
       },
     },
-    codes.ok,
+    rcodes.NOERROR,
     true,
   ],
 ];
@@ -253,7 +253,7 @@ for (const [what, asked, code, hasOpt] of probes)
     const answer = told(serve(), "shop.example.com", types.SOA, asked);
     assert.equal(answer.code, code);
     assert.equal(answer.opt !== null, hasOpt);
-    assert.equal(answer.answers.length, code === codes.ok ? 1 : 0);
+    assert.equal(answer.answers.length, code === rcodes.NOERROR ? 1 : 0);
     // Unknown flags are not sent back, the version is ours, and the wish for signatures is repeated.
     if (answer.opt) assert.equal(answer.opt.ttl & 0xffffff, (asked.edns?.flags ?? 0) & 0x8000);
   });
@@ -263,9 +263,9 @@ test("what is no question gets silence, and what cannot be read an error with it
   assert.equal(served.ask(""), null);
   assert.equal(served.ask("12345678901"), null);
   assert.equal(served.ask(ask("a", types.A, { flags: 0x8000 })), null);
-  assert.equal(read(served.ask(ask("a", types.A, { flags: 0x2800 })) ?? "").code, codes.notImplemented);
+  assert.equal(read(served.ask(ask("a", types.A, { flags: 0x2800 })) ?? "").code, rcodes.NOTIMP);
   const cut = served.ask(ask("www.shop.example.com", types.A).slice(0, 20)) ?? "";
-  assert.deepEqual([cut.slice(0, 2), cut.length, read(cut).code], [u16(7), 12, codes.malformed]);
+  assert.deepEqual([cut.slice(0, 2), cut.length, read(cut).code], [u16(7), 12, rcodes.FORMERR]);
 });
 
 test("a cookie that comes back from its address lifts the limit, and no other does", () => {

@@ -9,7 +9,10 @@ import { Notifier } from "../../../src/edge/dns/notifier.ts";
 import { tableOf, zoneConfig } from "./parts/zone.ts";
 
 const key = { name: "\x01k\0", hash: "sha256", secret: "c2VjcmV0" };
-const zone = compileZone({ plan: zoneConfig, records: [], table: tableOf(1, "west"), more: 0 }, plainView);
+const zone = compileZone(
+  { plan: zoneConfig, records: [], table: tableOf(1, "west"), serialOffset: 0 },
+  plainView,
+);
 
 for (const [from, expected] of [
   ["127.0.0.2", "127.0.0.2"],

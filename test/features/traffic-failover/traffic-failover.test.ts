@@ -380,7 +380,7 @@ test("an automatic evacuation takes the region out of DNS and HAProxy, and the r
   const regionsIn = () => {
     const table = world.table();
     assert.ok(table);
-    const zone = compileZone({ plan, records: [], table, more: 0 }, plainView);
+    const zone = compileZone({ plan, records: [], table, serialOffset: 0 }, plainView);
     const addresses = zone.nodes.get(zone.origin)?.get(types.A)?.data ?? [];
     const wanted = desiredStateOf(layout, table, (_, { targets, allow }) =>
       orderTargets({ table, targets, allow, ownRegion: "west", isEjected: () => false }),

@@ -5,7 +5,7 @@ import { compileTopology } from "../../../src/core/config/spec.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { environmentOf } from "../../../src/lab/dev/command.ts";
-import { type DevLayout, frontRegion, furtherDatabases, planLayout } from "../../../src/lab/dev/layout.ts";
+import { additionalDatabases, type DevLayout, frontRegion, planLayout } from "../../../src/lab/dev/layout.ts";
 import { exampleText } from "../../core/config/text.ts";
 
 function compile(text: string): Topology {
@@ -36,7 +36,7 @@ test("a folder gives its service a name, whatever it is called", async () => {
 });
 
 test("all regions serve, and the edge in front is in none of them", async () => {
-  const { layout, doors, front } = await find("/home/a/shop", null);
+  const { layout, proxies, front } = await find("/home/a/shop", null);
   const topology = compile(layout.topologyText);
   const [store] = topology.dataStores;
   assert.deepEqual(store?.databases, [{ name: "shop", owner: "Shop User", extensions: [] }]);
@@ -47,7 +47,7 @@ test("all regions serve, and the edge in front is in none of them", async () => 
   );
   assert.deepEqual(
     topology.services[0]?.endpoints.map(
-      ({ url, region }) => url === `http://127.0.0.1:${doors[region]?.http}`,
+      ({ url, region }) => url === `http://127.0.0.1:${proxies[region]?.http}`,
     ),
     [true, true, true],
   );
@@ -60,7 +60,7 @@ test("names, lease profile, rules and health path of a holdfast.yaml are kept", 
     .replace("leaseProfile: fitted", "leaseProfile: cautious")
     .replaceAll("healthPath: /healthz", "healthPath: /up")
     .replace("holdMax: 10s", "holdMax: 20s");
-  const { layout, doors } = await find("/home/a/shop", compile(text));
+  const { layout, proxies } = await find("/home/a/shop", compile(text));
   const topology = compile(layout.topologyText);
   assert.deepEqual(
     topology.regions.map(({ name }) => name),
@@ -76,7 +76,7 @@ test("names, lease profile, rules and health path of a holdfast.yaml are kept", 
     ["cautious", "orders", "orders-db", 20_000],
   );
   assert.deepEqual(
-    Object.values(doors).map(({ healthPath }) => healthPath),
+    Object.values(proxies).map(({ healthPath }) => healthPath),
     ["/up", "/up", "/up"],
   );
 });
@@ -102,7 +102,7 @@ spec:
     [["shop", "citext"], ["audit"], ["cart-items"]],
   );
   const login = { host: "127.0.0.1", port: 6001, role: "a", password: "b", database: "shop" };
-  const further = furtherDatabases(topology);
+  const further = additionalDatabases(topology);
   const given = environmentOf({ region: "eu-west", port: 80, login, further, variables: {}, pidFile: "" });
   assert.deepEqual(
     [given.DATABASE_URL, given.DATABASE_URL_AUDIT, given.DATABASE_URL_CART_ITEMS],

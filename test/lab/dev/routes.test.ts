@@ -56,7 +56,7 @@ test("named requests to one path all stay, and a write that is refused with stat
   const named = bodies.map((body) => parseRequest(`POST /rpc ${body}`) as RequestTemplate);
   const { routes, refused } = await findRoutes(visitor, named, "a1b2", []);
   assert.deepEqual(
-    routes.map(({ name, shape }) => [name, shape.body]),
+    routes.map(({ name, template }) => [name, template.body]),
     [
       ["POST /rpc", '{"method":"add","params":{"title":"{unique}"}}'],
       ["POST /rpc (2)", '{"method":"list"}'],
@@ -85,7 +85,7 @@ test("a named form gets the token of its page, and a login by cookie stays besid
     [],
   );
   assert.deepEqual(
-    routes.map(({ name, status, shape }) => [name, status, shape.body]),
+    routes.map(({ name, status, template }) => [name, status, template.body]),
     [["POST /new", 303, "title={unique}"]],
   );
 });

@@ -169,8 +169,8 @@ test("each answer of PostgreSQL counts once, however its bytes arrive", () => {
   const said = Buffer.concat([Buffer.from("N"), row, ready, row, ready]);
   for (const size of [1, 2, 3, 7, said.length]) {
     const waits = new SqlWaits();
-    waits.asked(Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]));
-    for (let at = 0; at < said.length; at += size) waits.answered(said.subarray(at, at + size));
+    waits.onClientData(Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]));
+    for (let at = 0; at < said.length; at += size) waits.onServerData(said.subarray(at, at + size));
     assert.equal(waits.count, 2, `in pieces of ${size}`);
   }
 });

@@ -1,7 +1,7 @@
 /** Dumps are taken apart as psql does it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { partsOf } from "../../../src/lab/dev/sql-text.ts";
+import { splitDump } from "../../../src/lab/dev/sql-text.ts";
 
 test("semicolons end a statement only where they stand alone, and rows belong to their COPY", () => {
   const dump = `-- a dump; with remarks
@@ -17,7 +17,7 @@ COPY public.todos (id, title) FROM stdin;
 INSERT INTO "odd;name" VALUES ('it''s; here');
 select 1`;
   assert.deepEqual(
-    [...partsOf(dump)],
+    [...splitDump(dump)],
     [
       { text: "SET client_encoding = 'UTF8';", line: 3 },
       {
@@ -30,7 +30,7 @@ select 1`;
     ],
   );
   assert.deepEqual(
-    [...partsOf("COPY t FROM stdin;\n\\.\n")],
+    [...splitDump("COPY t FROM stdin;\n\\.\n")],
     [{ text: "COPY t FROM stdin;", line: 1, rows: "" }],
   );
 });

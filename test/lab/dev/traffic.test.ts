@@ -13,14 +13,14 @@ import { writerChanging } from "../../../src/sdk/problem.ts";
 
 const route = (name: string, more: Partial<RequestTemplate> = {}): Route => ({
   name,
-  shape: { ...(parseRequest(name) as RequestTemplate), ...more },
+  template: { ...(parseRequest(name) as RequestTemplate), ...more },
   status: 200,
   complaint: null,
   firstMs: 0,
   isEndless: false,
   rows: 1,
   needsKey: false,
-  keepsKeys: null,
+  isIdempotent: null,
 });
 
 async function visitsOf(

@@ -3,21 +3,21 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Route } from "../../../src/lab/dev/routes.ts";
 import type { Visit } from "../../../src/lab/dev/traffic.ts";
-import { judge, type Story } from "../../../src/lab/dev/verdict.ts";
+import { type DrillObservations, judge } from "../../../src/lab/dev/verdict.ts";
 
 const route = (name: string, more: Partial<Route> = {}): Route => {
   const [method = "", path = ""] = name.split(" ");
   const shape = { method, path, headers: {}, body: null };
   return {
     name,
-    shape,
+    template: shape,
     status: 200,
     complaint: null,
     firstMs: 10,
     isEndless: false,
     rows: null,
     needsKey: false,
-    keepsKeys: null,
+    isIdempotent: null,
     ...more,
   };
 };
@@ -39,7 +39,7 @@ const visit = (of: string, at: number, more: Partial<Visit> = {}): Visit => ({
 const routes = [route("GET /todos"), route("POST /todos", { status: 201, rows: 1 })];
 const before = [visit("GET /todos", 100), visit("POST /todos", 200, { status: 201, word: "w0" })];
 const rows = new Map([["w0", 1]]);
-const story = (visits: readonly Visit[], more: Partial<Story> = {}): Story => ({
+const story = (visits: readonly Visit[], more: Partial<DrillObservations> = {}): DrillObservations => ({
   fault: "region-kill",
   region: "eu-west",
   faultAt: 1000,
@@ -53,7 +53,7 @@ const story = (visits: readonly Visit[], more: Partial<Story> = {}): Story => ({
   troubles: new Map(),
   ...more,
 });
-const hurts = (of: Story) =>
+const hurts = (of: DrillObservations) =>
   judge(of).findings.flatMap(({ kind, route: name, text }) => (kind === "hurt" ? [[name, text]] : []));
 
 test("a service whose requests wait and succeed has survived", () => {

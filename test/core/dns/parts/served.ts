@@ -97,15 +97,16 @@ export function serve(
     answersPerSecond: 0,
     respondToSignedQuery: () => null,
     // Good enough to tell one text from another.
-    seal: (text) =>
+    cookieMac: (text) =>
       Array.from(text)
         .reduce((sum, each) => (sum * 31 + each.charCodeAt(0)) % 1e8, 7)
         .toString()
         .padStart(8, "0"),
     ...options,
   });
-  const views = serving && viewsOf({ plan: zone, records, table: tableOf(serving), more: 0 }, sign, shut);
-  responder.follow(new Map([[originOf(zone), views]]));
+  const views =
+    serving && viewsOf({ plan: zone, records, table: tableOf(serving), serialOffset: 0 }, sign, shut);
+  responder.setZones(new Map([[originOf(zone), views]]));
   return {
     responder,
     ask: (message, address = "198.51.100.7", { isTcp = false, now = 0 } = {}) =>

@@ -84,7 +84,7 @@ test("a conflicting CNAME is reported, and the addresses are written once it is 
     names: serviceNamesOf(zoneConfig),
   });
   const table = tableOf(1, "central");
-  const zone = compileZone({ plan: zoneConfig, records: [], table, more: 0 }, plainView);
+  const zone = compileZone({ plan: zoneConfig, records: [], table, serialOffset: 0 }, plainView);
   await assert.rejects(
     updates.sync(zone, table),
     /^Error: www\.shop\.example\.com has a CNAME .*remove the CNAME record/,
@@ -116,7 +116,7 @@ for (const [name, program, start] of [
       });
     const wanted = (generation: number, ...regions: readonly string[]) => {
       const table = tableOf(generation, ...regions);
-      return [compileZone({ plan, records: [], table, more: 0 }, plainView), table] as const;
+      return [compileZone({ plan, records: [], table, serialOffset: 0 }, plainView), table] as const;
     };
     const lead = async () => {
       const found = new Set<string>();

@@ -39,7 +39,7 @@ interface Expected {
   /** Whether the answer has an OPT record, whose version is always 0. */
   readonly hasOpt?: boolean;
   /** Whether it repeats that signatures are wanted. */
-  readonly wantsProofs?: boolean;
+  readonly dnssecOk?: boolean;
 }
 
 const badVersion = { status: "BADVERS", hasOpt: true } as const;
@@ -63,7 +63,7 @@ const probes: readonly (readonly [what: string, options: string, expected: Expec
   ["another unknown flag", "+nocookie +edns=0 +ednsflags=0x80 soa", edns],
   ["version 1 with an unknown flag", "+nocookie +edns=1 +noednsneg +ednsflags=0x40 soa", badVersion],
   ["version 1 with an unknown option", "+nocookie +edns=1 +noednsneg +ednsopt=100 soa", badVersion],
-  ["signatures", "+nocookie +edns=0 +dnssec soa", { ...edns, wantsProofs: true }],
+  ["signatures", "+nocookie +edns=0 +dnssec soa", { ...edns, dnssecOk: true }],
   ["version 1 with signatures", "+nocookie +edns=1 +noednsneg +dnssec soa", badVersion],
   ["512 bytes", "+nocookie +edns=0 +dnssec +bufsize=512 +ignore soa", edns],
   ["several options", "+edns=0 +cookie +nsid +expire +subnet=0.0.0.0/0 soa", edns],
@@ -86,7 +86,7 @@ function faultsOf(told: string, { status = "NOERROR", ...expected }: Expected): 
     "EDNS version": (expected.hasOpt ?? false) === /EDNS: version: 0,/.test(told),
     "reserved flags": !told.includes("MBZ"),
     "unknown option": !/OPT=100\b/.test(told),
-    "flag DO": !expected.wantsProofs || told.includes("flags: do;"),
+    "flag DO": !expected.dnssecOk || told.includes("flags: do;"),
   };
   return Object.entries(checks).flatMap(([what, isRight]) => (isRight ? [] : [what]));
 }

@@ -93,7 +93,7 @@ test("ten thousand queries get the same responses as from Knot with the same rec
       plan: zoneConfig,
       records: parseZoneFile(others, originOf(zoneConfig)).records,
       table: tableOf(generation, "west", "central"),
-      more: 0,
+      serialOffset: 0,
     },
     plainView,
   );

@@ -60,7 +60,7 @@ function writerTo(kind: Kind, { url }: ProviderServer, credentialsFile = credent
   );
   return (generation: number, ...regions: readonly string[]) => {
     const table = tableOf(generation, ...regions);
-    const from = compileZone({ plan: zoneConfig, records: [], table, more: 0 }, plainView);
+    const from = compileZone({ plan: zoneConfig, records: [], table, serialOffset: 0 }, plainView);
     return target.sync(from, table);
   };
 }
@@ -133,7 +133,7 @@ for (const [kind, count] of [
     const provider = { kind, zoneId: "Z1", credentialsFile: credentialsOf(kind), url: server.url };
     const bring = (generation: number, ...regions: readonly string[]) => {
       const table = tableOf(generation, ...regions);
-      const from = compileZone({ plan: manyNames, records: [], table, more: 0 }, plainView);
+      const from = compileZone({ plan: manyNames, records: [], table, serialOffset: 0 }, plainView);
       return providerUpdateTarget(provider, serviceNamesOf(manyNames)).sync(from, table);
     };
     const lead = () =>
