@@ -9,13 +9,13 @@ import type { SigningKey } from "./keys.ts";
 export const acmeAccountFile = "acme.key";
 
 /**
- * Reads `acme.key`, P-256 in PEM, and makes it if it is missing. All hosts make the same one, since they have the same signing key: the
- * edges of an installation that had none need no copy. Later changes of the signing key leave it as it is.
+ * Reads or creates `acme.key` (P-256, PEM). Every host derives the same key from the signing key, so it need
+ * not be copied. Rotating the signing key does not change it.
  */
 export function loadOrMakeAcmeAccount(folder: string, key: SigningKey): string {
   const path = join(folder, acmeAccountFile);
   const make = () => accountOf(key.derive("acme account"));
-  // A file of another user would be in the way of those who read the folder, and some may not write there.
+  // Only the directory's owner creates the file. Another user's file would be unreadable to the services.
   const isOurs = statSync(folder).uid === process.getuid?.();
   try {
     return isOurs ? readOrMakeFile(path, make) : (readTextIfAny(path) ?? make());
@@ -25,11 +25,11 @@ export function loadOrMakeAcmeAccount(folder: string, key: SigningKey): string {
 }
 
 function accountOf(secret: Buffer): string {
-  // Below the order of the curve, whatever the rest is.
+  // Keep the scalar below the order of the curve.
   secret[0] = (secret[0] as number) & 0x7f;
   const curve = createECDH("prime256v1");
   curve.setPrivateKey(secret);
-  // 4, x, y.
+  // An uncompressed point: 0x04, x, y.
   const point = curve.getPublicKey();
   const text = (part: Buffer) => part.toString("base64url");
   const [x, y] = [text(point.subarray(1, 33)), text(point.subarray(33))];

@@ -1,4 +1,4 @@
-/** A region's copy of the audit trail: files of JSON lines, each synced before it counts, the oldest removed first. */
+/** A region's copy of the audit log, in rotated JSON Lines files. Every append is synced. */
 import { existsSync, mkdirSync, readFileSync, statSync, truncateSync } from "node:fs";
 import { open, readFile, rename, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -15,7 +15,7 @@ export class FileAuditCopy implements AuditCopy {
   readonly #fileBytesMax: number;
   #last: AuditCopy["last"];
   #bytes: number;
-  /** One write after the other. */
+  /** Serializes writes. */
   #working: Promise<unknown> = Promise.resolve();
 
   constructor(path: string, bytesMax: number = auditBytesMax) {
@@ -80,7 +80,7 @@ export class FileAuditCopy implements AuditCopy {
       const line = lines.at(-1) as string;
       this.#last = { n: numberOf(line) || (this.#last?.n ?? 0) + lines.length, line };
     } catch (error) {
-      // Half a line would join the next one.
+      // A partial line would corrupt the next one.
       await file.truncate(this.#bytes).catch(() => undefined);
       throw error;
     } finally {
@@ -103,7 +103,7 @@ const filesAt = (path: string): readonly string[] => [
   ...rotatedFiles(path).map(({ file }) => file),
 ];
 
-/** A damaged line has the number of its place, and so goes with the lines before it. */
+/** Returns 0 for a corrupt line, which is therefore read along with the lines before it. */
 function numberOf(line: string): number {
   return Number(/^\{"schema":1,"n":(\d+),/.exec(line)?.[1] ?? 0);
 }
@@ -118,7 +118,7 @@ function withoutTornLine(path: string): number {
   return whole;
 }
 
-/** A damaged line counts from the last whole one before it. */
+/** Returns the last line. If it is corrupt, its number is counted from the last intact one. */
 function lastIn(path: string): AuditCopy["last"] {
   const lines = (readFileIfAny(path) ?? "").split("\n").filter((line) => line !== "");
   const whole = lines.findLastIndex((line) => numberOf(line) > 0);

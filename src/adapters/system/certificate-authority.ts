@@ -1,4 +1,4 @@
-/** Our own certificate authority: it says which process has which region and role. */
+/** Holdfast's own CA, whose certificates bind each process to its region and role. */
 import { Worker } from "node:worker_threads";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
@@ -6,9 +6,9 @@ import { programFile } from "../../host/program-file.ts";
 import { describe, type Identity, uriOf } from "../../host/trust/identity.ts";
 
 const dayMs = 24 * 3_600_000;
-/** It is rolled over long before (`holdfast trust rotate`). */
+/** The CA is rotated long before it expires. */
 const authorityForMs: SpanMs = 10 * 365 * dayMs;
-/** Shorter: a stolen key is of use for less long. Longer: an authority may be out of reach for longer. */
+/** A shorter validity limits the use of a stolen key. A longer one tolerates a longer outage of the CA. */
 export const leafValidityMs: SpanMs = 30 * dayMs;
 
 /** PEM. */
@@ -19,9 +19,9 @@ export interface Authority {
 
 export interface LeafRequest {
   readonly identity: Identity;
-  /** Names and addresses by which others connect to it; PostgreSQL's clients compare them. */
+  /** The subject alternative names, which PostgreSQL clients verify. */
   readonly hosts: readonly string[];
-  /** PEM, of a process that keeps its private half; absent: a key is made too. */
+  /** The PEM public key of a process that has its own private key. If omitted, a key pair is generated. */
   readonly publicKey?: string;
   readonly forMs?: SpanMs;
 }
@@ -32,7 +32,7 @@ export interface Leaf {
   readonly key: string;
 }
 
-/** What `issuing-thread.ts` is asked for. */
+/** A request to `issuing-thread.ts`. */
 export type IssuingOrder =
   | {
       readonly kind: "authority";
@@ -79,7 +79,7 @@ export function canIssue(): boolean {
 
 export async function makeAuthority(topology: string, at: WallMs = Date.now()): Promise<Authority> {
   const commonName = `Holdfast authority of ${topology}`.slice(0, 64);
-  // As SPIFFE names whom an authority speaks for.
+  // The SPIFFE trust domain.
   const uri = `spiffe://${encodeURIComponent(topology)}`;
   const [certificate = "", key = ""] = await order({
     kind: "authority",
@@ -117,7 +117,7 @@ export async function extendCertificate(
   return extended;
 }
 
-/** PEM: the list of certificates that nobody believes any more, by their serial numbers. */
+/** Returns a PEM certificate revocation list (CRL) with these serial numbers. */
 export async function revocationList(
   authority: Authority,
   serials: readonly string[],

@@ -37,7 +37,7 @@ function firstEphemeral(): number {
   return lowest + 1000 <= port ? port : ephemeralDefault;
 }
 
-/** null: the port is in use. */
+/** Resolves with null if the port is in use. */
 function listen(port: number, host: string): Promise<Server | null> {
   return new Promise((resolve, reject) => {
     const server = createServer();

@@ -20,7 +20,7 @@ const commandsFile = z.record(
   z.string(),
   z.strictObject({
     run: z.array(z.string("write it in quotes"), "a list: the program, then its arguments").min(1),
-    /** Absent: the agent's own user, unless that is root. */
+    /** Defaults to the agent's user, unless that is root. */
     as: z.string().optional(),
   }),
 );
@@ -28,17 +28,17 @@ const commandsFile = z.record(
 export interface AllowedCommand {
   readonly program: string;
   readonly args: readonly string[];
-  /** null: the agent's own. */
+  /** Null runs the command as the agent's user. */
   readonly account: Account | null;
   /** The file names the user with `as`. */
   readonly namesUser: boolean;
 }
 
-/** Of its output, for people. */
+/** How much of a command's output is reported. */
 const keptChars = 300;
 const endWithinMs = 5000;
 
-/** `file`: read again for each command. */
+/** `file` is reread for each command. */
 export function openHostCommands(file: string): HostCommands {
   return {
     whyNotAllowed(name) {
@@ -52,7 +52,7 @@ export function openHostCommands(file: string): HostCommands {
   };
 }
 
-/** A sentence: why it is not allowed. `own`: the user id of the agent. */
+/** Returns the command, or the reason why it is not allowed. */
 export function findCommand(
   file: string,
   name: string,
@@ -90,7 +90,7 @@ function accountFor(wanted: string | undefined, own: number): Account | null | s
   return own === 0 ? account : null;
 }
 
-/** The user, directory and environment of a command. `told`: of its environment, `key` as HOLDFAST_KEY. */
+/** Returns a command's user, directory and environment. In `variables`, `key` becomes HOLDFAST_KEY. */
 export function spawnOptions({ account }: AllowedCommand, told: Readonly<Record<string, string>>) {
   const variables = Object.fromEntries(
     Object.entries(told).map(([name, value]) => [`HOLDFAST_${name.toUpperCase()}`, value]),
@@ -128,7 +128,7 @@ function run(
       try {
         if (child.pid !== undefined) process.kill(-child.pid, how);
       } catch {
-        // It has ended.
+        // The process has already exited.
       }
     };
     let timer: NodeJS.Timeout | undefined;
@@ -136,7 +136,7 @@ function run(
       end("SIGTERM");
       timer = setTimeout(() => {
         end("SIGKILL");
-        // What runs as another user by now, such as behind sudo, takes no signal from here.
+        // A process that has changed its user, as with sudo, cannot be signalled.
         timer = setTimeout(
           () => tell("failed", "the command timed out, and could not be killed"),
           endWithinMs,

@@ -1,4 +1,7 @@
-/** Keeps the certificate of a running process in force: takes what changes in the trust folder, and makes its next one in time. */
+/**
+ * Keeps a running process's certificate valid: reloads the trust directory when it changes, and renews in
+ * time.
+ */
 import { existsSync, rmSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -7,7 +10,6 @@ import { LiveTrust } from "../../host/trust/live-trust.ts";
 import type { LeafRequest } from "./certificate-authority.ts";
 import { isTlsRequired, leafFileOf, openCredentials, requiredFile, trustFiles } from "./trust-directory.ts";
 
-/** Whether a certificate is due is looked at so often. */
 const dueEveryMs = 60_000;
 
 export class HostTrust {
@@ -17,9 +19,9 @@ export class HostTrust {
   readonly #note: (text: string) => void;
   #marks = "";
   #lookedAt = Number.NEGATIVE_INFINITY;
-  /** Why the last attempt failed, told once. */
+  /** The last error, so that it is logged only once. */
   #trouble = "";
-  /** The file that says whether every process speaks TLS could not be changed. */
+  /** Whether saving the marker file that requires TLS has failed. */
   #isUnsaved = false;
 
   private constructor(folder: string, wish: LeafRequest, note: (text: string) => void) {
@@ -28,7 +30,7 @@ export class HostTrust {
     this.#note = note;
   }
 
-  /** Rejects with HOLDFAST_SECRET_INVALID if there is a trust folder and nothing in it for this process. */
+  /** Rejects with HOLDFAST_SECRET_INVALID if there is a trust directory and nothing in it for this process. */
   static async open(folder: string, wish: LeafRequest, note: (text: string) => void): Promise<HostTrust> {
     const trust = new HostTrust(folder, wish, note);
     await trust.#read();
@@ -36,7 +38,10 @@ export class HostTrust {
     return trust;
   }
 
-  /** Never rejects: what is in force stays so while files are unusable. */
+  /**
+   * Reloads changed files, and renews if due. Never rejects: unusable files leave the current credentials in
+   * use.
+   */
   async look(): Promise<void> {
     const marks = await this.#marksNow();
     if (marks === this.#marks && performance.now() < this.#lookedAt + dueEveryMs) return;
@@ -50,7 +55,9 @@ export class HostTrust {
     }
   }
 
-  /** Whether every process speaks TLS, as their agents say. Never throws: it is in force at once, and on disk as soon as that is possible. */
+  /**
+   * Sets whether TLS is required. Takes effect immediately, and is saved as soon as possible. Never throws.
+   */
   require(isRequired: boolean): void {
     if (this.live.credentials === null) return;
     if (isRequired === this.live.isRequired && !this.#isUnsaved) return;
@@ -83,7 +90,7 @@ export class HostTrust {
 
   async #read(): Promise<void> {
     this.#lookedAt = performance.now();
-    // First: what changes while files are read, or a certificate is made, is seen the next time.
+    // Take the stamps first, so that the next check detects a change during this one.
     this.#marks = await this.#marksNow();
     const credentials = await openCredentials(this.folder, this.#wish);
     const { texts } = this.live.credentials ?? {};

@@ -1,4 +1,7 @@
-/** Makes one certificate or list, in a thread that then ends: the library takes a quarter of a second and some 20 MB to load. */
+/**
+ * Issues one certificate or CRL in a short-lived thread, because loading the library takes 250 ms and about
+ * 20 MB.
+ */
 import "reflect-metadata";
 import { createPublicKey, randomBytes, webcrypto } from "node:crypto";
 import { parentPort, workerData } from "node:worker_threads";
@@ -24,7 +27,7 @@ type Key = webcrypto.CryptoKey;
 const { subtle } = webcrypto;
 /** Read by every OpenSSL that PostgreSQL 15 to 19 is built with. */
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
-/** Clocks of hosts differ. */
+/** Certificates are backdated by this much. */
 const earlierMs = 3_600_000;
 
 async function fulfil(order: IssuingOrder): Promise<readonly string[]> {
@@ -34,7 +37,7 @@ async function fulfil(order: IssuingOrder): Promise<readonly string[]> {
       const certificate = await X509CertificateGenerator.createSelfSigned(
         {
           ...term(order),
-          // PostgreSQL tells of a connection only the name of the authority: each has one of its own.
+          // PostgreSQL reports only the issuer's name for a connection, so each CA gets a unique one.
           name: [{ OU: [randomBytes(6).toString("hex")] }, { CN: [order.commonName] }],
           keys,
           signingAlgorithm: algorithm,
@@ -100,13 +103,13 @@ async function fulfil(order: IssuingOrder): Promise<readonly string[]> {
       const list = await X509CrlGenerator.create(
         {
           issuer: authority.subject,
-          // As old as the authority: a host whose clock is behind would refuse everybody until this time has come.
+          // Backdated to the CA's start, because a host with a slow clock would otherwise refuse every peer.
           thisUpdate: authority.notBefore,
-          // It holds until the next one is made: an old list must not end connections.
+          // Valid until it is replaced, because an expired CRL would block connections.
           nextUpdate: new Date(order.at + order.forMs),
           signingKey: await importPrivate(order.authority.key),
           signingAlgorithm: algorithm,
-          // Authorities that follow one another have the same name: OpenSSL takes the list whose key fits.
+          // Successive CAs may share a name, so OpenSSL selects the CRL by key identifier.
           extensions: [await AuthorityKeyIdentifierExtension.create(authority.publicKey, false, webcrypto)],
           entries: order.serials.map((serialNumber) => ({
             serialNumber,
@@ -144,7 +147,7 @@ function importPublic(pem: string): Promise<Key> {
   return subtle.importKey("spki", der, algorithm, true, ["verify"]);
 }
 
-/** OpenSSL calls a list so, and the library "CRL". */
+/** OpenSSL expects the PEM label "X509 CRL", but the library writes "CRL". */
 const pemOf = (pem: string) => `${pem.trim().replaceAll(/(?<=-----(?:BEGIN|END) )CRL/g, "X509 CRL")}\n`;
 
 parentPort?.postMessage(await fulfil(workerData as IssuingOrder));

@@ -55,7 +55,7 @@ export class FileJournal implements Journal {
   #gap = 0;
   /** Lines lost since the start. */
   dropped = 0;
-  /** Why the last write failed; empty: it succeeded. */
+  /** Why the last write failed, or "" if it succeeded. */
   problem = "";
 
   constructor(options: JournalOptions) {
@@ -99,7 +99,7 @@ export class FileJournal implements Journal {
       } catch (error) {
         this.problem = (error as Error).message;
         this.#drop(batch.length);
-        // The next write reopens the file: the folder may have been replaced, or the disk mounted again.
+        // The next write reopens the file: the directory may have been replaced, or the disk mounted again.
         await this.#file?.close().catch(() => {});
         this.#file = null;
       }
@@ -161,7 +161,7 @@ export class FileJournal implements Journal {
 
 export interface RotatedFile {
   readonly file: string;
-  /** 1: the newest. */
+  /** The rotation index. The newest file has 1. */
   readonly n: number;
   readonly ending: "" | typeof packedEnding;
   readonly bytes: number;

@@ -43,7 +43,7 @@ export function makeSigningKey(): string {
   return generateKeyPairSync("ed25519").privateKey.export({ type: "pkcs8", format: "pem" }) as string;
 }
 
-/** `path`: the file of the key, for messages. */
+/** `path` names the key's file in error messages. */
 export function signingKeyIn(pem: string, path: string): SigningKey {
   const privateKey = readKey(path, pem, createPrivateKey);
   const publicKey = createPublicKey(privateKey).export({ type: "spki", format: "pem" }) as string;

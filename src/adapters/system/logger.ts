@@ -1,4 +1,4 @@
-/** An agent's log: JSON lines on stderr for machines, plain lines for a person at a terminal. */
+/** An agent's log on stderr: JSON lines, or plain lines on a terminal. */
 import { linesTo, type Send, toStderr } from "../../host/telemetry/log-lines.ts";
 
 export type LogLevel = "debug" | "info" | "warn" | "error";

@@ -1,4 +1,4 @@
-/** The certificate with which the command line of a host speaks to agents. */
+/** The client certificate with which a host's CLI connects to agents. */
 import { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync } from "node:fs";
 import { hostname } from "node:os";
@@ -21,14 +21,14 @@ import {
 const connectWithinMs = 2000;
 
 /**
- * Certificates are taken from the folder `trust` beside the first of the token files that has one. They are read again when the
- * authorities or the list of revoked ones change: a command may wait for just that.
+ * Uses the first `trust` directory that exists beside a token file. Reloads it when the CAs or CRLs change,
+ * because a command may be waiting for that change.
  */
 export function operatorConnector(tokenFiles: readonly string[]): Connector {
   const folders = tokenFiles.map((file) => trustDirectoryOf(dirname(file)));
   let opened: { readonly for: string; readonly connector: Promise<Connector> } | null = null;
   return (wanted, onSocket) => {
-    // Looked for at each connection: the command may wait for the first authority.
+    // Check for each connection, because the command may be waiting for the first CA.
     const folder = folders.find((one) => existsSync(one)) ?? null;
     const believed = folder === null ? "" : JSON.stringify(readTrust(folder));
     if (opened?.for !== believed) opened = { for: believed, connector: open(folder) };
@@ -39,7 +39,7 @@ export function operatorConnector(tokenFiles: readonly string[]): Connector {
   };
 }
 
-/** null: no host of ours, and no TLS. */
+/** Without a trust directory, connects without TLS. */
 async function open(folder: string | null): Promise<Connector> {
   const credentials = folder === null ? null : await shownIn(folder);
   const isRequired = folder !== null && existsSync(join(folder, requiredFile));
@@ -48,7 +48,7 @@ async function open(folder: string | null): Promise<Connector> {
   }));
 }
 
-/** null: the host has no trust folder. Without a certificate of its own it still finds out whom it speaks to. */
+/** Returns null if the host trusts no CA. Without a client certificate, the result still verifies servers. */
 async function shownIn(folder: string): Promise<ClientCredentials | null> {
   const { authorities } = readTrust(folder);
   if (authorities === null) return null;
@@ -67,7 +67,7 @@ async function shownIn(folder: string): Promise<ClientCredentials | null> {
         hosts: [],
       });
   } catch (error) {
-    // A person who may read the token, and not the keys, has a token of their own.
+    // A user who may not read the keys authenticates with a personal token.
     if (!/EACCES|EPERM|permission/.test(String(error))) throw error;
   }
   return anonymousCredentials(folder);
@@ -86,7 +86,7 @@ export function anonymousCredentials(folder: string): ClientCredentials {
   };
 }
 
-/** As our own authority says; empty: it is another one. */
+/** Returns the topology's name from a Holdfast CA, or "" for an external CA. */
 function topologyOf(authorities: string): string {
   const [first = ""] = certificatesIn(authorities);
   const { subjectAltName = "" } = new X509Certificate(first);

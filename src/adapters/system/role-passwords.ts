@@ -1,4 +1,6 @@
-/** Reads `roles.json` in the secrets folder: passwords of the roles that a topology names, written by people. */
+/**
+ * Reads `roles.json` in the secrets directory, in which operators set the passwords of the topology's roles.
+ */
 import { join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { parseJson } from "../../host/files/json.ts";

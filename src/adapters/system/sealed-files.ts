@@ -1,4 +1,4 @@
-/** Encrypts files of the secrets folder for their way through the control store. AES-256-GCM: nonce, tag, text. */
+/** Encrypts secret files for transfer through the control store, as AES-256-GCM nonce, tag and ciphertext. */
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
@@ -26,7 +26,7 @@ export function seal(files: Files, key: Buffer, number: number): string {
   return Buffer.concat([nonce, cipher.getAuthTag(), text]).toString("base64");
 }
 
-/** null: it has another key or number, or is incomplete. */
+/** Returns null if the key or number is wrong, or the data is incomplete. */
 export function unseal(sealed: string, key: Buffer, number: number): Files | null {
   const bytes = Buffer.from(sealed, "base64");
   try {

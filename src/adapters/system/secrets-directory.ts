@@ -1,7 +1,9 @@
 /**
- * The secrets folder of a host. Changes take effect while the agent runs, whether a command or a person made them.
+ * A host's secrets directory. Changes take effect while the agent runs, whether they come from a rotation or
+ * a manual edit.
  *
- * Changes travel between hosts encrypted, with a key derived from the signing key, which never leaves its host.
+ * `secrets-storage.ts` reads and writes the files, `secrets-change.ts` encodes rotations, and
+ * `witness-restriction.ts` decides what a witness may hold.
  */
 import { createHash, createHmac } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
@@ -85,7 +87,7 @@ export class SecretsDirectory implements Secrets {
   /** Identifies the files as last read, to detect a change. */
   #marks: string;
 
-  /** For the next change of the authority. */
+  /** The CA that was generated for the next rotation. */
   #made: Promise<Authority> | null = null;
 
   /** A witness that still has the passwords gives them up with the first change that hides them. */
@@ -126,7 +128,7 @@ export class SecretsDirectory implements Secrets {
     return this.#read.postgres;
   }
 
-  /** False: it has only the replicator's (`witness-secrets.ts`). */
+  /** False on a witness that has at most the replication password (`witness-secrets.ts`). */
   get hasPasswords(): boolean {
     return !isWithheld(this.#read.texts[passwordsFile]);
   }
@@ -290,7 +292,8 @@ export class SecretsDirectory implements Secrets {
   #ownPartOf(files: Files): Files {
     const passwords = files[passwordsFile] ?? "";
     const isHidden = isWithheld(passwords);
-    // With the key, a witness is the first host, which passes the passwords on, or is about to get a member.
+    // A witness with the key keeps the passwords: it is either the first host, which distributes them, or
+    // about to get a member.
     const givesUp = isHidden && this.isWitness() && !hasPasswordsKey(this.directory);
     if (this.hasPasswords && !givesUp) return isHidden ? revealPasswords(files, this.directory) : files;
     const { [rolesFile]: _roles, ...others } = files;
@@ -346,7 +349,7 @@ export class SecretsDirectory implements Secrets {
         code,
         "a witness cannot change passwords: ask the agent of a region with a database",
       );
-    // Checks that the folder is writable, before other files change.
+    // Checks that the directory is writable, before other files change.
     await this.#replace(rotationFile, texts[rotationFile] ?? textOf(rotation));
     const { signingKey } = changed.contents;
     const files = {
@@ -384,7 +387,7 @@ export class SecretsDirectory implements Secrets {
     if (!hasKey) loadOrMakeToken(join(this.directory, pendingKeyFile));
   }
 
-  /** Rejects where another authority issues the certificates. */
+  /** Rejects if an external CA issues the certificates. */
   async #makeAuthority(topology: string): Promise<string> {
     const theirs = join(this.directory, trustAuthoritiesFile);
     if (authorityIn(this.directory) === "" && readTextIfAny(theirs) !== null)
@@ -392,7 +395,7 @@ export class SecretsDirectory implements Secrets {
         code,
         `${theirs} is a CA whose private key is not on this host: rotate it where the key is`,
       );
-    // On a busy machine the caller may give up meanwhile, and ask again.
+    // Cache the CA, because on a busy machine the caller may time out and retry.
     this.#made ??= makeAuthority(topology);
     const { key, certificate } = await this.#made;
     return key + certificate;
@@ -451,7 +454,8 @@ const watched = [passwordsFile, tokenFile, keyFile, adminPublicFile, rotationFil
 /** The files that a change may replace, in this order. */
 const written = [
   ...[passwordsFile, rolesFile, sealedPasswordsFile, acmeAccountFile, tokenFile, keyFile, publicKeyFile],
-  // The key first: an authority without one would pass for a person's. Then the lists: OpenSSL believes no authority that lacks one.
+  // Write the key first, because a CA without one looks external. Then the CRLs, because OpenSSL trusts no CA
+  // that lacks one.
   ...[trustKeyFile, trustRevokedFile, trustAuthoritiesFile, adminPublicFile, rotationFile],
 ] as const;
 

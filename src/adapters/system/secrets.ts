@@ -1,4 +1,4 @@
-/** Reads and checks the contents of the secrets folder. Messages never quote them. */
+/** Reads and checks the contents of the secrets directory. Messages never quote them. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
@@ -56,7 +56,7 @@ export function readPasswords(folder: string): Passwords {
   };
 }
 
-/** Those that a witness lacks are empty. */
+/** Parses the password file. Passwords that are withheld from a witness are empty. */
 export function passwordsIn(text: string, path: string): Passwords {
   if (isWithheld(text)) {
     const replicates = Object.hasOwn(JSON.parse(text) as object, "replicator");
@@ -146,7 +146,9 @@ function textsIn<Name extends string>(
   return Object.fromEntries(names.map((name) => [name, given[name]])) as Record<Name, string>;
 }
 
-/** Why a value cannot be a password; empty: it can. A line feed would end it in the files for PostgreSQL's programs. */
+/**
+ * Returns why a value is not a valid password, or "". A line feed would truncate it in PostgreSQL's files.
+ */
 function whyNoPassword(value: unknown): string {
   if (typeof value !== "string") return "is not a string in double quotes";
   if (value === "") return "is empty";

@@ -33,7 +33,7 @@ export interface SingletonContext {
   readonly commandsFile: string;
   /** For the log files. */
   readonly directory: string;
-  /** Of the member. */
+  /** The member's data directory. */
   readonly dataDir: string;
 }
 
@@ -90,7 +90,7 @@ export function openSingletons({ commandsFile, directory, dataDir }: SingletonCo
   };
 }
 
-/** Why this host does not allow the command as a singleton; empty: it does. */
+/** Returns why this host refuses the command as a singleton, or "" if it is allowed. */
 export function singletonRefusal(commandsFile: string, name: string, agentUid?: number): string {
   const found = findSingleton(commandsFile, name, agentUid);
   return typeof found === "string" ? found : "";

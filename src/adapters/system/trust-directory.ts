@@ -1,14 +1,14 @@
 /**
- * The folder `trust` in a secrets folder: which authorities are believed, and the certificates of this host's processes.
+ * The `trust` subdirectory of the secrets directory: the trusted CAs, and the certificates of this host's processes.
  *
  * | file | |
  * |---|---|
- * | `authority.pem` | certificates of the authorities that are believed; the first one issues |
- * | `authority.key` | the private key of the first; missing where another authority issues, and on witnesses and edges |
- * | `revoked.pem` | lists of revoked certificates, one an authority; missing: none |
+ * | `authority.pem` | certificates of the trusted CAs; the first one issues |
+ * | `authority.key` | the private key of the first; missing with an external CA, and on witnesses and edges |
+ * | `revoked.pem` | one CRL per CA; missing if nothing is revoked |
  * | `agent-eu-west.pem`, `edge-edge-west.pem` ... | key and certificate of one process |
  *
- * - With the authority's key a process makes its certificate itself, and the next one long before it ends.
+ * - With the CA's key, a process issues its own certificate, and renews it long before it expires.
  * - Without that key nothing is written here: the host requests its certificates, or an operator provides them.
  */
 import { X509Certificate } from "node:crypto";
@@ -31,7 +31,7 @@ export const trustFiles = {
   revoked: "revoked.pem",
 } as const;
 
-/** While this file is there every process speaks TLS, and an agent that starts believes nothing else. */
+/** While this file exists, TLS is required, even by an agent that has just started. */
 export const requiredFile = "required";
 
 export function isTlsRequired(folder: string): boolean {
@@ -42,12 +42,12 @@ export function trustDirectoryOf(secretsDir: string): string {
   return join(secretsDir, "trust");
 }
 
-/** The file of a process in the folder. */
+/** The file of a process in the directory. */
 export function leafFileOf({ role, name }: Pick<Identity, "role" | "name">): string {
   return `${role}-${encodeURIComponent(name)}.pem`;
 }
 
-/** Whom this host believes; null: there is no trust folder. */
+/** Reads the trusted CAs and their CRLs. `authorities` is null without a trust directory. */
 export function readTrust(folder: string): { readonly authorities: string | null; readonly revoked: string } {
   const revoked = readBytesIfAny(join(folder, trustFiles.revoked));
   return {
@@ -72,7 +72,7 @@ export function needsRenewal(folder: string, wish: LeafRequest, at: WallMs = Dat
   return found === null || isDue(found, wish, { certificate: authorities }, at);
 }
 
-/** The authority that issues here; null: none does. */
+/** Returns the CA with which this host issues certificates, if it has one. */
 export function readAuthority(folder: string): Authority | null {
   if (requestsCertificates(folder)) return null;
   const authorities = readTextIfAny(join(folder, trustFiles.authorities));
@@ -81,7 +81,7 @@ export function readAuthority(folder: string): Authority | null {
   return key === null || certificate === undefined ? null : { certificate, key };
 }
 
-/** Makes our own authority, unless the folder has one. */
+/** Creates Holdfast's own CA, unless the directory has one. */
 export async function makeTrust(
   folder: string,
   topology: string,
@@ -95,15 +95,15 @@ export async function makeTrust(
       `${join(folder, trustFiles.authorities)} is a CA whose private key is not on this host: its certificates are issued elsewhere`,
     );
   const authority = await makeAuthority(topology, at);
-  // The key first: an authority without one would pass for a person's.
+  // Write the key first, because a CA without one looks external.
   replaceFile(join(folder, trustFiles.key), authority.key);
   replaceFile(join(folder, trustFiles.authorities), authority.certificate, 0o644);
   return authority;
 }
 
 /**
- * What the process `wish.identity` shows and believes, with a new certificate if its own is due; null: the host has no trust
- * folder, and its processes speak plain text.
+ * Loads a process's credentials, and renews its certificate if that is due. Returns null if the host has no
+ * trust directory, and therefore uses no TLS.
  */
 export async function openCredentials(
   folder: string,
@@ -131,12 +131,13 @@ export async function openCredentials(
   try {
     replaceFile(path, leaf);
   } catch {
-    // A full disk keeps no process from its start, and no person out. The next process makes one for itself.
+    // A full disk must not block a start or lock out an operator. The next process issues its own
+    // certificate.
   }
   return made;
 }
 
-/** null: there is none, or `isOurs` and it is damaged or another user's, so that another one takes its place. */
+/** Returns null if the file is missing. With `canReissue`, also if it is corrupt or unreadable. */
 function foundIn(path: string, believed: Omit<TrustTexts, "leaf">, isOurs: boolean): Credentials | null {
   try {
     const leaf = readFileIfAny(path);
@@ -147,7 +148,10 @@ function foundIn(path: string, believed: Omit<TrustTexts, "leaf">, isOurs: boole
   }
 }
 
-/** Two thirds of its time are over, it was revoked, or it is no longer what would be made now. */
+/**
+ * Whether the certificate has passed two thirds of its validity, was revoked, or no longer matches the
+ * request or CA.
+ */
 function isDue(
   { certificate, identity, beganAt, endsAt, texts }: Credentials,
   wish: LeafRequest,

@@ -1,4 +1,4 @@
-/** What a change of the shared secrets makes of the files in the folder `trust`. */
+/** Computes the files of the `trust` directory for a change of the shared secrets. */
 import { join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { RevokedCertificate, SecretsContents } from "../../core/model/secrets.ts";
@@ -17,13 +17,13 @@ export const trustRevokedFile = `trust/${trustFiles.revoked}`;
 /** Name -> text. */
 type Files = Readonly<Record<string, string>>;
 
-/** Private key and certificate of the authority that issues here; empty: none does. */
+/** Returns the private key and certificate of this host's issuing CA, or "" if it has none. */
 export function authorityIn(folder: string): string {
   const authority = readAuthority(trustDirectoryOf(folder));
   return authority === null ? "" : authority.key + authority.certificate;
 }
 
-/** All that are believed, the one that issues first. */
+/** Returns the CA key file, and the file of trusted CAs with the issuing one first. */
 export function trustTexts({ authority, rotation }: SecretsContents): Files {
   if (authority === "") return {};
   const certificates = [authority, rotation.next.authority ?? "", rotation.before.authority ?? ""];
@@ -33,13 +33,13 @@ export function trustTexts({ authority, rotation }: SecretsContents): Files {
   };
 }
 
-/** As it is: a region that was away gets the newest change alone, whatever that is about. */
+/** Every change includes the current CRLs, because a returning region receives only the latest change. */
 export function storedRevocations(folder: string): Files {
   const text = readTextIfAny(join(folder, trustRevokedFile));
   return text === null ? {} : { [trustRevokedFile]: text };
 }
 
-/** Each authority that is believed gets a list of its own: OpenSSL refuses all certificates of one that has none. */
+/** Issues a CRL for each trusted CA, because OpenSSL refuses all certificates of a CA without one. */
 export async function revokedTexts(
   before: SecretsContents,
   next: SecretsContents,
@@ -67,7 +67,10 @@ function privateHalf(authority: string): string {
   return authority.slice(0, authority.indexOf("-----BEGIN CERTIFICATE"));
 }
 
-/** Revokes on this host alone, without the control store. Returns why not; empty: done. */
+/**
+ * Revokes certificates on this host only, without the control store. Returns an error message, or "" on
+ * success.
+ */
 export async function revokeLocally(
   folder: string,
   certificates: readonly RevokedCertificate[],

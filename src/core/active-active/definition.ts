@@ -13,18 +13,21 @@ export interface Part {
   readonly kind: string;
   /** With its kind: `index public.carts_owner`. The same in all regions. */
   readonly name: string;
-  /** The role that runs `make`; absent: the superuser. */
+  /** The role that runs `make`. Defaults to the superuser. */
   readonly role?: string;
-  /** SQL that creates it, and may run again; absent: Holdfast cannot create it. */
+  /** Idempotent SQL that creates the part. Omitted if Holdfast cannot create it. */
   readonly make?: string;
 }
 
 /** One statement of a schema change. */
 export interface Step {
-  /** Absent: the superuser, for statements that run no code of a user. */
+  /** Defaults to the superuser, for statements that run no user code. */
   readonly role?: string | undefined;
   readonly sql: string;
-  /** Rows that this region wrote meanwhile may violate it. The change then goes on without it, and it is added later. */
+  /**
+   * Rows that this region wrote meanwhile may violate it. The change then proceeds without it, and it is
+   * added later.
+   */
   readonly isConstraint?: boolean;
   /** It changes a type or function, which other tables may use too. */
   readonly isDependency?: boolean;

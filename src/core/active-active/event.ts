@@ -10,9 +10,9 @@ export interface RowEvent {
   readonly table: string;
   readonly key: readonly string[];
   readonly seen: VersionVector;
-  /** When it was written, as RFC 3339 has it. */
+  /** The time of the write, in RFC 3339 format. */
   readonly time: string;
-  /** The row as JSON; null: it was removed. */
+  /** The row as JSON, or null if it was deleted. */
   readonly row: string | null;
 }
 
@@ -30,10 +30,10 @@ export function eventText({ dataStore, table, key, seen, time, row }: RowEvent):
     type: row === null ? "holdfast.row.removed" : "holdfast.row.written",
     subject,
     time,
-    // EVENT-1. Two regions' writes may be joined after the newer of them was sent.
+    // EVENT-1. Two regions' writes may be merged after the newer of them was sent.
     sequence: `${String(newest).padStart(digits.newest, "0")}.${String(sum).padStart(digits.sum, "0")}`,
     datacontenttype: "application/json",
   };
-  // Not parsed in between: numbers may be longer than JavaScript's.
+  // Splice in the row's JSON unparsed, because its numbers may exceed JavaScript's precision.
   return `${JSON.stringify(attributes).slice(0, -1)},"data":${row ?? "null"}}`;
 }

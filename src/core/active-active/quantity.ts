@@ -1,4 +1,4 @@
-/** Sums and comparisons of numbers as PostgreSQL writes them, exact to any length, and of its dates. */
+/** Exact sums and comparisons of numbers, and comparisons of dates, in PostgreSQL's text format. */
 
 interface Decimal {
   readonly digits: bigint;
@@ -40,7 +40,7 @@ export function isLarger(a: string | null, b: string | null): boolean {
   return one === other ? a > b : one > other;
 }
 
-/** Infinite values, exponents and years before Christ, which text would put in a wrong place. */
+/** Orders infinities, exponents and BC years, which sort incorrectly as text. */
 function rankOf(text: string): number {
   const value =
     text === "infinity"

@@ -1,11 +1,13 @@
 /**
- * Joins what two regions know of one row.
+ * Merges two regions' states of one row.
  *
- * - Joining twice, late or in another order ends the same.
- * - A value that loses is told, unless the winner's region knew it: then somebody replaced it on purpose.
- * - Two values with the same version were changed behind the triggers. One of them loses, and is told too.
- * - A removal is a write like others. What a removed row had stays with it, and joins on, so that a later write finds it the same in
- *   every region.
+ * - Merging is idempotent, commutative and associative.
+ * - A losing value is reported, unless the winner's region had seen it and therefore overwrote it
+ *   deliberately.
+ * - Different values with the same version mean that the triggers were bypassed. One loses, and is reported
+ *   too.
+ * - A delete is a write. Its tombstone keeps the row's state and keeps merging, so that a later write starts
+ *   from the same state in every region.
  */
 
 import type { TableRule } from "../model/database/active-active.ts";
@@ -13,16 +15,19 @@ import { isLarger, sumOf } from "./quantity.ts";
 import { defaultPart, isWholeRow, partOf } from "./rule.ts";
 import { includesVersion, mergeVectors, newestOf, type Version, type VersionVector } from "./version.ts";
 
-/** Column -> its text in PostgreSQL; null: NULL. Of a set: its elements as JSON, in the order of their letters. */
+/** Column values in PostgreSQL's text format. A set is a sorted JSON array. */
 export type Values = Readonly<Record<string, string | null>>;
 
 export interface Row {
   readonly seen: VersionVector;
   readonly isGone: boolean;
   readonly values: Values;
-  /** Part -> the write that its value is from; absent: the newest. Of a `larger` column: the removal after which it began; absent: none. */
+  /**
+   * The version of each part's value, by default the row's newest. For a `larger` column, the delete after
+   * which it restarted, if any.
+   */
   readonly at: Readonly<Record<string, Version>>;
-  /** Counter -> number of a region -> what it has added. Region 0: what all began with. */
+  /** Each counter's contributions by region number. Region 0 holds the initial value. */
   readonly shares: Readonly<Record<string, Readonly<Record<string, string>>>>;
   /** Set -> element -> the writes that put it there. */
   readonly members: Readonly<Record<string, Readonly<Record<string, readonly Version[]>>>>;
@@ -30,10 +35,10 @@ export interface Row {
 
 /** A version that lost. */
 export interface LosingVersion {
-  /** `rest`: the row, or the columns without a rule of their own. */
+  /** The column, or `defaultPart` for all columns without their own rule. */
   readonly part: string;
   readonly version: Version;
-  /** null: a removal. */
+  /** Null for a delete. */
   readonly values: Values | null;
   readonly winner: Version;
   readonly instead: Values | null;
@@ -79,7 +84,7 @@ export function mergeRows(
   return { row, lost: lostIn(rule, newer, older, winners) };
 }
 
-/** At least one. */
+/** Merges one or more states of a row. */
 export function mergeAllRows(
   rule: TableRule,
   [first, ...others]: readonly Row[],
@@ -98,8 +103,9 @@ const newest = ({ seen }: Row): Version => seen[0] ?? 0;
 const valueAt = (row: Row, part: string): Version => row.at[part] ?? newest(row);
 
 /**
- * Who is right where versions are equal and values are not, such as after damage, is all the same, if it is the same everywhere. But a column
- * that came under another name is empty in one region, and has values in the other: they win.
+ * Picks the winning row for one part. If versions tie but values differ, as after corruption, any
+ * deterministic choice will do. Non-null values win, because a column added under another name is empty in
+ * one region.
  */
 function winnerOf(rule: TableRule, part: string, column: string, newer: Row, older: Row): Row {
   const isMost = rule.columns[column] === "larger";
@@ -133,7 +139,7 @@ function joinShares(column: string, a: Row, b: Row): Row["shares"][string] {
   );
 }
 
-/** An element stays where one side has a write of it that the other does not know: nobody removed that. */
+/** An observed-remove set: an element stays if one side has an insertion that the other has not seen. */
 function joinMembers(column: string, a: Row, b: Row): Row["members"][string] {
   const [one, other] = [a.members[column] ?? {}, b.members[column] ?? {}];
   const joined = Object.keys({ ...one, ...other }).map((element) => {

@@ -1,4 +1,4 @@
-/** How writes of several regions to one row are joined, as declared for a table. */
+/** A table's conflict rule: how concurrent writes to one row are merged. */
 
 import type { TableRule } from "../model/database/active-active.ts";
 
@@ -10,7 +10,7 @@ export function isWholeRow({ row, columns }: TableRule): boolean {
   return row !== "last-writer-per-column" && Object.keys(columns).length === 0;
 }
 
-/** What is decided together with `column`: it alone, or the rest of the row. */
+/** Returns the unit in which `column` is merged: the column itself, or the rest of the row. */
 export function partOf({ row, columns }: TableRule, column: string): string {
   return row === "last-writer-per-column" || Object.hasOwn(columns, column) ? column : defaultPart;
 }

@@ -1,13 +1,13 @@
-/** Which tables every region may write, judged by what PostgreSQL says of them: the others could not end the same in all regions. */
+/** Decides from catalog facts whether a table can converge under active-active replication. */
 import type { TableRule } from "../model/database/active-active.ts";
 import { isWholeRow, partOf } from "./rule.ts";
 
 export interface TableFacts {
-  /** `partitioned`, `partition`, `child`: of a partitioned table, or of one that others inherit from. */
+  /** `partitioned` and `partition` refer to partitioning, and `child` to table inheritance. */
   readonly kind: "table" | "partitioned" | "partition" | "child" | "other";
   readonly isLogged: boolean;
   readonly columns: readonly ColumnFacts[];
-  /** Columns of the primary key; empty: it has none. */
+  /** Columns of the primary key, if the table has one. */
   readonly key: readonly string[];
   readonly isKeyDeferrable: boolean;
   /** Unique or exclusion constraints and indexes that rows with different keys can violate. */
@@ -21,32 +21,32 @@ export interface TableFacts {
 
 export interface ColumnFacts {
   readonly name: string;
-  /** As a cast needs it, such as `numeric(10,2)`. */
+  /** The full type, such as `numeric(10,2)`. */
   readonly type: string;
-  /** Without length and precision; of an array: of its elements. */
+  /** The type without length or precision. For an array, the element type. */
   readonly base: string;
   readonly isArray: boolean;
-  /** Texts that are equal may differ in their letters. */
+  /** Whether different strings can compare as equal. */
   readonly isLoose: boolean;
   readonly isGenerated: boolean;
-  /** A sequence that gives it numbers; null: none. */
+  /** The sequence that generates the column's values, if any. */
   readonly sequence: { readonly name: string; readonly step: number } | null;
 }
 
-/** Why a table is not shared, and what helps. */
+/** Why a table is not replicated, and the fix. */
 export interface Refusal {
   readonly because: string;
   readonly instead: string;
-  /** Its changes can be taken all the same, so that none counts as old when the table is shared again. */
+  /** Whether changes can still be captured, so that none looks outdated when replication resumes. */
   readonly isTakeable: boolean;
 }
 
-/** Two sequences that count in such steps from different numbers never meet. */
+/** Sequences with this increment and different offsets never collide. */
 const stepMin = 32;
 
 const integers = ["smallint", "integer", "bigint"];
 const times = ["date", "timestamp without time zone", "timestamp with time zone"];
-/** Of them, equal values have equal texts. */
+/** Types in which equal values have the same text. */
 const keyTypes = [
   ...integers,
   ...times,
@@ -63,7 +63,7 @@ const fits: Readonly<Record<TableRule["columns"][string], readonly string[]>> = 
   larger: [...integers, "numeric", "real", "double precision", ...times],
 };
 
-/** `isNew`: it has not been replicated before. */
+/** `isNew` means that the table has not been replicated before. */
 export function checkEligibility(
   table: string,
   rule: TableRule,

@@ -1,15 +1,19 @@
 /**
- * The hybrid logical clock of rows that every region may write: one number orders all writes to a row, and names the region.
+ * The hybrid logical clock of active-active rows. One number orders all writes to a row, and identifies the
+ * region.
  *
- * CLOCK-1. A write gets a greater version than every write that its region had joined into the row before, however wrong clocks are.
- *     So clocks decide only between writes that did not know of each other.
+ * CLOCK-1. A write gets a higher version than every write that its region has merged into the row, regardless
+ *   of clock skew. Clocks therefore decide only between concurrent writes.
  */
 import type { WallMs } from "../model/time.ts";
 
-/** Hundredths of a millisecond since 2020, times 32, and the number of the region, 1 to 31. Exact as a number of JavaScript until 2109. */
+/**
+ * Ticks of 10 microseconds since 2020, times 32, plus the region's number (1 to 31). A safe integer until
+ * 2109.
+ */
 export type Version = number;
 
-/** The newest write of each region that wrote a row, the newest first: what somebody knew who wrote or joined it. */
+/** The newest write to a row from each region, newest first. */
 export type VersionVector = readonly Version[];
 
 export const perTick = 32;
@@ -21,12 +25,12 @@ export function versionAfter(seen: VersionVector, at: WallMs, region: number): V
   return Math.max(ticks, Math.floor((seen[0] ?? 0) / perTick) + 1) * perTick + region;
 }
 
-/** As the clock of its region showed it, or later. */
+/** The time of a write on its region's clock, or slightly later. */
 export const writtenAt = (version: Version): WallMs => beginsAtMs + Math.floor(version / perTick) / 100;
 
 export const writerOf = (version: Version): number => version % perTick;
 
-/** Version 0 is what all regions began with. */
+/** Version 0 is the initial state, which every region has. */
 export function includesVersion(seen: VersionVector, version: Version): boolean {
   return version === 0 || seen.some((one) => writerOf(one) === writerOf(version) && version <= one);
 }

@@ -1,4 +1,7 @@
-/** What a user's write makes of a row in his own region. The triggers of PostgreSQL do the same (`adapters/postgres/active-active`). */
+/**
+ * Applies a user's write to a row in the local region. The triggers in `adapters/postgres/active-active` do
+ * the same.
+ */
 
 import type { TableRule } from "../model/database/active-active.ts";
 import { isLarger, negated, sumOf } from "./quantity.ts";
@@ -6,7 +9,7 @@ import { elementsText, type Row, type Values } from "./row.ts";
 import { defaultPart, partOf } from "./rule.ts";
 import { newestOf, type Version, writerOf } from "./version.ts";
 
-/** `before`: null where there is no trace of the row. `values`: null removes it. `version`: by `versionAfter`. */
+/** `before` is null for a new row, and `values` is null for a delete. `version` comes from `versionAfter`. */
 export function write(rule: TableRule, before: Row | null, values: Values | null, version: Version): Row {
   const region = writerOf(version);
   const seen = [version, ...(before?.seen ?? []).filter((one) => writerOf(one) !== region)];
@@ -57,11 +60,14 @@ const othersOf = (shares: Row["shares"][string] | undefined, region: number) =>
 const restOf = (value: string, others: Readonly<Record<string, string>>) =>
   sumOf([value, ...Object.values(others).map(negated)]);
 
-/** PostgreSQL keeps the shares of the others only: what is left of the value is the region's own. */
+/**
+ * Adds the local share of each counter. PostgreSQL stores only other regions' shares, and the remainder is
+ * local.
+ */
 export function withOwnShares(rule: TableRule, row: Row, region: number): Row {
   const counters = Object.keys(row.values).filter((column) => rule.columns[column] === "counter");
   if (counters.length === 0) return row;
-  // What nobody has written yet is what all began with.
+  // If this region has not written the row, the remainder is the initial value.
   const own = newestOf(row.seen, region) > 0 ? region : 0;
   const shares = counters.map((column) => {
     const others = othersOf(row.shares[column], own);

@@ -19,7 +19,10 @@ const rowsWritten = `(select coalesce(sum(n_tup_ins + n_tup_upd + n_tup_del), 0)
 /** While `everywhere` runs a statement, this setting names its table. */
 export const verbatimSetting = "holdfast.everywhere";
 
-/** After the rights on the schema are granted. Agents of 0.3.0 read `statement` alone, and pass a change on without `details`. */
+/**
+ * Run this after the schema's privileges are granted. Agents of 0.3.0 read only `statement`, and forward a
+ * change without `details`.
+ */
 export const alterationSetupSql = `
   create table if not exists ${list} (
     id text primary key,
@@ -74,9 +77,9 @@ export interface Alteration {
   readonly id: string;
   readonly tab: string;
   readonly statement: string;
-  /** null: it came from or through an agent of 0.3.0. */
+  /** Null if the change came from or through an agent of 0.3.0. */
   readonly details: {
-    /** Of the table, before and after the change. */
+    /** The table's owners before and after the change. */
     readonly owners: readonly string[];
     readonly steps: readonly Step[];
     /** Columns that it drops. `region` had all writes of the other regions up to the tick `since`. */
@@ -84,7 +87,7 @@ export interface Alteration {
   } | null;
 }
 
-/** Those without the ids `known`, in the order in which they were applied. */
+/** Lists the applied changes whose IDs are not in `known`, in order. */
 export function alterationsIn(ask: Query, known: readonly string[] = []): Promise<readonly Alteration[]> {
   return ask<Alteration>(
     `select id, tab, statement, to_jsonb(a)->'details' as details from ${list} a where is_made and id <> all ($1) order by number`,
@@ -92,13 +95,13 @@ export function alterationsIn(ask: Query, known: readonly string[] = []): Promis
   );
 }
 
-/** For the superuser. */
+/** SQL that records a change as applied. It must run as the superuser. */
 export const recordAlteration = ({ id, tab, statement, details }: Alteration) =>
   `insert into ${list} (id, tab, statement, details, is_made)
     values (${[id, tab, statement].map(quoteText).join(", ")}, ${details ? quoteText(JSON.stringify(details)) : "null"}, true)
     on conflict (id) do update set is_made = true;`;
 
-/** Applies it once. `owner`: of the table here. */
+/** Builds the idempotent change that applies an alteration. `owner` is the table's local owner. */
 export function changeFor(table: SharedTable, owner: string, alteration: Alteration): Change {
   const { id, statement, details } = alteration;
   if (details && !details.owners.includes(owner))
@@ -115,8 +118,8 @@ export function changeFor(table: SharedTable, owner: string, alteration: Alterat
 }
 
 /**
- * A migration copies a column and then drops it. Values that the migrating region had not received were not copied, so they are kept among
- * the versions that lost.
+ * A migration copies a column and then drops it. Values that the migrating region had not received were not
+ * copied, so they are saved as losing versions.
  */
 function keepUnseen(
   table: SharedTable,

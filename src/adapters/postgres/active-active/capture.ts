@@ -1,11 +1,15 @@
 /**
- * Takes the changes of users in their own transactions.
+ * Triggers that capture users' changes inside their own transactions.
  *
- * - Each row says itself which writes it has seen. There is no second table whose rows would have to be locked too.
- * - The log names keys only: what is sent is the row as it is then. So a row that changes often is sent once.
- * - A session that changes `session_replication_role` plans all its statements anew: users' sessions do so only where a removed row comes back.
- * - The triggers also fire with `session_replication_role = replica`. Only writes of the sharing role, which come from other regions, are left out.
- * - Sessions write dates and times as their users like. Keys and values are taken in one form (`textSettings`).
+ * - Each row stores its own version vector, so no row of a second table has to be locked.
+ * - The change log holds only keys, and the current row is sent. A row that changes often is therefore sent
+ *   once.
+ * - Changing `session_replication_role` discards a session's plans, so users' sessions do it only when they
+ *   reinsert a deleted row.
+ * - The triggers also fire with `session_replication_role = replica`. They skip only the replication role,
+ *   whose writes come from other regions.
+ * - Sessions format dates and times differently, so keys and values are captured with fixed settings
+ *   (`textSettings`).
  */
 import { defaultPart } from "../../../core/active-active/rule.ts";
 import { perTick } from "../../../core/active-active/version.ts";
@@ -35,18 +39,20 @@ import {
 } from "./shared-table.ts";
 import { recordRelease, untrackedSetupSql } from "./untracked.ts";
 
-/** Before every transaction. */
+/** A snapshot in which no transaction is visible. */
 export const initialSnapshot = "1:1:";
 
-/** A statement may change a million rows; who reads the log takes a few hundred at a time. */
+/** One statement may change a million rows, but the log is read a few hundred keys at a time. */
 const keysPerEntry = 500;
 
 const plainKey = /^(smallint|integer|bigint|uuid|text|character varying|boolean)\b/;
 
-/** PostgreSQL runs triggers in the order of their names, and those of users change rows too. */
+/**
+ * Triggers fire in name order. The `~` prefix runs the stamp after user triggers, which may change the row.
+ */
 const triggerFor = (does: string) => (does === "stamp" ? "~holdfast_stamp" : `holdfast_${does}`);
 
-/** What all tables of a database share. It may run again. */
+/** Idempotent SQL that creates the objects that all replicated tables of a database use. */
 export const captureSetupSql = `
   create schema if not exists ${schema};
   ${requireOwnedBySuperuser(schema)}
@@ -150,7 +156,10 @@ export const captureSetupSql = `
 const list = (parts: readonly string[]) => parts.join(", ");
 const own = quoteIdentifier;
 
-/** `region`: the number of the region that this database is in. It may run again, also after the table got other columns. */
+/**
+ * Returns idempotent SQL that installs a table's triggers. Run it again after the columns change. `region` is
+ * this region's number.
+ */
 export function captureOf(table: SharedTable, region: number, name: string): string {
   const [stamp, again, changed, removed, emptied] = ["stamp", "again", "changed", "removed", "emptied"].map(
     (does) => functionFor(table, does),
@@ -164,13 +173,14 @@ export function captureOf(table: SharedTable, region: number, name: string): str
     `(select ${keyOf(table, "r")} as key from ${rows} r limit ${keysPerEntry + 1}) k`;
   const areFew = `count(*) between 1 and ${keysPerEntry}`;
   const logFew = `insert into ${schema}.log (tab, keys) select ${quoteText(table.name)}, jsonb_agg(k.key) from`;
-  // Most statements change some rows, and users wait for this: one statement does it.
+  // The fast path for the common case of a few rows needs only one statement.
   const log = (rows: string) => `
       ${logFew} ${firstKeys(rows)} having ${areFew};
       if not found then${entries(rows)}
       end if;`;
   const isGone = `${schema}.gone g on g.tab = ${quoteText(table.name)} and g.key`;
-  // While a column was just dropped or renamed, and until this function is made again, only columns with a rule are kept.
+  // After a column is dropped or renamed, tombstones keep only the columns with a rule until the function is
+  // recreated.
   const ruled = {
     ...table,
     columns: table.columns.filter(({ name }) => Object.hasOwn(table.rule.columns, name)),
@@ -194,7 +204,7 @@ export function captureOf(table: SharedTable, region: number, name: string): str
       end;${log(rows)}${enqueueRemoved(table, rows)}
       return null;`;
   const settings = Object.entries(textSettings).map(([setting, value]) => ` set ${setting} = '${value}'`);
-  // Each setting costs a write of a user some microseconds, and texts of most keys depend on none.
+  // Each function setting adds microseconds to a write, and most key types need none.
   const hasPlainKey = table.key.every(({ type }) => plainKey.test(type));
   const asJoiner = (isKeyOnly = false) =>
     `language plpgsql security definer set search_path = pg_catalog, pg_temp${isKeyOnly && hasPlainKey ? "" : settings.join("")}`;
@@ -210,7 +220,7 @@ export function captureOf(table: SharedTable, region: number, name: string): str
     create or replace trigger ${own(triggerFor(does))} ${when} on ${table.sql} ${rows}
       when (current_user <> '${activeActiveRole}') execute function ${runs};
     alter table ${table.sql} enable always trigger ${own(triggerFor(does))};`;
-  // Who may run them could let them take rows of another table for rows of this one.
+  // These are not public, because a user could attach them to another table and forge changes of this one.
   const closed = [stamp, changed, removed, emptied].map((one) => `${one}()`);
   const joiners = [`${again}(jsonb, jsonb, jsonb)`, ...closed.slice(1)];
   return `
@@ -297,14 +307,14 @@ function sizeGuard(table: SharedTable): string {
 const plainState = (row: string) => `coalesce(${row}.${stateColumn}, '{"seen": []}')`;
 const triggers = ["stamp", "inserted", "updated", "removed", "emptied"];
 
-/** Its changes are no longer taken. The column stays, with what rows have seen. */
+/** Returns SQL that stops capturing a table's changes. The version column remains. */
 export const releaseOf = ({ name, sql }: SharedTable) =>
   `delete from ${schema}.definitions where name = ${quoteText(name)}; ${recordRelease(name)};
   ${triggers.map((does) => `drop trigger if exists ${own(triggerFor(does))} on ${sql}`).join("; ")}; revoke all on ${sql} from ${activeActiveRole}`;
 
 /**
- * What single columns need besides the version of the row, as `core/active-active/write.ts` has it. While a column was just dropped or renamed,
- * the whole row counts as written.
+ * Maintains the per-column state, as in `core/active-active/write.ts`. Just after a column is dropped or
+ * renamed, the whole row counts as written.
  */
 function partsOf(table: SharedTable): string {
   const state = `NEW.${stateColumn}`;

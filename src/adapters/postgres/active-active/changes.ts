@@ -1,8 +1,8 @@
 /**
- * Reads what users of a region have changed, in the order of their commits as far as it matters.
+ * Reads a region's change log.
  *
- * A transaction that began early may commit late, behind others that were read. So a reader remembers a snapshot, not a number:
- * what was not visible in it comes next.
+ * Transactions can commit out of ID order, so a reader's cursor is a snapshot instead of a number. The next
+ * read returns the changes that were not visible in it.
  */
 import { mergeRows, type Row } from "../../../core/active-active/row.ts";
 import { withOwnShares } from "../../../core/active-active/write.ts";
@@ -20,17 +20,17 @@ import {
   valuesOf,
 } from "./shared-table.ts";
 
-/** How far somebody has read. */
+/** A reader's position in the change log. */
 export interface Cursor {
-  /** All that is visible in this snapshot was read. */
+  /** Every change that is visible in this snapshot has been read. */
   readonly read: string;
-  /** Of what is visible in `reading`, all up to this entry too; null: nothing further is under way. */
+  /** A partly read snapshot, if any. Its entries up to `xid` and `number` have been read. */
   readonly reading: string | null;
   readonly xid: string;
   readonly number: string;
 }
 
-/** A row as it left its region. */
+/** A row as its source region sent it. */
 export interface SentRow {
   /** Its key, as JSON. */
   readonly key: string;
@@ -44,14 +44,14 @@ export interface FoundRow {
   readonly values: Row["values"];
 }
 
-/** `values` null: the row is large, and has to be read by itself (`rowsWithKeys`). */
+/** `values` is null for a large row, which must be read separately (`rowsWithKeys`). */
 export type ListedRow = Omit<FoundRow, "values"> & { readonly values: FoundRow["values"] | null };
 
-/** `place`: of its table; -1: how far was read. */
+/** `place` is the table's index, or -1 for the row that carries the new cursor. */
 export type ChangedRow = ListedRow & { readonly place: number | null };
 
 const entriesMax = 1000;
-/** Keys; more come only where one statement changed them. */
+/** The limit on keys per read. It is exceeded only by keys that one statement changed. */
 const rowsMax = 1000;
 
 export const cursorAt = (snapshot: string): Cursor => ({
@@ -67,8 +67,8 @@ export function rowOf({ is_gone, state, values }: Pick<FoundRow, "is_gone" | "st
 }
 
 /**
- * A function of the reader's own session, which waits until there is something, and reads it. PostgreSQL plans it once: otherwise planning took
- * more of a processor than users' writes.
+ * Creates a temporary function that waits for changes and returns them. PostgreSQL plans it once; replanning
+ * the query used more CPU than users' writes.
  */
 export function changesFunction(tables: readonly SharedTable[]): string {
   const entries = (which: string) => `
@@ -99,7 +99,7 @@ export function changesFunction(tables: readonly SharedTable[]): string {
   end `)}`;
 }
 
-/** For a client that has made `changesFunction`. */
+/** The session must have run `changesFunction` first. */
 export const changesSince = ({ read, reading, xid, number }: Cursor, waitMs: number) => ({
   name: "changes",
   text: "select * from pg_temp.holdfast_changes($1::pg_snapshot, $2::pg_snapshot, $3::xid8, $4::bigint, $5::interval)",
@@ -115,7 +115,7 @@ function smallValuesOf(table: SharedTable): string {
 }
 const smallRemoval = `case when pg_column_size(g.row) <= ${largeRowBytes / 100} or octet_length(g.row::text) <= ${largeRowBytes} then g.row end`;
 
-/** Rows and removals of the keys in `wanted (tab, key)`. */
+/** Rows and tombstones of the keys in `wanted (tab, key)`. */
 function rowsOfWanted(tables: readonly SharedTable[], withLarge = false): string {
   const of = (table: SharedTable, at: number) => `
     select ${at} as place, false as is_gone, w.key::text, r.state, r.values from wanted w cross join lateral (
@@ -131,7 +131,7 @@ export const rowsWithKeys = (table: SharedTable) =>
 
 const pageRows = 500;
 
-/** Rows of a table in the order of their keys, from the one after $1 on, as JSON; null: from the first. */
+/** Selects a page of rows in key order, after the JSON key $1. Null starts at the first row. */
 export function pageOf(table: SharedTable): string {
   const columns = table.key.map(({ name }) => `r.${quoteIdentifier(name)}`).join(", ");
   const after = table.key.map(({ type }, at) => `($1::jsonb->>${at})::${type}`).join(", ");
@@ -139,7 +139,7 @@ export function pageOf(table: SharedTable): string {
     from ${table.sql} r where ${hasKnownColumns(table)} and ($1::jsonb is null or (${columns}) > (${after})) order by ${columns} limit ${pageRows}`;
 }
 
-/** The same for removals, in the order of the text of their keys. */
+/** Selects a page of tombstones, ordered by the text of their keys. */
 export const removalsPage = `select 0 as place, true as is_gone, key, state, ${smallRemoval} as values
   from ${schema}.gone g where tab = $1 and key > coalesce($2, '') order by key limit ${pageRows}`;
 
@@ -149,34 +149,34 @@ const tableNumbers = (tables: readonly SharedTable[], tab: string) =>
 export interface Changes {
   /** In the order of `tables`. */
   readonly rows: readonly (readonly SentRow[])[];
-  /** The same for the keys of large rows. */
+  /** The keys of large rows, in the order of `tables`. */
   readonly large: readonly (readonly string[])[];
   readonly next: Cursor;
   readonly isEmpty: boolean;
-  /** How long ago the last of them was written; 0: nothing is left to read. */
+  /** The age of the last change read, or 0 if the reader has caught up. */
   readonly behindMs: number;
 }
 
-/** `region`: the number of the region that they are from. */
+/** `region` is the source region's number. */
 export function sentRows(rule: TableRule, region: number, found: readonly FoundRow[]): readonly SentRow[] {
   const rows = new Map<string, SentRow>();
   for (const one of found) {
     const { key } = one;
     const row = withOwnShares(rule, rowOf(one), region);
-    // There are two where the row was inserted again, and its removal is still known.
+    // A reinserted row can appear along with its tombstone.
     const other = rows.get(key)?.row;
     rows.set(key, { key, row: other ? mergeRows(rule, other, row).row : row });
   }
   return [...rows.values()];
 }
 
-/** Splits them into rows that are whole, and keys of large ones. */
+/** Separates complete rows from the keys of large rows. */
 export function bySize(listed: readonly ListedRow[]) {
   const large = new Set(listed.filter(({ values }) => values === null).map(({ key }) => key));
   return { small: listed.filter((one): one is FoundRow => !large.has(one.key)), large: [...large] };
 }
 
-/** What `changesSince` answered. `region`: the number of the region that was asked. */
+/** Parses the result of `changesSince`. `region` is the source region's number. */
 export function readChanges(
   tables: readonly SharedTable[],
   region: number,

@@ -1,9 +1,10 @@
 /**
- * Compares a table with that of another region, some thousand rows at a time, by sums of hashes, and brings what differs.
+ * Anti-entropy: compares a table with another region's by the checksums of key ranges, and fetches rows that
+ * differ.
  *
- * - Rows that are on their way differ for a moment: only what differs twice is mended.
- * - What a row was before is kept among the versions that lost, so that people see it.
- * - What the other region lacks it finds itself.
+ * - Rows in transit differ briefly, so only a difference that is seen twice is repaired.
+ * - The replaced row is saved as a losing version, for operators to review.
+ * - Each region repairs only its own rows.
  */
 import { mergeRows, type Row, type Values } from "../../../core/active-active/row.ts";
 import { defaultPart, partOf } from "../../../core/active-active/rule.ts";
@@ -18,16 +19,16 @@ const mendedAtOnce = 500;
 const againAfterMs: SpanMs = 10_000;
 
 interface Range {
-  /** The last key before it, as JSON; null: it is the first. */
+  /** The exclusive lower bound as a JSON key, or null for the first range. */
   readonly after: string | null;
   readonly until: string | null;
 }
 
-/** The region whose rows are mended. */
+/** The region whose rows are repaired. */
 export interface RepairTarget {
   take(table: SharedTable, rows: readonly SentRow[]): Promise<unknown>;
   number(): number;
-  /** No row is on its way for long: what still differs has no reason to. */
+  /** Whether replication has caught up, so that lag cannot explain a difference. */
   isCurrent(): boolean;
 }
 
@@ -43,14 +44,14 @@ export class Comparison {
   /** Table -> the last key that was compared. */
   readonly #after = new Map<string, string | null>();
   readonly #doubted: Doubt[] = [];
-  /** Rows that differed without a reason, and were brought. */
+  /** How many unexplained differences were repaired. */
   mended = 0;
 
   constructor(own: RepairTarget) {
     this.#own = own;
   }
 
-  /** The next rows of one table. `number`: of the other region. */
+  /** Compares the next key range of one table. */
   async step(here: Query, there: Query, tables: readonly SharedTable[], number: number): Promise<void> {
     const [first] = this.#doubted;
     if (first && first.since + againAfterMs < performance.now()) {
@@ -59,7 +60,7 @@ export class Comparison {
       if (table) await this.#mend(here, there, table, first, number);
       return;
     }
-    // The one whose turn was longest ago comes first in the map.
+    // The map is ordered with the least recently compared table first.
     const name = [...this.#after.keys()].find((one) => tables.some((table) => table.name === one));
     const table = tables.find((one) => !this.#after.has(one.name)) ?? tables.find((one) => one.name === name);
     if (!table) return;
@@ -67,7 +68,7 @@ export class Comparison {
     const theirs = await hashOf(there, table, { after, until: null });
     const own = await hashOf(here, table, { after, until: theirs.last });
     const isSame = own.count === theirs.count && own.sum === theirs.sum;
-    // A region that has just begun has no row yet, and this one may have millions.
+    // Bound the range: a new region may have no rows yet, while this one has millions.
     const isCut = !isSame && Number(own.count) === rowsAtOnce;
     const until = isCut ? own.last : theirs.last;
     this.#after.delete(table.name);
@@ -91,7 +92,7 @@ export class Comparison {
       };
       const theirs = await read(there, table, number);
       const own = new Map((await read(here, unshaped, this.#own.number())).map(({ key, row }) => [key, row]));
-      // Rows that users write all the time differ at each look, and each time in another way.
+      // A frequently written row differs at every check, but with different hashes.
       const stuck = wasCurrent ? theirs.filter(({ key }) => now.get(key) === doubt.rows.get(key)) : [];
       const replaced = stuck.flatMap((sent) => replacedBy(table, sent, own.get(sent.key)));
       if (replaced.length > 0)
@@ -102,7 +103,10 @@ export class Comparison {
   }
 }
 
-/** What joining `sent` changes of `own`, as versions that lost. Empty: it is the other region that lacks something. */
+/**
+ * Returns the local values that merging the remote row replaces, as losing versions. Empty if only the remote
+ * region is behind.
+ */
 function replacedBy({ rule }: SharedTable, { key, row: theirs }: SentRow, own: Row | undefined) {
   const after = own ? mergeRows(rule, own, theirs).row : theirs;
   const [row = null, instead = null] = [own, after].map((one) => (one?.isGone === false ? one.values : null));

@@ -1,10 +1,13 @@
-/** Brings what people have decided elsewhere about versions that lost: each region that saw one lose keeps it. */
+/**
+ * Copies operators' conflict resolutions from another region, because every region that saw a conflict stores
+ * it.
+ */
 import { type Query, schema } from "./shared-table.ts";
 
 const atOnce = 10_000;
 
 interface Made {
-  /** By the clock there. */
+  /** The time of the decision on the remote region's clock. */
   readonly decided: string;
 }
 
@@ -12,7 +15,7 @@ export class ConflictDecisions {
   #since = "-infinity";
 
   async take(here: Query, there: Query): Promise<void> {
-    // One that was made earlier may have been committed later.
+    // Overlap by a minute, because an earlier decision may commit later.
     const made = await there<Made>(
       `select tab, key, part, version::text, settled, decided::text from ${schema}.lost
         where decided > $1::timestamptz - interval '1 minute' order by decided limit ${atOnce}`,

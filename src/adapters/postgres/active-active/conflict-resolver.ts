@@ -1,7 +1,9 @@
 /**
- * Lets a function of the user decide about the versions that lost in a `keep-both` table. What it returns is written as a user would write it.
+ * Resolves conflicts in a `keep-both` table with the user's function, whose result is applied as an ordinary
+ * write.
  *
- * Each region that saw a version lose asks it. If two write its answer at the same time, their rows are equal, and it is not asked about those.
+ * Every region that saw the conflict calls the function. If two write its result concurrently, the rows are
+ * equal, and it is not called for them again.
  */
 import type { ClientConfig } from "pg";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -21,9 +23,9 @@ import {
 
 const atOnce = 500;
 const answerMaxMs: SpanMs = 5000;
-/** It has the row meanwhile, and waits for no user. */
+/** The function runs with the row locked, so it must be quick and must not wait for users. */
 const limits = "-c lock_timeout=10 -c statement_timeout=1000";
-/** SQLSTATE: a user has the row. */
+/** The SQLSTATE when a user holds the row's lock. */
 const locked = "55P03";
 
 interface Open {
@@ -36,9 +38,9 @@ interface Open {
 export class ConflictResolver {
   readonly #session: Session;
   readonly #admin: Query;
-  /** Table -> when the last version lost that the function was asked about. */
+  /** For each table, the time of the last conflict that was passed to the function. */
   readonly #since = new Map<string, string>();
-  /** Why versions wait; empty: they do not. */
+  /** The current error, or "" if there is none. */
   because = "";
 
   constructor(way: () => ClientConfig, admin: Query) {
@@ -86,10 +88,10 @@ export class ConflictResolver {
   }
 }
 
-/** SQLSTATE of our own: the version is left to a person. */
+/** A custom SQLSTATE that leaves the conflict to an operator. */
 const undecided = "HF001";
 
-/** Of the key `$1` and the values that lost, `$2`. Columns with a rule of their own are joined already. */
+/** `$1` is the key and `$2` the losing values. Columns with their own rule are already merged. */
 function decision(table: SharedTable, decide: string): string {
   const columns = [...registersOf(table).values()].flat();
   const of = (row: string) => columns.map(({ name }) => `${row}.${quoteIdentifier(name)}`).join(", ");

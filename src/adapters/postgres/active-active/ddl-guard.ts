@@ -52,7 +52,10 @@ const refuse = (reason: string, hint: string) => `perform ${schema}.refuse(tab, 
 const useEverywhere = quoteText(
   "Run the statement through holdfast_shared.everywhere('TABLE', 'STATEMENT'), which repeats it in every region.",
 );
-/** The catalogs do not say how to repeat it. If `everywhere` repeats it for another table, rows of this one wait for that too. */
+/**
+ * For a change that cannot be derived from the catalogs. If `everywhere` replicates it for another table,
+ * this table's rows wait for it too.
+ */
 const needsVerbatim = (reason: string, hint = useEverywhere) =>
   `if verbatim = '' then ${refuse(reason, hint)} end if; affects_rows := true;`;
 const copyInstead = "Add a new column, copy the values with UPDATE in one region, and drop the old column.";
@@ -64,7 +67,7 @@ const lengthOf = (column: string) =>
 const integers = "array['smallint', 'integer', 'bigint']";
 const texts = "('text', 'character varying')";
 
-/** Columns are matched by their numbers. `a`: before, `b`: after. */
+/** Columns are matched by their numbers. `a` is the old column, and `b` the new one. */
 const reviewColumns = `
   for a, b in select x.p, y.p from ${columnsOf("was")} x full join ${columnsOf("now")} y on x.p->'position' = y.p->'position'
     order by coalesce(x.p, y.p)->'position'
@@ -267,7 +270,11 @@ const guardAll = `declare context text; is_local boolean := current_setting('ses
   end`;
 
 const name = `(?:"(?:[^"]|"")+"|[^\\s".(]+)`;
-/** An error at its end would leave the index behind, invalid but enforced. It is always a statement of its own, so its text is known. This runs with the user's rights and search path. */
+/**
+ * Checks CREATE UNIQUE INDEX CONCURRENTLY before it starts, because a later error would leave an invalid but
+ * enforced index. It is always a single statement, so its text is known. Runs with the user's privileges and
+ * search path.
+ */
 const guardConcurrentIndex = `declare found text[] := pg_catalog.regexp_match(pg_catalog.current_query(),
     ${quoteText(`\\mcreate\\s+unique\\s+index\\s+concurrently\\s+(?:if\\s+not\\s+exists\\s+)?(?:${name}\\s+)?on\\s+(?:only\\s+)?(${name}(?:\\.${name})?)`)}, 'i');
   begin
@@ -277,7 +284,10 @@ const guardConcurrentIndex = `declare found text[] := pg_catalog.regexp_match(pg
     end if;
   end`;
 
-/** After `alterationSetupSql`. The main trigger has the name of one of 0.3.0, so a downgrade removes it. */
+/**
+ * Run this after `alterationSetupSql`. The main trigger has the name of one of 0.3.0, so a downgrade removes
+ * it.
+ */
 export const guardSetupSql = `
   create table if not exists ${definitions} (
     name text primary key,
@@ -339,7 +349,10 @@ export const guardSetupSql = `
   )}
   ${onEvent("check_index", "ddl_command_start when tag in ('CREATE INDEX')", guardConcurrentIndex, false)}`;
 
-/** Guards the table from now on, as it is now. For the superuser, after its triggers were created. */
+/**
+ * Stores the table's current definition, and guards it from then on. Run it as the superuser, after creating
+ * the triggers.
+ */
 export const guardOf = ({ name, sql, rule }: SharedTable, stamp: string) => `
   insert into ${definitions} (name, rule, stamp, definition)
     values (${[name, JSON.stringify(rule), stamp, JSON.stringify({ table: sql })].map(quoteText).join(", ")})

@@ -57,7 +57,7 @@ interface Select {
   /** Default: the owner of the table. */
   readonly role?: string;
   readonly make?: string;
-  /** Absent: it is replaced in place, and never dropped. */
+  /** Omitted for a part that is replaced in place, and never dropped. */
   readonly drop?: string;
   readonly facts?: string;
   readonly from: string;

@@ -1,4 +1,7 @@
-/** What status and alerts say about active-active replication in one region. A table whose rows do not travel is urgent: its regions diverge. */
+/**
+ * Diagnostics for active-active replication in one region. A table that is not replicating is urgent, because
+ * its regions diverge.
+ */
 
 import { stalledReplicationKey } from "../../../core/model/database/active-active.ts";
 import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts";
@@ -8,7 +11,7 @@ import type { SpanMs } from "../../../core/model/time.ts";
 import type { SharingView } from "./sharing.ts";
 import type { StreamView } from "./stream.ts";
 
-/** A restart, or a schema change on its way, takes less. */
+/** Longer than a restart, or the propagation of a schema change. */
 const stalledMs: SpanMs = 15_000;
 /** Rejected rows are retried every 10 seconds. */
 const rejectedMs: SpanMs = 30_000;

@@ -1,8 +1,8 @@
 /**
- * Which rows of shared tables wait to be sent as events.
+ * The transactional outbox for change events of active-active tables.
  *
- * NOTES-1. Each region notes a row in the transaction that changes it, or joins it, until its event was accepted. So a region that knows a state,
- *     and has no note of it, knows that it was sent.
+ * NOTES-1. Each region enqueues a row in the transaction that changes or merges it, and keeps the entry until
+ *   its event is accepted. So if a region has a row state without an entry, that state's event was sent.
  */
 import { perTick } from "../../../core/active-active/version.ts";
 import { quoteBody, quoteText } from "../server/quote.ts";
@@ -10,7 +10,7 @@ import { hasKey, keyOf, type SharedTable, schema, stateColumn, stateOf } from ".
 
 const notes = `${schema}.events`;
 
-/** The row without a key says since when a table is noted. */
+/** The entry with an empty key records when a table's outbox was started. */
 export const outboxSetupSql = `
   create table if not exists ${notes} (
     tab text not null,
@@ -34,7 +34,7 @@ export const beginOutbox = (table: SharedTable) =>
     ? `insert into ${notes} (tab, key, seen) values (${quoteText(table.name)}, '', jsonb_build_array(${schema}.tick() * ${perTick})) on conflict do nothing;`
     : `delete from ${notes} where tab = ${quoteText(table.name)};`;
 
-/** `rows`: a query of `key` and `seen`. Empty for a table without events. */
+/** `rows` is a query that returns `key` and `seen`. Returns "" for a table without events. */
 export const enqueueStatement = (table: SharedTable, rows: string) =>
   isNoted(table)
     ? `insert into ${notes} (tab, key, seen) select ${quoteText(table.name)}, key, seen from (${rows}) changed where seen <> '[]'
@@ -62,13 +62,13 @@ const withEnd = (statement: string) => (statement === "" ? "" : `${statement};`)
 export interface OutboxEntry {
   readonly number: string;
   readonly key: string;
-  /** As it is now, as JSON. */
+  /** The row's current version vector, as JSON. */
   readonly seen: string;
-  /** null: it is removed. */
+  /** Null if the row was deleted. */
   readonly row: string | null;
 }
 
-/** Those after the number $1, $2 at most. No column of a user is called as the row is here. */
+/** Selects up to $2 entries after number $1. The row's alias cannot collide with a user's column. */
 export const nextOutboxEntries = (table: SharedTable) => `
   select n.number::text, n.key, coalesce(r.seen, g.state->'seen', n.seen)::text as seen, r.row::text as row
   from (select * from ${notes} where tab = ${quoteText(table.name)} and key <> '' and number > $1::bigint order by number limit $2) n
@@ -79,12 +79,12 @@ export const nextOutboxEntries = (table: SharedTable) => `
   left join ${schema}.gone g on r.seen is null and g.tab = n.tab and g.key = n.key
   order by n.number`;
 
-/** The session of the one that sends events. */
+/** The `application_name` of the event sender's session. */
 export const senderName = "holdfast-events";
 
 /**
- * For another region. Of the keys $1 with the states $2: those that wait there, and those that were sent (NOTES-1). With an empty key: whether
- * somebody sends events there; a standby has no such row.
+ * Runs in another region. Reports which of the keys $1 with states $2 are pending there, and which were sent
+ * (NOTES-1). The row with an empty key says whether a sender runs there; a standby omits it.
  */
 export const outboxStatusSql = (table: SharedTable) => `
   select '' as key, exists (
@@ -99,12 +99,15 @@ export const outboxStatusSql = (table: SharedTable) => `
       (select state->'seen' from ${schema}.gone where tab = ${quoteText(table.name)} and key = w.key)
     ), w.seen::jsonb)`;
 
-/** Those of the keys $1 that have not changed since the states $2. A user who changes one of them does not wait for this, nor this for him. */
+/**
+ * Deletes the entries for keys $1 that still have the states $2. It neither waits for nor blocks concurrent
+ * writers.
+ */
 export const removeOutboxEntries = (table: SharedTable) => `
   delete from ${notes} where ctid = any (array(
     select e.ctid from ${notes} e join unnest($1::text[], $2::text[]) sent (key, seen) on e.key = sent.key
     where e.tab = ${quoteText(table.name)} and ${schema}.knows(sent.seen::jsonb, e.seen) for update of e skip locked))`;
 
-/** Since when this region notes the table, as a version. */
+/** Selects the version at which this region started the table's outbox. */
 export const enqueuedSince = ({ name }: SharedTable) =>
   `select (seen->>0)::bigint as since from ${notes} where tab = ${quoteText(name)} and key = ''`;

@@ -1,9 +1,10 @@
 /**
- * Sends what changes in shared tables to the addresses that the topology names.
+ * Sends change events of active-active tables to the URLs in the topology.
  *
- * - One region sends: the first of the topology that answers the others. While regions are cut off from each other, or another one begins to send,
- *   the same state of a row may come twice, with the same id.
- * - A row that changes again before it was sent is sent once. The next event of a row leaves when the last one was accepted.
+ * - Only the first reachable region in topology order sends. During a partition or a takeover, an event may
+ *   be delivered twice, with the same ID.
+ * - Changes to a row are coalesced until they are sent. A row's next event is sent only after the previous
+ *   one was accepted.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClientConfig, QueryResultRow } from "pg";
@@ -29,39 +30,38 @@ const contentType = "application/cloudevents+json; charset=utf-8";
 const rowsAtOnce = 500;
 const requestsAtOnce = 8;
 const answerMaxMs: SpanMs = 10_000;
-/** For so long a region that sends may be silent. */
+/** How long the sending region may be unresponsive before the next one takes over. */
 const silentMs: SpanMs = 15_000;
 const askMaxMs: SpanMs = 1000;
-/** A region that did not answer is left alone for so long. */
+/** The delay before an unresponsive region is queried again. */
 const askAgainAfterMs: SpanMs = 10_000;
 const lookEveryMs: SpanMs = 100;
-/** Of a region that sends nothing. */
+/** The polling interval of a region that is not the sender. */
 const watchEveryMs: SpanMs = 5000;
 const againAfterMs = { first: 1000, most: 30_000 };
 
 export interface EventSenderOptions {
   readonly dataStore: StoreName;
   readonly region: RegionName;
-  /** Its place among the regions, from 1 on. */
+  /** The region's 1-based position in the topology. */
   readonly place: number;
   readonly way: () => ClientConfig;
   /** The other regions, in the order of the topology. */
   readonly sources: readonly Source[];
 }
 
-/** Of a table. */
 interface Sending {
-  /** The last note that was looked at. */
+  /** The number of the last outbox entry that was read. */
   after: string;
   nextAt: number;
   pauseMs: SpanMs;
-  /** Why its events wait; empty: they do not. */
+  /** The current delivery error, or "". */
   because: string;
 }
 
 interface Other {
   readonly session: Session;
-  /** It sends before this region does. */
+  /** Whether this peer takes precedence as the sender. */
   readonly isEarlier: boolean;
   silentSince: number | null;
   askAgainAt: number;
@@ -79,7 +79,8 @@ export class EventSender {
     this.#tables = tables;
     const open = (way: () => ClientConfig, name: string) =>
       new Session(() => [
-        // Users who write a row again wait while its note is removed. One that a crash brings back is sent twice.
+        // Commit asynchronously, because writers wait while their row's entry is deleted. A crash only causes
+        // a duplicate event.
         { ...way(), options: `${textOptions} -c synchronous_commit=off`, application_name: name },
       ]);
     this.#own = open(wish.way, senderName);
@@ -89,7 +90,7 @@ export class EventSender {
     }));
   }
 
-  /** Why events wait; empty: they do not. */
+  /** The current delivery errors, or "". */
   get because(): string {
     return [...this.#sendings]
       .flatMap(([name, { because }]) => (because === "" ? [] : [`${name}: ${because}`]))
@@ -117,7 +118,7 @@ export class EventSender {
     for (const { session } of [{ session: this.#own }, ...this.#others]) session.close();
   }
 
-  /** Returns when to look again. */
+  /** Processes one batch, and returns the delay until the next. */
   async #step(table: SharedTable, sending: Sending, signal: AbortSignal): Promise<SpanMs> {
     const rows = await this.#ask<OutboxEntry>(nextOutboxEntries(table), [sending.after, rowsAtOnce]);
     const open = await this.#withoutSent(table, rows);
@@ -140,7 +141,7 @@ export class EventSender {
     return sending.pauseMs;
   }
 
-  /** Another region may have sent them (NOTES-1). */
+  /** Drops the entries that another region has already sent (NOTES-1). */
   async #withoutSent(table: SharedTable, rows: readonly OutboxEntry[]): Promise<readonly OutboxEntry[]> {
     if (rows.length === 0) return rows;
     const values = valuesOf(rows);
@@ -152,7 +153,8 @@ export class EventSender {
       (waits) => new Set(answers.filter((one) => one.waits === waits).map(({ key }) => key)),
     ) as [Set<string>, Set<string>];
     const [begun] = await this.#ask<{ readonly since: string }>(enqueuedSince(table), []);
-    // An older state came with a copy of the whole table. If it was not sent, some region has noted it.
+    // A state from before the outbox came with a full table copy. If it is unsent, some region has an entry
+    // for it.
     const isOld = ({ seen }: OutboxEntry) =>
       heard.length > 0 && Number(JSON.parse(seen)[0]) <= Number(begun?.since ?? 0);
     const isSent = (row: OutboxEntry) => sent.has(row.key) || (isOld(row) && !waiting.has(row.key));
@@ -160,7 +162,7 @@ export class EventSender {
     return rows.filter((row) => !isSent(row));
   }
 
-  /** `because`: why some were not accepted; empty: all were. `isStuck`: the rest was not tried. */
+  /** Returns the last delivery error or "", and `isStuck` if the remaining rows were not attempted. */
   async #send(table: SharedTable, rows: readonly OutboxEntry[], signal: AbortSignal) {
     const url = table.rule.events ?? "";
     let because = "";
@@ -178,7 +180,7 @@ export class EventSender {
       const accepted = some.filter((_, place) => answers[place]?.kind === "sent");
       await this.#forget(table, accepted);
       for (const answer of answers) if (answer.kind === "failed") because = answer.because;
-      // The others would only wait too.
+      // The remaining batches would fail too.
       if (accepted.length === 0) return { because, isStuck: true };
     }
     return { because, isStuck: false };
@@ -197,7 +199,7 @@ const valuesOf = (rows: readonly OutboxEntry[]) => [rows.map(({ key }) => key), 
 
 type Answer = { readonly key: string; readonly waits: boolean };
 
-/** null: it does not say. */
+/** Returns null if the peer does not respond. */
 async function askOther(other: Other, table: SharedTable, values: readonly unknown[]) {
   if (performance.now() < other.askAgainAt) return null;
   try {
@@ -207,7 +209,7 @@ async function askOther(other: Other, table: SharedTable, values: readonly unkno
     other.silentSince = sender.waits ? null : (other.silentSince ?? performance.now());
     return answer;
   } catch {
-    // Also where there is no such table yet. The next question may go to another member.
+    // This includes a table that does not exist there yet. The next query may go to another member.
     other.session.drop();
     other.silentSince ??= performance.now();
     other.askAgainAt = performance.now() + askAgainAfterMs;

@@ -1,44 +1,43 @@
-/** Gives rows of another region to this one, and keeps those that it did not take: they are tried again. */
+/** Applies another region's rows locally, and tracks the locked or rejected ones for a retry. */
 import { mergeAllRows } from "../../../core/active-active/row.ts";
 import type { TableRule } from "../../../core/model/database/active-active.ts";
 import { type FoundRow, rowsWithKeys, type SentRow, sentRows } from "./changes.ts";
 import type { MergeResult } from "./merge-rows.ts";
 import type { Query, SharedTable } from "./shared-table.ts";
 
-/** With more, somebody has to look at the table first. */
+/** With more rejected rows, an operator has to fix the table first. */
 const refusedMax = 10_000;
 
 export interface IntakeTarget {
-  /** Those that are shared here. */
+  /** The tables that this region replicates. */
   tables(): readonly SharedTable[];
-  /** One after the other: no two of them wait for each other's rows. */
+  /** Merges run sequentially, so they cannot block each other. */
   absorb(table: SharedTable, rows: readonly SentRow[]): Promise<MergeResult>;
 }
 
 export class Intake {
   readonly #taker: IntakeTarget;
-  /** They were locked for long. */
+  /** Rows that stayed locked, by table. */
   readonly #late = new Map<
     string,
     { readonly history: string | undefined; readonly rows: readonly SentRow[] }
   >();
-  /** Table -> keys of rows that PostgreSQL did not take. */
+  /** Table -> keys of rows that PostgreSQL rejected. */
   readonly #refused = new Map<string, ReadonlySet<string>>();
   #because = "";
   #refusedSince = performance.now();
-  /** Late rows that are being tried. */
   #trying = 0;
 
   constructor(taker: IntakeTarget) {
     this.#taker = taker;
   }
 
-  /** What was read is not all here yet. */
+  /** Whether some rows were read but are not yet applied. */
   get isLate(): boolean {
     return this.#trying > 0 || this.#late.size > 0;
   }
 
-  /** `forMs`: for how long there have been some. */
+  /** `forMs` is how long there have been rejected rows. */
   get refused(): { readonly count: number; readonly because: string; readonly forMs: number } {
     const count = [...this.#refused.values()].reduce((sum, { size }) => sum + size, 0);
     const forMs = count === 0 ? 0 : performance.now() - this.#refusedSince;
@@ -49,20 +48,20 @@ export class Intake {
     return [...this.#refused].map(([name, keys]) => [name, [...keys]]);
   }
 
-  /** What is late comes again. */
+  /** Resumes from saved progress. Deferred rows are dropped, because they are read again. */
   begin(refused: Intake["refusedKeys"]): void {
     this.#late.clear();
     this.#refused.clear();
     for (const [name, keys] of refused) this.#refused.set(name, new Set(keys));
   }
 
-  /** Other tables are read as a whole later. */
+  /** Drops the deferred rows of other tables, which get a full copy later. */
   keepOnly(tables: readonly SharedTable[]): void {
     for (const [name, { history }] of this.#late)
       if (!tables.some((table) => table.name === name && table.history === history)) this.#late.delete(name);
   }
 
-  /** Returns the keys of those that PostgreSQL did not take. */
+  /** Returns the keys of the rows that PostgreSQL rejected. */
   async take({ name, history }: SharedTable, rows: readonly SentRow[]): Promise<ReadonlySet<string>> {
     const table = this.#taker.tables().find((one) => one.name === name);
     const lateRows = () => {
@@ -71,10 +70,10 @@ export class Intake {
     };
     const due = together(table?.rule, lateRows(), rows);
     if (due.length === 0) return new Set();
-    // They come again, from where the progress was saved.
+    // The rows are read again from the saved progress.
     if (!table) throw new Error(`${name} is no longer replicated in this region`);
     this.#late.delete(name);
-    // ABSORB-4. The table is read as a whole once both regions have the same history.
+    // ABSORB-4. The table is copied in full once both regions have the same history.
     if (table.history !== history) return new Set(due.map(({ key }) => key));
     this.#trying++;
     const { late, refused } = await this.#taker.absorb(table, due).finally(() => this.#trying--);
@@ -82,7 +81,7 @@ export class Intake {
     const keys = new Set(refused.map(({ sent }) => sent.key));
     if (keys.size === 0) return keys;
     const all = new Set([...(this.#refused.get(name) ?? []), ...keys]);
-    // Without their keys: what people are told also goes where the rows may not.
+    // Omit the keys, because diagnostics may reach places where user data is not allowed.
     this.#because = `${name}: ${refused[0]?.because}`;
     if (refusedMax < all.size) throw new Error(`${all.size} rows cannot be written here: ${this.#because}`);
     if (this.#refused.size === 0) this.#refusedSince = performance.now();
@@ -90,7 +89,7 @@ export class Intake {
     return keys;
   }
 
-  /** One at a time. `number`: of the other region. */
+  /** Fetches and applies large rows one at a time. */
   async takeLarge(there: Query, table: SharedTable, keys: readonly string[], number: number): Promise<void> {
     for (const key of keys)
       await this.take(
@@ -99,7 +98,7 @@ export class Intake {
       );
   }
 
-  /** `number`: of the other region. */
+  /** Fetches the rejected rows again, and retries them. */
   async tryRefused(there: Query, tables: readonly SharedTable[], number: number): Promise<void> {
     for (const table of tables) {
       const keys = [...(this.#refused.get(table.name) ?? [])];
@@ -115,7 +114,7 @@ export class Intake {
   }
 }
 
-/** A statement writes a row once. */
+/** Merges rows with the same key, because a statement can write a row only once. */
 function together(
   rule: TableRule | undefined,
   some: readonly SentRow[],

@@ -1,4 +1,7 @@
-/** The port `kept-versions`: lists versions that lost, and writes one of them again as a user would. */
+/**
+ * Implements `LostVersionStore`: lists row versions that lost a conflict, and restores one as an ordinary
+ * write.
+ */
 import { createHash } from "node:crypto";
 import { type Version, writerOf, writtenAt } from "../../../core/active-active/version.ts";
 import { databaseOf, type LostVersion, type TableRule } from "../../../core/model/database/active-active.ts";
@@ -82,7 +85,7 @@ export class LostVersions implements LostVersionStore {
       )
         return `${row.tab} no longer has the column ${columns.join(", ")}: write the value with SQL`;
       const settled = `${act === "leave" ? "left as it is" : "brought back"} by ${by}`;
-      // Without values both are one transaction.
+      // Without parameters, both statements run in one transaction.
       const settle = (write: string) =>
         session.query(
           `${write} update ${schema}.lost set settled = ${quoteText(settled)}, decided = clock_timestamp()
@@ -137,7 +140,7 @@ const askBy =
   <R extends object>(text: string, values: readonly unknown[]) =>
     session.query<R & Record<string, unknown>>(text, values, answerMaxMs);
 
-/** One for each version, however many others it lost against. A standby leaves them to its primary. */
+/** Returns one row per losing version, even if it lost several conflicts. Returns none on a standby. */
 const rowsIn = (session: Session) =>
   session.query<Row & Record<string, unknown>>(
     `select * from (select distinct on (tab, key, part, version) * from ${schema}.lost order by tab, key, part, version, winner desc) each
@@ -146,7 +149,10 @@ const rowsIn = (session: Session) =>
     answerMaxMs,
   );
 
-/** As a user's write: it counts as the latest one, and reaches all regions. Of the key `$1` and the values `$2`. */
+/**
+ * Writes the values `$2` under the key `$1` as a user would, so they become the newest version in all
+ * regions.
+ */
 function writeAgain(table: SharedTable, { part, row }: Row): string {
   const [json, values] = ["$1", "$2"];
   if (row === null) return `delete from ${table.sql} r where ${hasKey(table, "r", json)}`;

@@ -1,12 +1,13 @@
 /**
- * Joins rows of other regions into this one, by the rules of `core/active-active`.
+ * Merges rows from other regions into the local table, by the rules of `core/active-active`.
  *
- * ABSORB-1. A row is written only if it is still as it was read, so a user's write in between is never overwritten.
- * ABSORB-2. Users wait for one statement at most, which ends within `statementMaxMs`, and for its commit. It gives up a lock long before
- *     PostgreSQL looks for deadlocks, so it is never a user's transaction that fails.
- *     Only a row that takes longer by itself, such as a large one, is locked for as long as it takes.
- * ABSORB-3. What lost is on disk before anybody can read the winner here: another region would take it for a replacement on purpose.
- *     Other joins wait for no disk: after a crash they are repeated.
+ * ABSORB-1. A row is written only if it is unchanged since it was read, so a concurrent user write is never
+ *   overwritten.
+ * ABSORB-2. Users wait for at most one statement, limited to `statementMaxMs`, and its commit. The merge
+ *   gives up on a lock long before deadlock detection runs, so a user's transaction is never the victim. Only
+ *   a row that is slow by itself, such as a large one, stays locked for longer.
+ * ABSORB-3. A losing version is on disk before the winner is visible, or another region would take the winner
+ *   for a deliberate overwrite. Other merges commit asynchronously, and are repeated after a crash.
  * ABSORB-4. No row is written after a schema change that its sender had not applied (`hasKnownColumns`).
  */
 import { createHash } from "node:crypto";
@@ -34,12 +35,12 @@ import {
 /** ABSORB-2. Below the 50 ms that users are promised. */
 const statementMaxMs = 40;
 const lockMaxMs = 10;
-/** One row by itself: nobody else waits for what it waits for. */
+/** A single-row merge may wait longer, because it holds no other locks meanwhile. */
 const aloneLockMaxMs = 100;
-/** Rows of a statement: as many as this machine writes in time. */
+/** Rows per statement. The number adapts to what this host can write in time. */
 const batchRows = { first: 250, least: 10, most: 1000 };
 
-/** SQLSTATE of what another try may do: locks, time, conflicts. */
+/** SQLSTATEs of lock timeouts, statement timeouts and transaction conflicts. */
 const mayPass = /^(55P03|57014|40)/;
 
 /** Throws `error` if the connection is lost. */
@@ -49,13 +50,12 @@ function codeOf(error: unknown): string {
   return error.code ?? "";
 }
 
-/** SQLSTATE of a statement that took longer than it may. */
 const tooSlow = "57014";
 
-/** What one joining has learnt for the next. */
+/** Adaptive state that carries over between merges. */
 export interface MergeTuning {
   rows: number;
-  /** The rows of the last statement were not here before. */
+  /** Whether the last batch had only new rows. */
   areNew: boolean;
 }
 export const newMergeTuning = (): MergeTuning => ({ rows: batchRows.first, areNew: false });
@@ -79,7 +79,7 @@ export const mergeOptions = optionsOf([
 
 interface Task {
   readonly sent: SentRow;
-  /** As the row and its removal stood when they were read, as JSON; null: there was none. */
+  /** The state of the row and of its tombstone when they were read, as JSON. Null if absent. */
   readonly live: string | null;
   readonly gone: string | null;
   readonly row: Row;
@@ -87,13 +87,16 @@ interface Task {
 }
 
 export interface MergeResult {
-  /** They are locked for long. Try them again. */
+  /** Rows that stayed locked. The caller retries them. */
   readonly late: readonly SentRow[];
-  /** PostgreSQL does not take them as they are. */
+  /** Rows that PostgreSQL rejected. */
   readonly refused: readonly { readonly sent: SentRow; readonly because: string }[];
 }
 
-/** `region`: the number of this one. Rejects when the connection is lost; then nothing or a part is done, and all may come again. */
+/**
+ * `region` is the local region's number. Rejects if the connection is lost. Merging is idempotent, so the
+ * caller may then resend all rows.
+ */
 export async function mergeRemoteRows(
   client: Client,
   table: SharedTable,
@@ -105,7 +108,7 @@ export async function mergeRemoteRows(
   const refused: { sent: SentRow; because: string }[] = [];
   const waiting: (readonly SentRow[])[] = [rows.filter((sent) => !isLarge(sent))];
   const slow = rows.filter(isLarge);
-  /** Users were writing them. */
+  /** Rows that users were writing concurrently. */
   const alone: SentRow[] = [];
   for (let part = waiting.pop(); part !== undefined; part = waiting.pop()) {
     const batch = part.slice(0, pace.rows);
@@ -153,7 +156,9 @@ async function isUnchanged(client: Client, table: SharedTable): Promise<boolean>
   );
 }
 
-/** Without a time limit, and without a lock while it is read, joined and sent. */
+/**
+ * Merges without a statement timeout. The first attempt holds no lock while it reads and transfers the row.
+ */
 async function absorbSlow(client: Client, table: SharedTable, region: number, rows: readonly SentRow[]) {
   const begunAt = performance.now();
   await client.query("set statement_timeout = 0");
@@ -183,7 +188,7 @@ async function absorbBatch(
   return tasks.filter(({ sent }) => !done.has(sent.key)).map(({ sent }) => sent);
 }
 
-/** Writes rows without looking for them first. Returns those that have to be joined with what is here. */
+/** Inserts rows without reading first. Returns those that must be merged with existing ones. */
 async function absorbNew(client: Client, table: SharedTable, rows: readonly SentRow[]) {
   const living = rows.filter(({ row }) => !row.isGone);
   if (living.length === 0) return rows;
@@ -194,11 +199,11 @@ async function absorbNew(client: Client, table: SharedTable, rows: readonly Sent
     ...planned(insertStatement(table)),
     values: [`[${texts.join(",")}]`],
   });
-  // Joining one that was just written changes nothing.
+  // Merging a row that was just inserted has no effect.
   return done[0]?.count === living.length ? rows.filter(({ row }) => row.isGone) : rows;
 }
 
-/** Of the JSON array $1: the text of a key, the key, the state and the values of each row. Counts those that were not here. */
+/** Inserts the JSON array $1 of [key text, key, state, values], and counts the new rows. */
 function insertStatement(table: SharedTable): string {
   const names = [...table.key, ...table.columns].map(({ name }) => quoteIdentifier(name));
   const values = [
@@ -214,7 +219,7 @@ function insertStatement(table: SharedTable): string {
   )${noted === "" ? "" : `, noted as (${noted})`} select count(*)::integer as count from inserted`;
 }
 
-/** A row that users write all the time: it is locked for the moment between reading and writing it. */
+/** Merges a frequently written row, which it locks between the read and the write. */
 async function absorbAlone(
   client: Client,
   table: SharedTable,
@@ -237,7 +242,7 @@ async function absorbAlone(
   }
 }
 
-/** Planned once for each text: a table with another column has others. */
+/** Names a prepared statement by its hash, so that a changed table gets a new one. */
 const planned = (text: string) => ({
   name: createHash("sha256").update(text).digest("hex").slice(0, 32),
   text,
@@ -255,7 +260,7 @@ async function readMine(client: Client, table: SharedTable, rows: readonly SentR
   return groupBy(found, ({ key }) => key);
 }
 
-/** What has to be written; a row that brings nothing new has none. */
+/** Computes the necessary writes, skipping rows that are already up to date. */
 function tasksOf(
   table: SharedTable,
   region: number,
@@ -289,7 +294,10 @@ const ifAny = (part: object) => (Object.keys(part).length > 0 ? part : undefined
 const stateText = ({ seen, at, shares, members }: Row) =>
   JSON.stringify({ seen, at: ifAny(at), shares: ifAny(shares), members: ifAny(members) });
 
-/** One statement, so that locks are held as short as can be. Returns the keys of the rows that were still as they had been read. */
+/**
+ * Writes in one statement to keep locks short. Returns the keys of the rows that were unchanged since the
+ * read.
+ */
 async function writeTasks(
   client: Client,
   table: SharedTable,

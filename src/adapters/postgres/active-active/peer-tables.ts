@@ -1,7 +1,8 @@
 /**
- * Compares the tables that are shared here with those of another region, and brings what is missing here.
+ * Compares the local replicated tables with another region's, and applies missing tables and schema changes.
  *
- * While a table has other columns there than here, or only one region has applied a change that affects rows, it waits, and is read as a whole afterwards. The others go on.
+ * A table pauses while its columns differ, or while only one region has applied a change that affects rows.
+ * It is then copied in full. Other tables keep replicating.
  */
 import {
   type Definition,
@@ -16,28 +17,28 @@ import type { SchemaApplier } from "./schema-applier.ts";
 import { type Query, type SharedTable, schema } from "./shared-table.ts";
 import { surveyTable, type TableSurvey } from "./survey.ts";
 
-/** Up to where a table was read as a whole; removals come after the rows. */
+/** The progress of a full table copy. Tombstones are copied after the rows. */
 export interface ScanPosition {
   readonly isGone: boolean;
   readonly after: string | null;
 }
 
 export interface LocalTables {
-  /** Those that are shared here. */
+  /** The tables that this region replicates. */
   tables(): readonly SharedTable[];
-  /** Those that are to be shared, and are not there. */
+  /** Configured tables that do not exist here yet. */
   missing(): ReadonlyMap<string, TableRule>;
-  /** Those whose changes are captured, also if they cannot be shared at the moment. */
+  /** Tables whose changes are captured, even if they cannot be replicated at the moment. */
   captured(): readonly TableSurvey[];
-  /** Surveys them again soon. */
+  /** Requests a new survey of the tables. */
   changed(): void;
-  /** As the superuser. */
+  /** Runs a query as the superuser. */
   admin: Query;
   readonly maker: SchemaApplier;
   query: Query;
 }
 
-/** The other region gets a new column sooner. */
+/** A schema change normally reaches the other region within this time. */
 const apartMaxMs = 15_000;
 /** A constraint is checked against all rows, while users wait. */
 const repairEveryMs = 10_000;
@@ -53,21 +54,21 @@ interface Stored {
 interface Differing {
   readonly name: string;
   readonly differences: readonly Difference[];
-  /** Why this region could not repair it; empty: it has not tried. */
+  /** Why the local repair failed, or "" if none was attempted. */
   readonly because: string;
 }
 
 export class PeerTables {
   readonly #own: LocalTables;
-  /** Tables whose changes are read, as they are there. */
+  /** The remote definitions of the tables whose changes are read. */
   #alike: readonly SharedTable[] = [];
   #followed: ReadonlySet<string> = new Set();
-  /** Table -> its shape when it was looked at last: rows of another shape were not read. */
+  /** Each table's shape at the last check. Rows of any other shape were not read. */
   readonly #shapes = new Map<string, string>();
   readonly #differing = new Map<string, Differing & { readonly since: number; readonly triedAt: number }>();
   #isSettled = true;
   readonly #apart = new Map<string, { readonly since: number; readonly because: string }>();
-  /** Tables that are being read as a whole. */
+  /** Tables that are being copied in full. */
   readonly copies = new Map<string, ScanPosition>();
 
   constructor(own: LocalTables) {
@@ -97,7 +98,7 @@ export class PeerTables {
       .map(({ name, differences, because }) => ({ name, differences, because }));
   }
 
-  /** All rows of all shared tables are read, or on their way. */
+  /** Whether every replicated table is followed, and no full copy is in progress. */
   get isWhole(): boolean {
     return this.copies.size === 0 && this.#own.tables().every(({ name }) => this.#followed.has(name));
   }
@@ -121,7 +122,7 @@ export class PeerTables {
     for (const [name, mark] of copies) this.copies.set(name, mark);
   }
 
-  /** `there`: a session that never runs a statement on a user's table. */
+  /** `remote` must be a session that never runs a statement on a user's table. */
   async look(there: Query): Promise<void> {
     for (const [name, rule] of this.#own.missing()) await this.#create(there, name, rule);
     await this.#applyChanges(there);
@@ -165,7 +166,10 @@ export class PeerTables {
     if (await this.#own.maker.makeTable(found, row.definition, before)) this.#own.changed();
   }
 
-  /** In their order across all tables, which may have types in common. A change that fails holds up only its own table. */
+  /**
+   * Applies changes in order across all tables, which may share types. A failed change blocks only its own
+   * table.
+   */
   async #applyChanges(there: Query): Promise<void> {
     const known = await this.#own.admin<{ readonly id: string }>(
       `select id from ${schema}.alterations where is_made`,
@@ -202,7 +206,7 @@ export class PeerTables {
       const now = { ...known, name, differences: differences(own.definition, other.definition) };
       const parts =
         own.changes === other.changes ? repairs(own.definition, other.definition, own.owes_constraints) : [];
-      // Rows that are on their way may still replace those that violate a constraint.
+      // Rows in transit may still replace those that violate a constraint.
       const isDue =
         parts.some(({ kind }) => kind === "row security") ||
         (this.#followed.has(name) && !this.copies.has(name));
@@ -216,7 +220,10 @@ export class PeerTables {
   }
 }
 
-/** `only`: that table, with its definition. A region with an agent of 0.3.0 stores none. */
+/**
+ * With `only`, returns just that table, including its definition. A region with an agent of 0.3.0 stores
+ * none.
+ */
 async function storedIn(ask: Query, only: string | null = null) {
   return ask<Stored & { readonly definition: Definition }>(
     `select name, digest, owes_constraints, case when name = $1 then definition end as definition,

@@ -1,8 +1,10 @@
 /**
- * The login role that joins, compares and reads shared tables, and whose functions take what users change.
+ * The replication role, which reads, merges and compares active-active tables, and owns the capture
+ * functions.
  *
- * A statement on a table runs code of its owner: checks, generated columns, casts, triggers. So a superuser only prepares tables, without touching
- * a row, and this role may do nothing but read and write those that are shared. What needs the rights of an owner runs as him (`asOwner`).
+ * A statement on a table runs its owner's code: checks, generated columns, casts and triggers. The superuser
+ * therefore only prepares tables, without touching rows, and this role can only read and write replicated
+ * tables. Work that needs the owner's privileges uses `asOwner`.
  */
 import { randomUUID } from "node:crypto";
 import type { ClientConfig } from "pg";
@@ -11,7 +13,7 @@ import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { displayNameOf, type Query, type SharedTable, schema } from "./shared-table.ts";
 
-/** `verifier`: of its password, the one that members copy each other with. */
+/** `verifier` is the SCRAM verifier of the replication password. */
 export const makeRole = (verifier: string) => `
   do ${quoteBody(` begin
     if not exists (select from pg_roles where rolname = '${activeActiveRole}') then create role ${activeActiveRole}; end if;
@@ -19,7 +21,7 @@ export const makeRole = (verifier: string) => `
   alter role ${activeActiveRole} login bypassrls password ${quoteText(verifier)};
   grant set on parameter session_replication_role to ${activeActiveRole};`;
 
-/** In the database that is shared, once its schema is there. */
+/** Run this in the replicated database, after its schema is created. */
 export const grantSchema = `
   do ${quoteBody(` begin
     execute format('grant connect, temporary on database %I to ${activeActiveRole}', current_database());
@@ -44,7 +46,7 @@ export const grantTypes = ({ name }: SharedTable) => `
 /** For code that runs as the owner of a table, whose triggers and statements expect it. */
 export const ownerFunctionOptions = "security definer set search_path = public, pg_temp";
 
-/** Whether the sharing role has these rights on the table `c` of the schema `n`. */
+/** Whether the replication role has these privileges on the table `c` of the schema `n`. */
 export const hasPrivileges = `has_schema_privilege('${activeActiveRole}', n.oid, 'usage') and ${needed.map((right) => `has_table_privilege('${activeActiveRole}', c.oid, '${right}')`).join(" and ")}`;
 
 export function sharingConnection(server: Server, database: string): ClientConfig {
@@ -55,8 +57,8 @@ export function sharingConnection(server: Server, database: string): ClientConfi
 }
 
 /**
- * Lets `run` call a function that does `statement` with the rights of the table's owner, whose code it may run. Nobody can take another role in
- * there. `statement` may use the arguments `$1`, jsonb, and `$2`, json.
+ * Gives `run` a temporary function that executes `statement` as the table's owner. Code inside it cannot
+ * switch roles. `statement` may use the arguments `$1` (jsonb) and `$2` (json).
  */
 export async function asOwner(
   admin: Query,

@@ -1,8 +1,8 @@
 /**
- * How far a region has read another one.
+ * A region's progress in reading another region's changes.
  *
- * PROGRESS-1. It is written to the database that the rows go to, behind the rows that it counts. After a crash rows come again, and none is left
- *     out.
+ * PROGRESS-1. Progress is saved in the receiving database, after the rows that it covers. A crash can repeat
+ *   rows, but never skips one.
  */
 import type { RegionName } from "../../../core/model/id.ts";
 import { initialSnapshot } from "./capture.ts";
@@ -12,24 +12,24 @@ import { type Query, schema } from "./shared-table.ts";
 
 export interface Progress {
   readonly cursor: Cursor;
-  /** When the other server was started: its standby has another time. */
+  /** The source server's start time, which changes with a restart or failover. */
   readonly since: string;
   /** Tables whose changes are read. */
   readonly followed: readonly string[];
-  /** Table -> its shape and history there. Absent: written by 0.3.0. */
+  /** Each table's shape and history at the source. 0.3.0 omits it. */
   readonly shapes?: readonly (readonly [string, string])[];
-  /** Tables that the other region is writing, for the DDL guard. Absent: written by 0.3.0. */
+  /** Tables that the other region is writing, for the DDL guard. 0.3.0 omits it. */
   readonly active?: readonly string[];
   readonly copies: readonly (readonly [string, ScanPosition])[];
-  /** Table -> keys of rows that PostgreSQL did not take. */
+  /** Table -> keys of rows that PostgreSQL rejected. */
   readonly refused: readonly (readonly [string, readonly string[]])[];
 }
 
 export interface InitialProgress {
-  /** Of the other region. */
+  /** The source region's number. */
   readonly number: number;
   readonly progress: Progress;
-  /** It reads all rows: the other region's log must wait for it from now on. */
+  /** Whether a full copy starts. The source must retain its log from now on. */
   readonly isNew: boolean;
 }
 
@@ -38,11 +38,17 @@ interface There {
   readonly now: string;
   readonly since: string;
   readonly is_standby: boolean;
-  /** What it was told last; null: its database is new, or its log went on without this region. */
+  /**
+   * The last snapshot confirmed to the source. Null if its database is new, or it pruned the log past this
+   * region.
+   */
   readonly read: string | null;
 }
 
-/** $1: the region that asks. A snapshot from the future is of another server, whose dump was restored there. */
+/**
+ * $1 is the reading region. A snapshot from the future belongs to another server, whose dump was restored
+ * there.
+ */
 const lookThere = `select number, pg_current_snapshot()::text as now, pg_postmaster_start_time()::text as since,
   pg_is_in_recovery() as is_standby, (
     select read::text from ${schema}.readers where region = $1
@@ -51,7 +57,7 @@ const lookThere = `select number, pg_current_snapshot()::text as now, pg_postmas
 
 const xminOf = (snapshot: string) => BigInt(snapshot.split(":")[0] ?? 0);
 
-/** `own`: this region; `other`: the one that it reads. */
+/** Resumes from saved progress, or starts a full copy if that is no longer valid. */
 export async function initializeProgress(
   here: Query,
   there: Query,
@@ -76,12 +82,13 @@ export async function initializeProgress(
     return { number, progress, isNew: true };
   }
   const { progress } = known;
-  // After a crash or a takeover, numbers of transactions that were not on this server's disk are given again. What it was told was on it.
+  // After a crash or failover, transaction IDs that were not durable are reused. The confirmed snapshot is
+  // known to be durable.
   const cursor = progress.since === since ? progress.cursor : cursorAt(read);
   return { number, progress: { ...progress, since, cursor }, isNew: false };
 }
 
-/** `isDurable`: resolves when it is on the disk, with all rows before. */
+/** With `isDurable`, resolves when the progress and all earlier rows are on disk. */
 export async function saveProgress(
   here: Query,
   other: RegionName,
@@ -96,8 +103,9 @@ export async function saveProgress(
 }
 
 /**
- * The other region may forget what was read, and is on the disk here. `isWhole`: all of its rows are; rows that are here without their removals
- * would bring them back there. `isNew`: all rows are read, whatever it has forgotten.
+ * Lets the source prune the changes that are durable here. It may prune tombstones only with `isWhole`,
+ * because a row whose tombstone was missed would be resurrected. `isNew` registers a full copy, which needs
+ * no earlier log.
  */
 export async function confirmProgress(
   there: Query,

@@ -1,4 +1,4 @@
-/** Removes what no region needs any more: changes that all have read, old removals, and old versions that lost. */
+/** Prunes changes that all regions have read, old tombstones, and old losing versions. */
 import { perTick } from "../../../core/active-active/version.ts";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -7,17 +7,17 @@ import { schema } from "./shared-table.ts";
 
 type Query = <R extends object>(text: string, values: readonly unknown[]) => Promise<readonly R[]>;
 
-/** For so long a version that lost is kept, and one that waits for a decision until somebody makes it. */
+/** The retention of losing versions. Those that await a decision are kept until it is made. */
 const lostKeptMs: SpanMs = 30 * 86_400_000;
-/** For so long a removal is remembered at least. */
+/** The minimum retention of tombstones. */
 const removalsKeptMs: SpanMs = 7 * 86_400_000;
-/** For so long the log waits for a region that is away. It would fill the disk. */
+/** How long the log is retained for an unreachable region, so that it cannot fill the disk. */
 const logKeptMs: SpanMs = 86_400_000;
 const forgottenAtOnce = 10_000;
-/** For so long the rest waits while much is to be forgotten. */
+/** Limits how long pruning delays other work. */
 const forgetWithinMs: SpanMs = 2000;
 
-/** `regions`: the others. */
+/** `regions` lists the other regions. */
 export async function pruneHistory(query: Query, regions: readonly RegionName[]): Promise<void> {
   const until = performance.now() + forgetWithinMs;
   const remove = async (table: string, which: string, values: readonly unknown[]) => {
@@ -37,7 +37,7 @@ export async function pruneHistory(query: Query, regions: readonly RegionName[])
     `update ${schema}.readers set read = '${initialSnapshot}' where ${hasRead} and at < now() - $1 * interval '1 ms'`,
     [logKeptMs],
   );
-  // Whoever has not read it begins with all rows.
+  // A region without a read position starts with a full copy.
   const read = `coalesce(min(pg_snapshot_xmin(read)), pg_snapshot_xmin(pg_current_snapshot()))`;
   await remove("log", `xid < (select ${read} ${readers} and ${hasRead})`, [regions]);
   const removals = "case when count(*) = $2 then min(pg_snapshot_xmin(removals)) end";

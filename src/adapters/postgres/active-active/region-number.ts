@@ -1,4 +1,4 @@
-/** Chooses the number of a region's database, with which its writes are marked: no two regions have the same. */
+/** Chooses the unique number that marks a region's writes. */
 import type { ClientConfig } from "pg";
 import { perTick } from "../../../core/active-active/version.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -7,13 +7,15 @@ import { schema } from "./shared-table.ts";
 import type { Source } from "./source.ts";
 
 const answerWithinMs: SpanMs = 3000;
-/** SQLSTATE of a server that answers, and has no such database or table, or lets nobody in yet. */
+/** SQLSTATEs of a server that responds, but lacks the database, table or privileges so far. */
 const notBegun = /^(3D000|42P01|42501)$/;
 
 /**
- * With a number that it had before its data was lost, its new writes would count as made in the knowledge of the lost ones.
+ * Avoids numbers that were used before. If a region reused its number after losing its data, new writes would
+ * appear to supersede the lost ones.
  *
- * `place`: of the region in the topology, from 1 on. `isPatient`: rejects while another region is silent.
+ * `position` is the region's 1-based index in the topology. With `requiresAllRegions`, rejects while another
+ * region is unreachable.
  */
 export async function chooseNumber(
   place: number,
@@ -36,7 +38,7 @@ export async function chooseNumber(
   return all.find((one, at) => !taken.has(one) && !(isBlind && at === 0)) ?? place;
 }
 
-/** null: the member does not say. */
+/** Returns null if the member does not respond. */
 function takenAt(way: ClientConfig): Promise<readonly { readonly number: number }[] | null> {
   const session = new Session(() => [{ ...way, application_name: "holdfast-shares" }]);
   const ask = session.query<{ readonly number: number }>(
@@ -49,7 +51,10 @@ function takenAt(way: ClientConfig): Promise<readonly { readonly number: number 
     .finally(() => session.close());
 }
 
-/** In the order in which the region at `place` of `regions` takes them, from 1 to 31. Since 31 is prime, regions meet late. */
+/**
+ * Lists the numbers 1 to 31 in this region's order of preference. Because 31 is prime, regions' sequences
+ * collide late.
+ */
 function numbersFor(place: number, regions: number): readonly number[] {
   const count = perTick - 1;
   return Array.from({ length: count }, (_, at) => 1 + ((place - 1 + at * regions) % count));

@@ -1,9 +1,12 @@
 /**
  * Runs the statements of a schema change in one transaction, each with the rights of its own role.
  *
- * - Defaults, checks and index expressions are code of a user. They run inside a `security definer` function of that user's role,
- *     where no other role can be assumed. That function exists only within the transaction, so its owner cannot alter it beforehand.
- * - The session belongs to the sharing role, because deferred triggers run with the session's rights at commit. It is closed
+ * - Defaults, checks and index expressions are code of a user. They run inside a `security definer` function
+ *   of that user's role,
+ * where no other role can be assumed. That function exists only within the transaction, so its owner cannot
+ * alter it beforehand.
+ * - The session belongs to the replication role, because deferred triggers run with the session's rights at
+ *   commit. It is closed
  *     afterwards, with any setting or temporary object that such code has left.
  */
 import { randomUUID } from "node:crypto";
@@ -30,7 +33,7 @@ export interface Change {
 
 const newName = () => `${schema}.${quoteIdentifier(`once_${randomUUID()}`)}()`;
 
-/** `session`: of the sharing role. No other statement may be under way in it. */
+/** `session` must be an idle session of the replication role. */
 export async function runSteps(admin: Query, session: Session, { table, before, steps, after }: Change) {
   const name = newName();
   const body = `declare is_lent boolean; begin

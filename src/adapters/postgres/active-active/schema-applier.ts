@@ -10,7 +10,7 @@ import { type Query, type SharedTable, schema } from "./shared-table.ts";
 import type { TableSurvey } from "./survey.ts";
 
 const makeIt = "create the table in this region too, with a sequence whose values no other region generates";
-/** What could not be made is tried every few seconds, for as long as it is missing. */
+/** A failed change is retried every few seconds, so an older error is obsolete. */
 const unmadeMs: SpanMs = 15_000;
 
 export class SchemaApplier {
@@ -21,25 +21,30 @@ export class SchemaApplier {
   #turn: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
-  /** `session`: of the sharing role, for this alone. `captureOf`: the statements that share a table. */
+  /**
+   * `session` is a dedicated session of the replication role. `captureOf` returns the SQL that starts
+   * capturing a table.
+   */
   constructor(admin: Query, session: Session, captureOf: (table: TableSurvey) => string) {
     this.#admin = admin;
     this.#session = session;
     this.#captureOf = captureOf;
   }
 
-  /** Why the table, or a part of it, could not be made; absent: nothing failed. */
+  /** Returns why the table could not be created or altered, if that failed recently. */
   whyUnmade(table: string): string | undefined {
     const tried = this.#unmade.get(table);
     return tried && performance.now() < tried.at + unmadeMs ? tried.because : undefined;
   }
 
-  /** The table is there now. */
   forget(table: string): void {
     this.#unmade.delete(table);
   }
 
-  /** As it is there, after the changes `made`, and shared from its first row on. Resolves with whether it exists. Never rejects. */
+  /**
+   * Creates a table from its remote definition, which includes the `applied` changes, with capture enabled.
+   * Resolves with whether it exists. Never rejects.
+   */
   async makeTable(
     there: TableSurvey,
     { parts, owner }: Definition,
@@ -112,7 +117,7 @@ export class SchemaApplier {
     return done;
   }
 
-  /** `because` empty: it succeeded. */
+  /** Returns true if `because` is empty, which means success. */
   #note(table: string, because: string): boolean {
     if (because === "") this.forget(table);
     else this.#unmade.set(table, { because, at: performance.now() });

@@ -1,4 +1,4 @@
-/** A table that every region writes, and how its values are written as text and read again. */
+/** Describes an active-active table, and builds the SQL that converts its values to and from text. */
 import { createHash } from "node:crypto";
 import { isWholeRow, partOf } from "../../../core/active-active/rule.ts";
 import type { TableRule } from "../../../core/model/database/active-active.ts";
@@ -6,15 +6,15 @@ import { groupBy } from "../../../core/model/primitives/group-by.ts";
 import { quoteIdentifier, quoteText } from "../server/quote.ts";
 
 export interface SharedTable {
-  /** With its schema, as the topology names it. */
+  /** The name as in the topology, including its schema. */
   readonly name: string;
-  /** The same for SQL. */
+  /** The name as a SQL identifier. */
   readonly sql: string;
   readonly key: readonly SharedColumn[];
-  /** Without the key, generated ones and Holdfast's own. */
+  /** All columns except the key, generated columns and the state column. */
   readonly columns: readonly SharedColumn[];
   readonly rule: TableRule;
-  /** Another one after each column that is added or dropped (`hasKnownColumns`). Absent: nobody changes the table. */
+  /** Changes whenever a column is added or dropped (`hasKnownColumns`). If omitted, the check is skipped. */
   readonly shape?: number;
   /** Identifies the schema changes that have affected its rows. Rows travel only between regions that have applied the same ones. */
   readonly history?: string;
@@ -22,15 +22,15 @@ export interface SharedTable {
 
 export interface SharedColumn {
   readonly name: string;
-  /** As a cast needs it. */
+  /** The type's name for a cast. */
   readonly type: string;
-  /** Of the elements of an array; null: it is none. */
+  /** The element type of an array, or null. */
   readonly element: string | null;
 }
 
 export type Query = <R extends object>(text: string, values: readonly unknown[]) => Promise<readonly R[]>;
 
-/** What makes all sessions of all servers write the same value as the same text. */
+/** Settings that make every session format a value identically. */
 export const textSettings = {
   datestyle: "ISO",
   intervalstyle: "postgres",
@@ -45,7 +45,7 @@ export function displayNameOf(name: string): readonly [schema: string, table: st
   const dot = name.indexOf(".");
   return dot < 0 ? ["public", name] : [name.slice(0, dot), name.slice(dot + 1)];
 }
-/** The column that Holdfast adds to each table: which writes a row has seen, and what single columns need. */
+/** The column that Holdfast adds to each table, for the row's version vector and per-column state. */
 export const stateColumn = "holdfast";
 /** Set on a table's row trigger while the table has other columns than the trigger was written for. */
 export const staleSetting = "holdfast.stale";
@@ -114,7 +114,7 @@ export function valueFrom(table: SharedTable, column: SharedColumn, json: string
   return `array(select e::${column.element} from json_array_elements_text(${text}::json) e)`;
 }
 
-/** What the row of `alias` has in Holdfast's column, also where nobody has written it since the table is shared. */
+/** SQL for a row's state, with a default for rows that predate replication. */
 export function stateOf(table: SharedTable, alias: string): string {
   const own = `${alias}.${stateColumn}`;
   if (isWholeRow(table.rule)) return `coalesce(${own}, '{"seen": []}')`;

@@ -1,4 +1,4 @@
-/** The agent's side of the thread that shares the tables of a member: runs it while the member is the primary, and says how it goes. */
+/** Runs the active-active replication thread while the member is primary, and reports its state. */
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import {
@@ -19,14 +19,14 @@ import { sharingConnection } from "./privileges.ts";
 import type { SharingView } from "./sharing.ts";
 import type { SharingOrder } from "./sharing-thread.ts";
 
-/** It ends its statements first, which take a moment. */
+/** Time for the thread to finish its statements. */
 const endWithinMs: SpanMs = 1000;
 const againAfterMs: SpanMs = 1000;
 
 export class SharedTables {
   readonly #server: Server;
   #thread: Worker | null = null;
-  /** As it was started. */
+  /** The configuration with which the thread was started, as JSON. */
   #order = "";
   #startedAt = Number.NEGATIVE_INFINITY;
   #view: SharingView | null = null;
@@ -35,7 +35,7 @@ export class SharedTables {
     this.#server = server;
   }
 
-  /** To be called with each look at the member. */
+  /** Call this after each inspection of the member. */
   look({ state }: MemberInspection): void {
     if (state !== "primary") return void this.rest();
     const order = this.#orderNow();
@@ -61,7 +61,7 @@ export class SharedTables {
     this.#thread = thread;
   }
 
-  /** What people should know, and figures. */
+  /** The diagnostics and metrics for the status. */
   get told(): { readonly remarks: readonly MemberDiagnostic[]; readonly shared?: ActiveActiveReport } {
     if (this.#view === null) return { remarks: [] };
     const { tables, from } = this.#view;
@@ -76,7 +76,7 @@ export class SharedTables {
     };
   }
 
-  /** A server that stops would wait for its sessions. */
+  /** Stops the thread, whose sessions would delay a server shutdown. */
   async rest(): Promise<void> {
     const thread = this.#thread;
     this.#thread = null;
@@ -98,7 +98,7 @@ export class SharedTables {
     const { shared, members } = conf.store;
     const all = shared?.members ?? members;
     const writers = writersOf(all);
-    // A standby that has taken over writes for the region of its part.
+    // A promoted standby writes on behalf of its part's home region.
     const own = members[0] as Member;
     const database = databaseOf(conf.store);
     const { replicationTls, replicatorPassword: password } = this.#server.files;

@@ -1,4 +1,7 @@
-/** Shares the tables of one member, beside the agent, which must not wait for rows (`shared-tables.ts`). */
+/**
+ * The worker thread for one member's active-active replication, so that it cannot block the agent
+ * (`shared-tables.ts`).
+ */
 import { parentPort, workerData } from "node:worker_threads";
 import type { ClientConfig } from "pg";
 import type { TableRule } from "../../../core/model/database/active-active.ts";
@@ -14,9 +17,9 @@ export interface SharingOrder {
   readonly tables: Readonly<Record<string, TableRule>>;
   readonly own: ClientConfig;
   readonly admin: ClientConfig;
-  /** The other regions, with a way to each of their members. */
+  /** The other regions, with connection settings for each of their members. */
   readonly sources: readonly { readonly region: RegionName; readonly ways: readonly ClientConfig[] }[];
-  /** Absent: members speak in plain text. */
+  /** Omitted if members connect without TLS. */
   readonly trust?: TrustTexts;
 }
 
@@ -25,7 +28,7 @@ const tellEveryMs = 500;
 if (parentPort) {
   const { own, admin, sources, trust, ...order } = workerData as SharingOrder;
   const credentials = trust && new Credentials(trust);
-  // By the authority alone, as standbys do: a member may have another name for each of its peers.
+  // Verify only the CA, as standbys do, because peers may know a member by different names.
   const ssl = credentials && { secureContext: credentials.context, checkServerIdentity: () => undefined };
   const sharing = new Sharing({
     ...order,

@@ -1,11 +1,14 @@
 /**
- * One region's database of a data store that every region writes: shares its tables as declared, joins what other regions changed, and says
- * how far it is.
+ * Runs active-active replication for one region's database: captures the configured tables, merges other
+ * regions' changes, and reports progress.
  *
- * - A table is shared only while its rows can end the same everywhere (`core/active-active/table-eligibility.ts`). Otherwise it is an ordinary table
- *   of this region, and `view` says why. One that was shared goes on saying what changes, if it can.
- * - Of the log goes what every other region has on its disk. One that was away for long reads all rows again.
- * - A removal is remembered until every region has it, however long one is away: its row would come back with that region.
+ * - A table is replicated only while its rows can converge (`core/active-active/table-eligibility.ts`).
+ *   Otherwise it stays local, and `view` says why. A previously replicated table keeps capturing changes if
+ *   it can.
+ * - The log is pruned once every other region has it on disk. A region that was unreachable for long copies
+ *   all rows again.
+ * - A tombstone is kept until every region has it, because a returning region would otherwise resurrect the
+ *   row.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, ClientConfig, QueryResultRow } from "pg";
@@ -41,11 +44,14 @@ import { surveyTable, type TableSurvey } from "./survey.ts";
 export interface SharingOptions {
   readonly dataStore: StoreName;
   readonly region: RegionName;
-  /** Its place in the topology, from 1 on: a new database gets this number, if no other had it before. */
+  /**
+   * The region's 1-based position in the topology. A new database takes it as its number, unless that was
+   * used before.
+   */
   readonly place: number;
-  /** To this region's own database, as the sharing role. */
+  /** The connection to the local database, as the replication role. */
   readonly way: () => ClientConfig;
-  /** The same as a superuser, who prepares tables. */
+  /** The superuser's connection, for preparing tables. */
   readonly admin: () => ClientConfig;
   readonly tables: Readonly<Record<string, TableRule>>;
   /** The other regions. */
@@ -55,17 +61,17 @@ export interface SharingOptions {
 export interface SharingView {
   readonly tables: readonly {
     readonly name: string;
-    /** Why it is not shared, and what helps; empty: it is. */
+    /** Why the table is not replicated, with the fix. Empty if it is replicated. */
     readonly because: string;
-    /** For how long it has not been shared although it exists in some region; 0: it is shared, or no region has it. */
+    /** How long the table has not been replicated. 0 if it is replicated, or exists in no region. */
     readonly stalledMs: number;
-    /** Versions that lost, and are kept. */
+    /** The number of stored losing versions. */
     readonly lost: number;
   }[];
   readonly from: readonly StreamView[];
-  /** Why events wait; empty: they do not. */
+  /** The event sender's current error, or "". */
   readonly events: string;
-  /** Why a function does not decide about versions that lost; empty: it does. */
+  /** The conflict resolver's current error, or "". */
   readonly decisions: string;
 }
 
@@ -86,9 +92,9 @@ const connectWithinMs: SpanMs = 3000;
 const changeLockMaxMs: SpanMs = 40;
 /** After a schema change, which has to get through on a busy table. Below `deadlock_timeout`, so that it is never a user who fails. */
 const alterLockMaxMs: SpanMs = 500;
-/** Of each table, so that a look takes no longer where many are kept. */
+/** Caps the count per table, so that counting stays fast. */
 const lostCountedMax = 100_000;
-/** A new database asks the others for its number for so long. */
+/** How long a new database waits for all other regions before it chooses its number. */
 const askNumberMs: SpanMs = 30_000;
 
 function assertAsKnown(table: SharedTable): string {
@@ -110,35 +116,35 @@ const openSession = (way: () => ClientConfig, lockMaxMs = changeLockMaxMs) =>
 export class Sharing {
   readonly #wish: SharingOptions;
   readonly #streams: readonly Stream[];
-  /** For everything but joining, which ends after a moment (ABSORB-2). */
+  /** The session for everything except merges, which have a short statement timeout (ABSORB-2). */
   readonly #session: Session;
   readonly #admin: Session;
   readonly #decider: ConflictResolver;
   #client: Client | null = null;
   #tables: readonly SharedTable[] = [];
   #captured: readonly TableSurvey[] = [];
-  /** Table -> since when it has not been shared. */
+  /** Table -> since when it has not been replicated. */
   readonly #stalled = new Map<string, number>();
   /** Aborts when a table was created or changed for another region. */
   #changed = new AbortController();
-  /** Declared, and not there yet. */
+  /** Configured tables that do not exist yet. */
   #missing: ReadonlyMap<string, TableRule> = new Map();
-  /** As they were shared last. An agent of 0.3.0 needs all columns that they ever had. */
+  /** The tables as they were last captured. An agent of 0.3.0 needs every column that they ever had. */
   #known: ReadonlyMap<string, KnownTable> = new Map();
   readonly #maker: SchemaApplier;
   #view: SharingView["tables"] = [];
   readonly #pace = newMergeTuning();
   #settled = "0";
   #countedAt = Number.NEGATIVE_INFINITY;
-  /** Table -> versions that lost. */
+  /** The number of losing versions by table. */
   #lost: ReadonlyMap<string, number> = new Map();
-  /** 1 to 31: no two regions have the same, and one that begins from nothing gets another. */
+  /** The region's unique number, from 1 to 31. A database that starts empty gets a new one. */
   #number = 0;
   readonly #begunAt = performance.now();
-  /** The database knows from which regions rows come. */
+  /** Whether the `sources` table is up to date. */
   #isListed = false;
   #turn: Promise<unknown> = Promise.resolve();
-  /** null: no table has events. */
+  /** Null if no table has events. */
   #events: EventSender | null = null;
 
   constructor(wish: SharingOptions) {
@@ -224,7 +230,7 @@ export class Sharing {
     return client;
   }
 
-  /** One after the other. */
+  /** Runs merges sequentially. */
   #absorb(table: SharedTable, rows: readonly SentRow[]): Promise<MergeResult> {
     const done = this.#turn.then(async () =>
       mergeRemoteRows(await this.#connected(), table, this.#number, rows, this.#pace),
@@ -237,7 +243,10 @@ export class Sharing {
     return this.#session.query<R & QueryResultRow>(text, values, answerMaxMs);
   }
 
-  /** As a superuser. Several statements are one transaction. What goes into its statements is read here too, where no code of a user runs. */
+  /**
+   * Runs statements as the superuser, in one transaction. Their inputs are read in this session too, because
+   * no user code runs in it.
+   */
   #prepareBy<R extends object>(statements: string, values: readonly unknown[] = []): Promise<readonly R[]> {
     return this.#admin.query<R & QueryResultRow>(statements, values, answerMaxMs);
   }
@@ -257,7 +266,7 @@ export class Sharing {
     const missing = new Map<string, TableRule>();
     const view: SharingView["tables"][number][] = [];
     for (const [name, rule] of Object.entries(tables)) {
-      // Such as one that users have locked for long. The others do not wait for it.
+      // One table's failure, such as a lock timeout, must not delay the others.
       const { table, found, because } = await this.#takeChanges(name, rule).catch((error: Error) => ({
         table: this.#tables.find((one) => one.name === name) ?? null,
         found: this.#captured.find((one) => one.table.name === name),
@@ -295,7 +304,10 @@ export class Sharing {
     this.#view = view.map((one) => ({ ...one, lost: this.#lost.get(one.name) ?? 0 }));
   }
 
-  /** `table`: null, if it cannot be shared; undefined: it is not there. `found`: if its changes are captured. */
+  /**
+   * `table` is null if the table cannot be replicated, and undefined if it does not exist. `found` is set if
+   * its changes are captured.
+   */
   async #takeChanges(name: string, rule: TableRule) {
     const found = await surveyTable((text, values) => this.#prepareBy(text, values), name, rule);
     if (found && this.#missing.has(name)) this.#maker.forget(name);
@@ -324,7 +336,7 @@ export class Sharing {
     };
   }
 
-  /** Returns what takes the changes of each table, as it was made. */
+  /** Sets up the schema, and returns the capture SQL that is installed for each table. */
   async #prepare(): Promise<ReadonlyMap<string, KnownTable>> {
     const [is] = await this.#prepareBy<{ readonly there: string | null }>(
       `select to_regclass('${schema}.tables') as there where ${isOwnedBySuperuser(schema)}`,
@@ -364,7 +376,7 @@ export class Sharing {
     return number;
   }
 
-  /** Takes the changes of a table from now on. */
+  /** Returns the SQL that starts capturing a table. */
   #statementsFor({ table, facts }: TableSurvey): string {
     const { name } = table;
     const capture = captureOf(table, this.#number, this.#wish.region);
@@ -378,7 +390,7 @@ export class Sharing {
         on conflict (name) do update set capture = excluded.capture, columns = excluded.columns`;
   }
 
-  /** It is no longer declared. */
+  /** Stops capturing a table that was removed from the topology. */
   async #release(name: string): Promise<void> {
     const found = await surveyTable((text, values) => this.#prepareBy(text, values), name, notDeclared);
     if (found) await this.#prepareBy(releaseOf(found.table));
@@ -387,8 +399,8 @@ export class Sharing {
   }
 
   /**
-   * A row that was inserted while its removal arrived stands beside it, and only one of them counts. Neither transaction could see the
-   * other one, so this looks at new removals when all transactions of their time are over.
+   * Resolves rows that were inserted while their tombstone arrived. Neither transaction could see the other,
+   * so new tombstones are checked once all concurrent transactions have finished.
    */
   async #settle(table: SharedTable, since: string): Promise<void> {
     const rows = await this.#query<FoundRow>(

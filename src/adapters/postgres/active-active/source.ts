@@ -1,10 +1,10 @@
-/** Another region, whose changes are read at its primary. With a standby that is one of two servers, and only they say which. */
+/** A remote region, whose changes are read from its primary. The primary is found by trying each member. */
 import type { ClientConfig } from "pg";
 import type { RegionName } from "../../../core/model/id.ts";
 
 export class Source {
   readonly region: RegionName;
-  /** To each of its members; at least one. */
+  /** The connection settings of each member. There is at least one. */
   readonly ways: readonly ClientConfig[];
   #at = 0;
 
@@ -13,12 +13,12 @@ export class Source {
     this.ways = ways;
   }
 
-  /** To the member that was the primary last, or that is tried next. */
+  /** The last known primary, or the member to try next. */
   get way(): ClientConfig {
     return this.ways[this.#at] as ClientConfig;
   }
 
-  /** The member at `way` does not answer, or is a standby. */
+  /** Moves on after the current member failed to respond, or turned out to be a standby. */
   tryNext(): void {
     this.#at = (this.#at + 1) % this.ways.length;
   }

@@ -1,8 +1,9 @@
 /**
- * Brings one region what another one has changed.
+ * Replicates one remote region's changes into the local database.
  *
- * Changes have a connection of their own. What takes longer (new columns, whole tables, comparing) never delays them. Definitions
- * have a third one: a statement on a user's table may run that user's code, which could forge what the session reads afterwards.
+ * Changes have their own connection, so that full copies and comparisons never delay them. Definitions are
+ * read on a third connection: a statement on a user's table may run user code, which could forge what that
+ * session reads afterwards.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, QueryResultRow } from "pg";
@@ -34,41 +35,46 @@ import { recordReturning } from "./untracked.ts";
 
 /** The region that gets the rows. */
 export interface Receiver extends LocalTables, IntakeTarget {
-  /** Of this region. */
+  /** The local region's number. */
   number(): number;
-  /** All that any region has written some seconds ago is here. */
+  /** Whether all regions' writes up to a few seconds ago have been applied. */
   isCurrent(): boolean;
 }
 
 export interface StreamView {
   readonly region: RegionName;
-  /** Why nothing comes from there; empty: it does. */
+  /** Why replication from this region has stopped, or "" if it is running. */
   readonly because: string;
-  /** How old the newest change is that is not here yet; 0: all is here. While nothing comes: since when. */
+  /**
+   * The replication lag, or 0 when caught up. While replication is stopped, the time since the last response.
+   */
   readonly behindMs: number;
-  /** Tables that are being read as a whole. */
+  /** Tables that are being copied in full. */
   readonly copying: readonly string[];
-  /** Tables of which no rows come, and why. */
+  /** Tables that are paused, with the reason. */
   readonly apart: readonly { readonly name: string; readonly because: string }[];
-  /** Tables whose definitions differ although no change is on its way. */
+  /** Tables whose definitions differ although no change is pending. */
   readonly differing: PeerTables["differing"];
-  /** Rows that differed without a reason, and were brought again. */
+  /** How many unexplained differences were repaired. */
   readonly mended: number;
   /** Rows that could not be written here, with the last reason. */
   readonly refused: Intake["refused"];
 }
 
 const waitMs = 500;
-/** Changes of so long a time are read together, unless there are many. */
+/** Small batches of changes are collected for this long. */
 const togetherMs = 20;
 const fewRows = 200;
 const againAfterMs = 1000;
-/** How often each task beside the changes is due. `tell`: with a wait for the disk. `compare`: a million rows in some minutes. */
+/**
+ * Intervals of the background tasks. `tell` saves progress durably and confirms it. `compare` covers a
+ * million rows in a few minutes.
+ */
 const everyMs = { survey: 3000, save: 1000, tell: 5000, refused: 10_000, compare: 1000 };
 const lookEveryMs = 100;
-/** Less than the comparison waits between its two looks. */
+/** Shorter than the comparison's delay before it rechecks a difference. */
 const currentMs = 5000;
-/** A region that is there responds every `waitMs`. */
+/** A region that is reachable responds every `waitMs`. */
 const silentMs = 3000;
 const connectWithinMs = 3000;
 const answerMaxMs = 30_000;
@@ -89,18 +95,18 @@ export class Stream {
   #because = "the connection is being established";
   #behindMs = 0;
   #heardAt = performance.now();
-  /** All that was committed there before is here; -Infinity: not yet. */
+  /** Everything that the source committed before this instant has been applied. */
   #wholeAt = Number.NEGATIVE_INFINITY;
   /** Table -> when its last change arrived. */
   readonly #writtenAt = new Map<string, number>();
-  /** Of the other region. */
+  /** The source region's number. */
   #number = 0;
   #since = "";
   #cursor = cursorAt("1:1:");
-  /** Tables whose changes the other side looks for. */
+  /** The tables that the remote changes function currently covers. */
   #sought: readonly SharedTable[] | null = null;
 
-  /** `own`: the region that gets the rows. */
+  /** `own` is the receiving region. */
   constructor(source: Source, own: RegionName, receiver: Receiver) {
     this.#source = source;
     this.#own = own;
@@ -131,7 +137,7 @@ export class Stream {
     };
   }
 
-  /** All that it has written some seconds ago is here. */
+  /** Whether the source's writes up to a few seconds ago have been applied. */
   get isCurrent(): boolean {
     const { isWhole } = this.#tables;
     return isWhole && this.#intake.refused.count === 0 && performance.now() < this.#wholeAt + currentMs;
@@ -148,7 +154,7 @@ export class Stream {
       };
       signal.addEventListener("abort", stop);
       let because = "";
-      // Where one of them ends, so does the other.
+      // When one task stops, stop the others too.
       const untilEnd = (lane: Promise<unknown>) =>
         lane
           .catch((error: Error) => {
@@ -208,14 +214,14 @@ export class Stream {
     return { region: this.#own, number: this.#receiver.number() };
   }
 
-  /** Changes, as soon as they are committed. */
+  /** Reads and applies changes as soon as they are committed. */
   async #follow(client: Client, signal: AbortSignal): Promise<void> {
     let question = this.#ask(client, this.#cursor);
     while (!signal.aborted) {
       const { tables, cursor, askedAt, answer } = question;
       const changes = readChanges(tables, this.#number, (await answer).rows, cursor);
       const isMuch = fewRows <= changes.rows.reduce((sum, { length }) => sum + length, 0);
-      // While many rows are written here, the next ones are read there.
+      // Prefetch the next batch while a large one is applied.
       const next = isMuch ? this.#ask(client, changes.next) : null;
       for (const [at, { name }] of tables.entries())
         if (changes.rows[at]?.length || changes.large[at]?.length)
@@ -229,7 +235,7 @@ export class Stream {
       this.#behindMs = changes.behindMs;
       this.#heardAt = performance.now();
       if (changes.next.reading === null && !this.#intake.isLate) this.#wholeAt = askedAt;
-      // One at a time, changes would cost more than they are worth.
+      // Let changes accumulate, because single ones are expensive to replicate.
       const restMs = togetherMs - (performance.now() - askedAt);
       if (!changes.isEmpty && !isMuch && restMs > 0) await sleep(restMs);
       question = next ?? this.#ask(client, this.#cursor);
@@ -242,12 +248,12 @@ export class Stream {
     this.#sought = tables;
     const asked = client.query<ChangedRow>(changesSince(cursor, this.#intake.isLate ? 0 : waitMs));
     const answer = Promise.all([asked, made]).then(([found]) => found);
-    // Who waits for it hears of it.
+    // The caller handles a rejection when it awaits the result.
     answer.catch(() => undefined);
     return { tables, cursor, askedAt: performance.now(), answer };
   }
 
-  /** Definitions and their changes. */
+  /** Follows table definitions and schema changes. */
   async #survey(client: Client, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await sleep(this.#tables.isSettled ? everyMs.survey : againAfterMs, undefined, { signal });
@@ -255,7 +261,7 @@ export class Stream {
     }
   }
 
-  /** Everything else. */
+  /** Runs full copies, retries and comparisons, and saves progress. */
   async #tend(client: Client, signal: AbortSignal): Promise<void> {
     const there = askBy(client);
     const last = { save: 0, tell: 0, refused: 0, compare: 0 };
@@ -266,7 +272,8 @@ export class Stream {
     };
     while (!signal.aborted) {
       const { copies } = this.#tables;
-      // Not those from before the survey: with another shape a table has no rows, and its copy would be over at once.
+      // Skip definitions from before the last survey. A query with a stale shape returns no rows, so the copy
+      // would finish early.
       const sought = this.#sought === this.#tables.alike ? this.#sought : [];
       const copied = sought.find(({ name }) => copies.has(name));
       if (copied) await this.#copyPage(there, copied);
@@ -274,7 +281,7 @@ export class Stream {
         await this.#intake.tryRefused(there, sought, this.#number);
         await this.#decisions.take(this.#receiver.query, there);
       }
-      // Rows that are on their way differ anyway, and they come first.
+      // Compare only when caught up: rows in transit would differ, and they have priority.
       if (!copied && this.#behindMs === 0 && isDue("compare"))
         await this.#comparison.step(this.#receiver.query, there, sought, this.#number);
       // PROGRESS-1.
@@ -297,14 +304,16 @@ export class Stream {
     await this.#intake.take(table, sentRows(table.rule, this.#number, small));
     await this.#intake.takeLarge(there, table, large, this.#number);
     const after = rows.at(-1)?.key;
-    // Meanwhile it may have to be read from its first row on.
+    // The copy may have been restarted meanwhile.
     if (this.#tables.copies.get(table.name) !== mark) return;
     if (after !== undefined) this.#tables.copies.set(table.name, { ...mark, after });
     else if (mark.isGone) this.#tables.copies.delete(table.name);
     else this.#tables.copies.set(table.name, { isGone: true, after: null });
   }
 
-  /** `there`: the other region may forget what is on the disk here; null: nothing is waited for. */
+  /**
+   * With `remote`, saves progress durably and confirms it to the source. Otherwise commits asynchronously.
+   */
   async #save(there: Query | null, isNew = false): Promise<void> {
     const { followed, shapes, copies, isWhole } = this.#tables;
     const progress = {

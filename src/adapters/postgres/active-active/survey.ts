@@ -1,4 +1,4 @@
-/** Reads from the catalogs what a table is like. */
+/** Reads a table's structure and capture state from the catalogs. */
 import type { TableFacts } from "../../../core/active-active/table-eligibility.ts";
 import type { TableRule } from "../../../core/model/database/active-active.ts";
 import { conflictingIndexes, hazardsOf, sequencesOf } from "./obstacles.ts";
@@ -40,14 +40,17 @@ const survey = `
 export interface TableSurvey {
   readonly facts: TableFacts;
   readonly table: SharedTable;
-  /** It has all that takes its changes, as far as the catalogs say. */
+  /** Whether the catalogs show everything that capturing its changes needs. */
   readonly isCaptured: boolean;
   /** Its triggers also fire with `session_replication_role = replica`. */
   readonly isAlwaysCaptured: boolean;
   readonly owner: string;
 }
 
-/** The result becomes SQL of the superuser, so `query` must be a session that never runs a statement on a user's table. null: there is no such table. */
+/**
+ * The result becomes SQL of the superuser, so `query` must be a session that never runs a statement on a
+ * user's table. Returns null if the table does not exist.
+ */
 export async function surveyTable(query: Query, name: string, rule: TableRule): Promise<TableSurvey | null> {
   const [found] = await query<
     TableFacts &
