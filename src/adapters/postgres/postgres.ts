@@ -145,8 +145,8 @@ export class PostgresMember implements Database {
     const { writesAt } = this.#oldPrimary;
     const { problem } = this.#declared;
     const refused = [looked.refused, problem].filter(Boolean).join("; ");
-    this.#sharedTables?.look(looked);
-    const told = this.#sharedTables?.told;
+    this.#sharedTables?.reconcile(looked);
+    const told = this.#sharedTables?.report;
     const seen = {
       ...looked,
       ...(told && { ...told, remarks: [...(looked.remarks ?? []), ...told.remarks] }),
@@ -396,7 +396,7 @@ export class PostgresMember implements Database {
       // Each session of the agent is a process that the stop would have to wait for. Sessions open again when they are needed.
       this.#commits.closeIdleSession();
       this.#server.closeIdleSession();
-      await this.#sharedTables?.rest();
+      await this.#sharedTables?.stop();
       await prepareStop(this.#server);
       return {};
     });
@@ -419,7 +419,7 @@ export class PostgresMember implements Database {
   stopInOrder(signal: AbortSignal) {
     return this.#operations.run("stopInOrder", signal, async (both) => {
       this.#requireData("stop it");
-      await this.#sharedTables?.rest();
+      await this.#sharedTables?.stop();
       return { position: await stopCleanly(this.#server, this.#file, both) };
     });
   }
@@ -429,7 +429,7 @@ export class PostgresMember implements Database {
     this.#warmConnections.close();
     // ADOPT-2
     if (this.#ownership.isOthers()) return { kind: "succeeded" };
-    void this.#sharedTables?.rest();
+    void this.#sharedTables?.stop();
     try {
       await this.#server.kill(signal);
       this.#commits.reset();
@@ -442,7 +442,7 @@ export class PostgresMember implements Database {
   async close(): Promise<void> {
     this.#upkeep.forgetRole();
     this.#operations.abort("the agent is closing its connections to the member");
-    await this.#sharedTables?.rest();
+    await this.#sharedTables?.stop();
     await this.#operations.over;
     await this.majorUpgrade.close();
     this.#warmConnections.close();

@@ -12,15 +12,15 @@ export const acmeAccountFile = "acme.key";
  * Reads or creates `acme.key` (P-256, PEM). Every host derives the same key from the signing key, so it need
  * not be copied. Rotating the signing key does not change it.
  */
-export function loadOrMakeAcmeAccount(folder: string, key: SigningKey): string {
-  const path = join(folder, acmeAccountFile);
-  const make = () => accountOf(key.derive("acme account"));
+export function loadOrMakeAcmeAccount(directory: string, key: SigningKey): string {
+  const path = join(directory, acmeAccountFile);
+  const deriveKey = () => accountOf(key.derive("acme account"));
   // Only the directory's owner creates the file. Another user's file would be unreadable to the services.
-  const isOurs = statSync(folder).uid === process.getuid?.();
+  const ownsDirectory = statSync(directory).uid === process.getuid?.();
   try {
-    return isOurs ? readOrMakeFile(path, make) : (readTextIfAny(path) ?? make());
+    return ownsDirectory ? readOrMakeFile(path, deriveKey) : (readTextIfAny(path) ?? deriveKey());
   } catch {
-    return make();
+    return deriveKey();
   }
 }
 
@@ -33,6 +33,6 @@ function accountOf(secret: Buffer): string {
   const point = curve.getPublicKey();
   const text = (part: Buffer) => part.toString("base64url");
   const [x, y] = [text(point.subarray(1, 33)), text(point.subarray(33))];
-  const jwk = { kty: "EC", crv: "P-256", ...{ x, y, d: text(secret) } };
+  const jwk = { kty: "EC", crv: "P-256", x, y, d: text(secret) };
   return createPrivateKey({ format: "jwk", key: jwk }).export({ format: "pem", type: "pkcs8" }) as string;
 }

@@ -7,7 +7,7 @@ import { readFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts
 import type { AuditCopy } from "../../ports/audit.ts";
 import { rotatedFiles } from "./journal.ts";
 
-const files = 16;
+const filesMax = 16;
 const newLine = 10;
 
 export class FileAuditCopy implements AuditCopy {
@@ -16,13 +16,13 @@ export class FileAuditCopy implements AuditCopy {
   #last: AuditCopy["last"];
   #bytes: number;
   /** Serializes writes. */
-  #working: Promise<unknown> = Promise.resolve();
+  #writeQueue: Promise<unknown> = Promise.resolve();
 
   constructor(path: string, bytesMax: number = auditBytesMax) {
     this.#path = path;
-    this.#fileBytesMax = bytesMax / files;
+    this.#fileBytesMax = bytesMax / filesMax;
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-    this.#bytes = withoutTornLine(path);
+    this.#bytes = truncateTornLine(path);
     this.#last = lastIn(path) ?? lastIn(`${path}.1`);
   }
 
@@ -31,13 +31,13 @@ export class FileAuditCopy implements AuditCopy {
   }
 
   append(lines: readonly string[]): Promise<void> {
-    const work = this.#working.then(() => this.#append(lines));
-    this.#working = work.catch(() => undefined);
+    const work = this.#writeQueue.then(() => this.#append(lines));
+    this.#writeQueue = work.catch(() => undefined);
     return work;
   }
 
   async read(after: number, max: number): Promise<readonly string[]> {
-    await this.#working;
+    await this.#writeQueue;
     const found: string[] = [];
     for (const file of filesAt(this.#path).toReversed()) {
       const lines = (await readFile(file, "utf8")).split("\n").filter((line) => line !== "");
@@ -51,7 +51,7 @@ export class FileAuditCopy implements AuditCopy {
 
   readPending(): readonly AuditDraft[] {
     try {
-      const kept: unknown = JSON.parse(readFileIfAny(this.#waitingPath) ?? "[]");
+      const kept: unknown = JSON.parse(readFileIfAny(this.#pendingPath) ?? "[]");
       return Array.isArray(kept) ? (kept as AuditDraft[]) : [];
     } catch {
       return [];
@@ -59,18 +59,18 @@ export class FileAuditCopy implements AuditCopy {
   }
 
   savePending(drafts: readonly AuditDraft[]): Promise<void> {
-    const work = this.#working.then(() => replaceFileAsync(this.#waitingPath, JSON.stringify(drafts)));
-    this.#working = work.catch(() => undefined);
+    const work = this.#writeQueue.then(() => replaceFileAsync(this.#pendingPath, JSON.stringify(drafts)));
+    this.#writeQueue = work.catch(() => undefined);
     return work;
   }
 
-  get #waitingPath(): string {
+  get #pendingPath(): string {
     return join(dirname(this.#path), "audit-waiting.json");
   }
 
   async #append(lines: readonly string[]): Promise<void> {
     if (lines.length === 0) return;
-    if (this.#fileBytesMax <= this.#bytes) await this.#turnOver();
+    if (this.#fileBytesMax <= this.#bytes) await this.#rotate();
     const file = await open(this.#path, "a", 0o600);
     try {
       const text = Buffer.from(`${lines.join("\n")}\n`);
@@ -88,10 +88,10 @@ export class FileAuditCopy implements AuditCopy {
     }
   }
 
-  async #turnOver(): Promise<void> {
+  async #rotate(): Promise<void> {
     const kept = filesAt(this.#path);
     for (const [at, file] of [...kept.entries()].reverse())
-      if (files - 1 <= at) await unlink(file);
+      if (filesMax - 1 <= at) await unlink(file);
       else await rename(file, `${this.#path}.${at + 1}`);
     this.#bytes = 0;
   }
@@ -109,7 +109,7 @@ function numberOf(line: string): number {
 }
 
 /** A crash may leave half a line. It was not acknowledged, and the control store has it. Returns the size of the file. */
-function withoutTornLine(path: string): number {
+function truncateTornLine(path: string): number {
   const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
   if (size === 0) return 0;
   const bytes = readFileSync(path);

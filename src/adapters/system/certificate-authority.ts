@@ -7,7 +7,7 @@ import { describe, type Identity, uriOf } from "../../host/trust/identity.ts";
 
 const dayMs = 24 * 3_600_000;
 /** The CA is rotated long before it expires. */
-const authorityForMs: SpanMs = 10 * 365 * dayMs;
+const caValidityMs: SpanMs = 10 * 365 * dayMs;
 /** A shorter validity limits the use of a stolen key. A longer one tolerates a longer outage of the CA. */
 export const leafValidityMs: SpanMs = 30 * dayMs;
 
@@ -81,27 +81,34 @@ export async function makeAuthority(topology: string, at: WallMs = Date.now()): 
   const commonName = `Holdfast authority of ${topology}`.slice(0, 64);
   // The SPIFFE trust domain.
   const uri = `spiffe://${encodeURIComponent(topology)}`;
-  const [certificate = "", key = ""] = await order({
+  const [certificate = "", key = ""] = await runInThread({
     kind: "authority",
     commonName,
     uri,
     at,
-    forMs: authorityForMs,
+    forMs: caValidityMs,
   });
   return { certificate, key };
 }
 
 export async function issueLeaf(
   authority: Authority,
-  wish: LeafRequest,
+  request: LeafRequest,
   at: WallMs = Date.now(),
 ): Promise<Leaf> {
-  const { identity, hosts, publicKey = null, forMs = leafValidityMs } = wish;
+  const { identity, hosts, publicKey = null, forMs = leafValidityMs } = request;
   // PostgreSQL compares this name with the role that logs in.
   const commonName = identity.role === "member" ? "replicator" : describe(identity).slice(0, 64);
   const uri = uriOf(identity);
-  const [certificate = "", key = ""] = await order({
-    ...{ kind: "leaf", authority, commonName, uri, hosts, publicKey, at, forMs },
+  const [certificate = "", key = ""] = await runInThread({
+    kind: "leaf",
+    authority,
+    commonName,
+    uri,
+    hosts,
+    publicKey,
+    at,
+    forMs,
   });
   return { certificate, key };
 }
@@ -113,7 +120,7 @@ export async function extendCertificate(
   at: WallMs,
   forMs: SpanMs,
 ): Promise<string> {
-  const [extended = ""] = await order({ kind: "extension", authority, certificate, at, forMs });
+  const [extended = ""] = await runInThread({ kind: "extension", authority, certificate, at, forMs });
   return extended;
 }
 
@@ -123,11 +130,11 @@ export async function revocationList(
   serials: readonly string[],
   at: WallMs = Date.now(),
 ): Promise<string> {
-  const [list = ""] = await order({ kind: "revocation", authority, serials, at, forMs: authorityForMs });
+  const [list = ""] = await runInThread({ kind: "revocation", authority, serials, at, forMs: caValidityMs });
   return list;
 }
 
-function order(wish: IssuingOrder): Promise<readonly string[]> {
+function runInThread(request: IssuingOrder): Promise<readonly string[]> {
   return new Promise((resolve, reject) => {
     const fail = (error: unknown) => {
       const isMissing = (error as NodeJS.ErrnoException).code === "ERR_MODULE_NOT_FOUND";
@@ -136,7 +143,7 @@ function order(wish: IssuingOrder): Promise<readonly string[]> {
         : String(error);
       reject(new HoldfastError("HOLDFAST_SECRET_INVALID", `cannot make a certificate: ${because}`, error));
     };
-    const thread = new Worker(programFile("src/adapters/system/issuing-thread.ts"), { workerData: wish });
+    const thread = new Worker(programFile("src/adapters/system/issuing-thread.ts"), { workerData: request });
     thread
       .once("message", resolve)
       .once("error", fail)

@@ -8,8 +8,8 @@ const timerMs = (ms: number) => Math.min(Math.max(1, Math.ceil(ms)), 2 ** 31 - 1
 export const systemClock: Clock = {
   now: monotonicNow,
   wall: () => Date.now(),
-  after(ms, act) {
-    const timer = setTimeout(act, timerMs(ms));
+  after(ms, callback) {
+    const timer = setTimeout(callback, timerMs(ms));
     return () => clearTimeout(timer);
   },
   timeout(ms, ...others) {

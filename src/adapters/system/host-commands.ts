@@ -35,8 +35,8 @@ export interface AllowedCommand {
 }
 
 /** How much of a command's output is reported. */
-const keptChars = 300;
-const endWithinMs = 5000;
+const outputTailChars = 300;
+const killTimeoutMs = 5000;
 
 /** `file` is reread for each command. */
 export function openHostCommands(file: string): HostCommands {
@@ -45,9 +45,11 @@ export function openHostCommands(file: string): HostCommands {
       const found = findCommand(file, name);
       return typeof found === "string" ? found : "";
     },
-    run: async (name, told, signal) => {
+    run: async (name, variables, signal) => {
       const found = findCommand(file, name);
-      return typeof found === "string" ? { kind: "failed", because: found } : await run(found, told, signal);
+      return typeof found === "string"
+        ? { kind: "failed", because: found }
+        : await run(found, variables, signal);
     },
   };
 }
@@ -56,19 +58,19 @@ export function openHostCommands(file: string): HostCommands {
 export function findCommand(
   file: string,
   name: string,
-  own = process.getuid?.() ?? -1,
+  agentUid = process.getuid?.() ?? -1,
 ): AllowedCommand | string {
   try {
     const text = readTextIfAny(file);
     if (text === null) return `this host allows no commands: there is no ${file}`;
     const { uid, mode } = statSync(file);
-    if ((uid !== 0 && uid !== own) || (mode & 0o022) !== 0)
+    if ((uid !== 0 && uid !== agentUid) || (mode & 0o022) !== 0)
       return `${file} is used only if it belongs to root and no other user can write to it`;
     const command = commandsFile.parse(parse(text))[name];
     if (command === undefined) return `${file} has no command ${name}`;
     const [program = "", ...args] = command.run;
     if (!isAbsolute(program)) return `${name} in ${file}: ${program} is not an absolute path`;
-    const account = accountFor(command.as, own);
+    const account = accountFor(command.as, agentUid);
     if (typeof account === "string") return `${name} in ${file}: ${account}`;
     accessSync(program, constants.X_OK);
     return { program, args, account, namesUser: command.as !== undefined };
@@ -81,19 +83,21 @@ export function findCommand(
   }
 }
 
-function accountFor(wanted: string | undefined, own: number): Account | null | string {
-  if (wanted === undefined) return own === 0 ? "commands may not run as root: name its user with as:" : null;
-  const account = readAccounts().find(({ name }) => name === wanted);
-  if (!account) return `this host has no user ${wanted}`;
+function accountFor(userName: string | undefined, agentUid: number): Account | null | string {
+  if (userName === undefined)
+    return agentUid === 0 ? "commands may not run as root: name its user with as:" : null;
+  const account = readAccounts().find(({ name }) => name === userName);
+  if (!account) return `this host has no user ${userName}`;
   if (account.uid === 0) return "commands may not run as root";
-  if (own !== 0 && account.uid !== own) return `only an agent that is root can run it as ${wanted}`;
-  return own === 0 ? account : null;
+  if (agentUid !== 0 && account.uid !== agentUid)
+    return `only an agent that is root can run it as ${userName}`;
+  return agentUid === 0 ? account : null;
 }
 
 /** Returns a command's user, directory and environment. In `variables`, `key` becomes HOLDFAST_KEY. */
-export function spawnOptions({ account }: AllowedCommand, told: Readonly<Record<string, string>>) {
-  const variables = Object.fromEntries(
-    Object.entries(told).map(([name, value]) => [`HOLDFAST_${name.toUpperCase()}`, value]),
+export function spawnOptions({ account }: AllowedCommand, variables: Readonly<Record<string, string>>) {
+  const prefixed = Object.fromEntries(
+    Object.entries(variables).map(([name, value]) => [`HOLDFAST_${name.toUpperCase()}`, value]),
   );
   return {
     cwd: "/",
@@ -102,7 +106,7 @@ export function spawnOptions({ account }: AllowedCommand, told: Readonly<Record<
     env: {
       PATH: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
       LANG: "C.UTF-8",
-      ...variables,
+      ...prefixed,
     },
     ...(account && { uid: account.uid, gid: account.gid }),
   };
@@ -110,52 +114,52 @@ export function spawnOptions({ account }: AllowedCommand, told: Readonly<Record<
 
 function run(
   command: AllowedCommand,
-  told: Readonly<Record<string, string>>,
+  variables: Readonly<Record<string, string>>,
   signal: AbortSignal,
 ): Promise<CommandOutcome> {
   return new Promise((resolve) => {
     const child = spawn(command.program, command.args, {
-      ...spawnOptions(command, told),
+      ...spawnOptions(command, variables),
       stdio: ["ignore", "pipe", "pipe"],
     });
-    let said = "";
-    const hear = (part: Buffer) => {
-      said = `${said}${part}`.slice(-keptChars);
+    let output = "";
+    const onOutput = (part: Buffer) => {
+      output = `${output}${part}`.slice(-outputTailChars);
     };
-    child.stdout.on("data", hear);
-    child.stderr.on("data", hear);
-    const end = (how: NodeJS.Signals) => {
+    child.stdout.on("data", onOutput);
+    child.stderr.on("data", onOutput);
+    const killGroup = (signalName: NodeJS.Signals) => {
       try {
-        if (child.pid !== undefined) process.kill(-child.pid, how);
+        if (child.pid !== undefined) process.kill(-child.pid, signalName);
       } catch {
         // The process has already exited.
       }
     };
     let timer: NodeJS.Timeout | undefined;
-    const giveUp = () => {
-      end("SIGTERM");
+    const terminate = () => {
+      killGroup("SIGTERM");
       timer = setTimeout(() => {
-        end("SIGKILL");
+        killGroup("SIGKILL");
         // A process that has changed its user, as with sudo, cannot be signalled.
         timer = setTimeout(
-          () => tell("failed", "the command timed out, and could not be killed"),
-          endWithinMs,
+          () => finish("failed", "the command timed out, and could not be killed"),
+          killTimeoutMs,
         );
-      }, endWithinMs);
+      }, killTimeoutMs);
     };
-    signal.addEventListener("abort", giveUp, { once: true });
-    if (signal.aborted) giveUp();
-    const tell = (kind: CommandOutcome["kind"], what: string) => {
+    signal.addEventListener("abort", terminate, { once: true });
+    if (signal.aborted) terminate();
+    const finish = (kind: CommandOutcome["kind"], summary: string) => {
       clearTimeout(timer);
-      signal.removeEventListener("abort", giveUp);
-      const last = said.trim().replace(/\s+/g, " ");
-      resolve({ kind, because: `${what}${last && `: ${last}`}` });
+      signal.removeEventListener("abort", terminate);
+      const last = output.trim().replace(/\s+/g, " ");
+      resolve({ kind, because: `${summary}${last && `: ${last}`}` });
     };
-    child.on("error", (error) => tell("failed", `the command could not start: ${error.message}`));
-    child.on("exit", (code, by) => {
-      if (signal.aborted) tell("failed", "the command timed out, and was killed");
-      else if (code === 0) tell("done", "exit code 0");
-      else tell("failed", by === null ? `exit code ${code}` : `killed by ${by}`);
+    child.on("error", (error) => finish("failed", `the command could not start: ${error.message}`));
+    child.on("exit", (code, exitSignal) => {
+      if (signal.aborted) finish("failed", "the command timed out, and was killed");
+      else if (code === 0) finish("done", "exit code 0");
+      else finish("failed", exitSignal === null ? `exit code ${code}` : `killed by ${exitSignal}`);
     });
   });
 }

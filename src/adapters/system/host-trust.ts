@@ -10,31 +10,35 @@ import { LiveTrust } from "../../host/trust/live-trust.ts";
 import type { LeafRequest } from "./certificate-authority.ts";
 import { isTlsRequired, leafFileOf, openCredentials, requiredFile, trustFiles } from "./trust-directory.ts";
 
-const dueEveryMs = 60_000;
+const renewalCheckMs = 60_000;
 
 export class HostTrust {
   readonly live = new LiveTrust(null);
   readonly folder: string;
-  readonly #wish: LeafRequest;
-  readonly #note: (text: string) => void;
-  #marks = "";
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  readonly #request: LeafRequest;
+  readonly #log: (text: string) => void;
+  #fileStamps = "";
+  #checkedAt = Number.NEGATIVE_INFINITY;
   /** The last error, so that it is logged only once. */
-  #trouble = "";
+  #lastError = "";
   /** Whether saving the marker file that requires TLS has failed. */
   #isUnsaved = false;
 
-  private constructor(folder: string, wish: LeafRequest, note: (text: string) => void) {
-    this.folder = folder;
-    this.#wish = wish;
-    this.#note = note;
+  private constructor(directory: string, request: LeafRequest, log: (text: string) => void) {
+    this.folder = directory;
+    this.#request = request;
+    this.#log = log;
   }
 
   /** Rejects with HOLDFAST_SECRET_INVALID if there is a trust directory and nothing in it for this process. */
-  static async open(folder: string, wish: LeafRequest, note: (text: string) => void): Promise<HostTrust> {
-    const trust = new HostTrust(folder, wish, note);
+  static async open(
+    directory: string,
+    request: LeafRequest,
+    log: (text: string) => void,
+  ): Promise<HostTrust> {
+    const trust = new HostTrust(directory, request, log);
     await trust.#read();
-    trust.live.isRequired = isTlsRequired(folder);
+    trust.live.isRequired = isTlsRequired(directory);
     return trust;
   }
 
@@ -43,15 +47,15 @@ export class HostTrust {
    * use.
    */
   async look(): Promise<void> {
-    const marks = await this.#marksNow();
-    if (marks === this.#marks && performance.now() < this.#lookedAt + dueEveryMs) return;
+    const fileStamps = await this.#readFileStamps();
+    if (fileStamps === this.#fileStamps && performance.now() < this.#checkedAt + renewalCheckMs) return;
     try {
       await this.#read();
-      this.#trouble = "";
+      this.#lastError = "";
     } catch (error) {
       const { message } = error as Error;
-      if (message !== this.#trouble) this.#note(message);
-      this.#trouble = message;
+      if (message !== this.#lastError) this.#log(message);
+      this.#lastError = message;
     }
   }
 
@@ -73,7 +77,7 @@ export class HostTrust {
     } catch (error) {
       const what = isRequired ? "refused" : "accepted again";
       if (!this.#isUnsaved)
-        this.#note(
+        this.#log(
           `plain text is ${what}, but this state could not be saved for the next start: ${(error as Error).message}`,
         );
       this.#isUnsaved = true;
@@ -81,7 +85,7 @@ export class HostTrust {
     }
     this.#isUnsaved = false;
     if (isNew)
-      this.#note(
+      this.#log(
         isRequired
           ? "every process uses TLS: plain text is refused from now on"
           : "a process no longer uses TLS: plain text is accepted again",
@@ -89,17 +93,17 @@ export class HostTrust {
   }
 
   async #read(): Promise<void> {
-    this.#lookedAt = performance.now();
+    this.#checkedAt = performance.now();
     // Take the stamps first, so that the next check detects a change during this one.
-    this.#marks = await this.#marksNow();
-    const credentials = await openCredentials(this.folder, this.#wish);
+    this.#fileStamps = await this.#readFileStamps();
+    const credentials = await openCredentials(this.folder, this.#request);
     const { texts } = this.live.credentials ?? {};
     if (JSON.stringify(texts) === JSON.stringify(credentials?.texts)) return;
     this.live.replace(credentials);
   }
 
-  async #marksNow(): Promise<string> {
-    const names = [...Object.values(trustFiles), leafFileOf(this.#wish.identity)];
+  async #readFileStamps(): Promise<string> {
+    const names = [...Object.values(trustFiles), leafFileOf(this.#request.identity)];
     const found = await Promise.all(names.map((name) => stat(join(this.folder, name)).catch(() => null)));
     return found.map((one) => `${one?.ino} ${one?.mtimeMs}`).join();
   }

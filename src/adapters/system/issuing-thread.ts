@@ -28,15 +28,15 @@ const { subtle } = webcrypto;
 /** Read by every OpenSSL that PostgreSQL 15 to 19 is built with. */
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 /** Certificates are backdated by this much. */
-const earlierMs = 3_600_000;
+const clockSkewMs = 3_600_000;
 
-async function fulfil(order: IssuingOrder): Promise<readonly string[]> {
+async function issue(order: IssuingOrder): Promise<readonly string[]> {
   switch (order.kind) {
     case "authority": {
       const keys = await subtle.generateKey(algorithm, true, ["sign", "verify"]);
       const certificate = await X509CertificateGenerator.createSelfSigned(
         {
-          ...term(order),
+          ...serialAndValidity(order),
           // PostgreSQL reports only the issuer's name for a connection, so each CA gets a unique one.
           name: [{ OU: [randomBytes(6).toString("hex")] }, { CN: [order.commonName] }],
           keys,
@@ -53,13 +53,13 @@ async function fulfil(order: IssuingOrder): Promise<readonly string[]> {
       return [pemOf(certificate.toString("pem")), await privatePem(keys.privateKey)];
     }
     case "leaf": {
-      const own =
+      const generatedKeys =
         order.publicKey === null ? await subtle.generateKey(algorithm, true, ["sign", "verify"]) : null;
-      const publicKey = own?.publicKey ?? (await importPublic(order.publicKey ?? ""));
+      const publicKey = generatedKeys?.publicKey ?? (await importPublic(order.publicKey ?? ""));
       const authority = new X509Certificate(order.authority.certificate);
       const certificate = await X509CertificateGenerator.create(
         {
-          ...term(order),
+          ...serialAndValidity(order),
           subject: [{ CN: [order.commonName] }],
           issuer: authority.subjectName,
           publicKey,
@@ -78,13 +78,16 @@ async function fulfil(order: IssuingOrder): Promise<readonly string[]> {
         },
         webcrypto,
       );
-      return [pemOf(certificate.toString("pem")), own === null ? "" : await privatePem(own.privateKey)];
+      return [
+        pemOf(certificate.toString("pem")),
+        generatedKeys === null ? "" : await privatePem(generatedKeys.privateKey),
+      ];
     }
     case "extension": {
       const old = new X509Certificate(order.certificate);
       const certificate = await X509CertificateGenerator.create(
         {
-          ...term(order),
+          ...serialAndValidity(order),
           // A clock that is years ahead must not produce a certificate that is not valid yet.
           notBefore: old.notBefore,
           subject: old.subjectName,
@@ -126,10 +129,10 @@ async function fulfil(order: IssuingOrder): Promise<readonly string[]> {
   }
 }
 
-function term({ at, forMs }: { readonly at: number; readonly forMs: number }) {
+function serialAndValidity({ at, forMs }: { readonly at: number; readonly forMs: number }) {
   // Positive, and never 0 in front (RFC 5280, 4.1.2.2).
   const serialNumber = `4${randomBytes(16).toString("hex").slice(1)}`;
-  return { serialNumber, notBefore: new Date(at - earlierMs), notAfter: new Date(at + forMs) };
+  return { serialNumber, notBefore: new Date(at - clockSkewMs), notAfter: new Date(at + forMs) };
 }
 
 async function privatePem(key: Key): Promise<string> {
@@ -150,4 +153,4 @@ function importPublic(pem: string): Promise<Key> {
 /** OpenSSL expects the PEM label "X509 CRL", but the library writes "CRL". */
 const pemOf = (pem: string) => `${pem.trim().replaceAll(/(?<=-----(?:BEGIN|END) )CRL/g, "X509 CRL")}\n`;
 
-parentPort?.postMessage(await fulfil(workerData as IssuingOrder));
+parentPort?.postMessage(await issue(workerData as IssuingOrder));

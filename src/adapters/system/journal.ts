@@ -42,7 +42,7 @@ export class FileJournal implements Journal {
   readonly #waitingMax: number;
   readonly #gatherMs: number;
   readonly #packed: boolean;
-  #packing: Promise<void> = Promise.resolve();
+  #compressing: Promise<void> = Promise.resolve();
   #file: FileHandle | null = null;
   #bytes = 0;
   #waiting: { readonly line: string; readonly done: () => void }[] = [];
@@ -84,7 +84,7 @@ export class FileJournal implements Journal {
     await this.#working;
     await this.#file?.close();
     this.#file = null;
-    await this.#packing;
+    await this.#compressing;
   }
 
   async #work(): Promise<void> {
@@ -109,7 +109,7 @@ export class FileJournal implements Journal {
   }
 
   async #write(lines: readonly string[]): Promise<void> {
-    if (this.#file !== null && this.#fileBytesMax <= this.#bytes) await this.#turnOver();
+    if (this.#file !== null && this.#fileBytesMax <= this.#bytes) await this.#rotate();
     this.#file ??= await this.#open();
     const gap = this.#gap;
     const notice = gap === 0 ? "" : `${JSON.stringify({ kind: "journal-gap", dropped: gap })}\n`;
@@ -137,10 +137,10 @@ export class FileJournal implements Journal {
     return file;
   }
 
-  async #turnOver(): Promise<void> {
+  async #rotate(): Promise<void> {
     await this.#file?.close();
     this.#file = null;
-    await this.#packing;
+    await this.#compressing;
     const kept = rotatedFiles(this.#path);
     const isOver = this.#packed
       ? (at: number) => this.#fileBytesMax * (this.#filesMax - 1) < sum(kept.slice(0, at + 1))
@@ -149,7 +149,7 @@ export class FileJournal implements Journal {
       if (isOver(at)) unlinkSync(file);
       else renameSync(file, `${this.#path}.${n + 1}${ending}`);
     if (statSync(this.#path, { throwIfNoEntry: false })) renameSync(this.#path, `${this.#path}.1`);
-    if (this.#packed) this.#packing = pack(`${this.#path}.1`);
+    if (this.#packed) this.#compressing = compress(`${this.#path}.1`);
     this.#torn = false;
   }
 
@@ -188,13 +188,13 @@ function sum(files: readonly RotatedFile[]): number {
 }
 
 /** Never rejects. A file that cannot be compressed stays as it is. */
-async function pack(file: string): Promise<void> {
-  const half = `${file}.packing`;
+async function compress(file: string): Promise<void> {
+  const temporary = `${file}.packing`;
   try {
-    await pipeline(createReadStream(file), createGzip(), createWriteStream(half, { mode: 0o600 }));
-    renameSync(half, `${file}${packedEnding}`);
+    await pipeline(createReadStream(file), createGzip(), createWriteStream(temporary, { mode: 0o600 }));
+    renameSync(temporary, `${file}${packedEnding}`);
     unlinkSync(file);
   } catch {
-    rmSync(half, { force: true });
+    rmSync(temporary, { force: true });
   }
 }

@@ -29,11 +29,11 @@ export interface VerifyingKeys {
   verify(text: string, keyId: string, signature: string): boolean;
 }
 
-/** Reads `<folder>/holdfast.key` (0600) and `<folder>/holdfast.pub`, and creates them if they are missing. */
-export function loadOrMakeSigningKey(folder: string): SigningKey {
-  const path = join(folder, "holdfast.key");
+/** Reads `<directory>/holdfast.key` (0600) and `<directory>/holdfast.pub`, and creates them if they are missing. */
+export function loadOrMakeSigningKey(directory: string): SigningKey {
+  const path = join(directory, "holdfast.key");
   const key = signingKeyIn(readOrMakeFile(path, makeSigningKey), path);
-  const publicPath = join(folder, "holdfast.pub");
+  const publicPath = join(directory, "holdfast.pub");
   if (readFileIfAny(publicPath) !== key.publicKey) replaceFile(publicPath, key.publicKey, 0o644);
   return key;
 }

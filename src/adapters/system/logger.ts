@@ -26,42 +26,45 @@ const colours: Readonly<Record<LogLevel, string>> = { debug: "90", info: "36", w
 
 export function createLogger(options: LoggerOptions): Logger {
   const lines = linesTo(options.write ?? toStderr);
-  const make = (given: Readonly<Record<string, unknown>>): Logger => ({
+  const make = (boundDetails: Readonly<Record<string, unknown>>): Logger => ({
     log(level, text, details = {}) {
       if (ranks[level] < ranks[options.level]) return;
       lines.writeLine((dropped) => {
-        const all = { ...given, ...details, ...(dropped > 0 && { dropped }) };
+        const all = { ...boundDetails, ...details, ...(dropped > 0 && { dropped }) };
         return options.pretty
           ? prettyLine(level, text, all)
           : jsonLine(level, text, { ...options.resource, ...all });
       });
     },
-    with: (details) => make({ ...given, ...details }),
+    with: (details) => make({ ...boundDetails, ...details }),
     flush: (timeoutMs) => lines.flush(timeoutMs),
   });
   return make({});
 }
 
 function jsonLine(level: LogLevel, text: string, details: Readonly<Record<string, unknown>>): string {
-  return JSON.stringify({ at: new Date().toISOString(), level, text, ...details }, plain);
+  return JSON.stringify({ at: new Date().toISOString(), level, text, ...details }, errorReplacer);
 }
 
 function prettyLine(level: LogLevel, text: string, details: Readonly<Record<string, unknown>>): string {
   const rest = Object.entries(details)
-    .filter(([name]) => !isForMachines(name))
-    .map(([name, value]) => ` ${name}=${typeof value === "string" ? value : JSON.stringify(value, plain)}`)
+    .filter(([name]) => !isCorrelationField(name))
+    .map(
+      ([name, value]) =>
+        ` ${name}=${typeof value === "string" ? value : JSON.stringify(value, errorReplacer)}`,
+    )
     .join("");
   const time = new Date().toISOString().slice(11, 23);
   return `\u001b[90m${time}\u001b[0m \u001b[${colours[level]}m${level.padEnd(5)}\u001b[0m ${text}\u001b[90m${rest}\u001b[0m`;
 }
 
 /** Ids by which other programs join lines with traces and metrics. */
-function isForMachines(name: string): boolean {
+function isCorrelationField(name: string): boolean {
   return name.includes(".") || /^(trace|span)_/.test(name);
 }
 
 /** `JSON.stringify` leaves out the fields of an error. */
-function plain(_name: string, value: unknown): unknown {
+function errorReplacer(_name: string, value: unknown): unknown {
   if (!(value instanceof Error)) return value;
   const code = (value as { code?: unknown }).code;
   return { message: value.message, ...(code === undefined ? {} : { code }), cause: value.cause };

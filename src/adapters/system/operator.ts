@@ -25,44 +25,44 @@ const connectWithinMs = 2000;
  * because a command may be waiting for that change.
  */
 export function operatorConnector(tokenFiles: readonly string[]): Connector {
-  const folders = tokenFiles.map((file) => trustDirectoryOf(dirname(file)));
+  const directories = tokenFiles.map((file) => trustDirectoryOf(dirname(file)));
   let opened: { readonly for: string; readonly connector: Promise<Connector> } | null = null;
-  return (wanted, onSocket) => {
+  return (target, onSocket) => {
     // Check for each connection, because the command may be waiting for the first CA.
-    const folder = folders.find((one) => existsSync(one)) ?? null;
-    const believed = folder === null ? "" : JSON.stringify(readTrust(folder));
-    if (opened?.for !== believed) opened = { for: believed, connector: open(folder) };
+    const directory = directories.find((one) => existsSync(one)) ?? null;
+    const trustState = directory === null ? "" : JSON.stringify(readTrust(directory));
+    if (opened?.for !== trustState) opened = { for: trustState, connector: open(directory) };
     opened.connector.then(
-      (connect) => connect(wanted, onSocket),
+      (connect) => connect(target, onSocket),
       (error: Error) => onSocket(error, null),
     );
   };
 }
 
 /** Without a trust directory, connects without TLS. */
-async function open(folder: string | null): Promise<Connector> {
-  const credentials = folder === null ? null : await shownIn(folder);
-  const isRequired = folder !== null && existsSync(join(folder, requiredFile));
+async function open(directory: string | null): Promise<Connector> {
+  const credentials = directory === null ? null : await clientCredentials(directory);
+  const isRequired = directory !== null && existsSync(join(directory, requiredFile));
   return connectorTo({ credentials, isRequired, onChange: () => undefined }, connectWithinMs, () => ({
     roles: ["agent"],
   }));
 }
 
 /** Returns null if the host trusts no CA. Without a client certificate, the result still verifies servers. */
-async function shownIn(folder: string): Promise<ClientCredentials | null> {
-  const { authorities } = readTrust(folder);
+async function clientCredentials(directory: string): Promise<ClientCredentials | null> {
+  const { authorities } = readTrust(directory);
   if (authorities === null) return null;
   const topology = topologyOf(authorities);
   const name = hostname();
   const identity = { topology, region: "any", role: "operator", name } as const;
   try {
-    const isIssuedHere = topology !== "" && readAuthority(folder) !== null;
-    if (isIssuedHere || readdirSync(folder).includes(`operator-${name}.pem`))
-      return await openCredentials(folder, { identity, hosts: [] });
+    const isIssuedHere = topology !== "" && readAuthority(directory) !== null;
+    if (isIssuedHere || readdirSync(directory).includes(`operator-${name}.pem`))
+      return await openCredentials(directory, { identity, hosts: [] });
     // A witness has no operator certificate. That of its agent allows all but administration.
-    const [, host] = readdirSync(folder).flatMap((file) => /^agent-(.+)\.pem$/.exec(file) ?? []);
-    if (host !== undefined && isRestricted(dirname(folder)) && readAuthority(folder) === null)
-      return await openCredentials(folder, {
+    const [, host] = readdirSync(directory).flatMap((file) => /^agent-(.+)\.pem$/.exec(file) ?? []);
+    if (host !== undefined && isRestricted(dirname(directory)) && readAuthority(directory) === null)
+      return await openCredentials(directory, {
         identity: agentOf(topology, decodeURIComponent(host)),
         hosts: [],
       });
@@ -70,12 +70,12 @@ async function shownIn(folder: string): Promise<ClientCredentials | null> {
     // A user who may not read the keys authenticates with a personal token.
     if (!/EACCES|EPERM|permission/.test(String(error))) throw error;
   }
-  return anonymousCredentials(folder);
+  return anonymousCredentials(directory);
 }
 
 /** Verifies servers, and presents no certificate. */
-export function anonymousCredentials(folder: string): ClientCredentials {
-  const { authorities, revoked } = readTrust(folder);
+export function anonymousCredentials(directory: string): ClientCredentials {
+  const { authorities, revoked } = readTrust(directory);
   const crl = listsIn(revoked);
   return {
     context: createSecureContext({

@@ -7,8 +7,8 @@ import { parseJson } from "../../host/files/json.ts";
 import { readTextIfAny } from "../../host/files/text-file.ts";
 
 /** Role -> password; empty if there is no such file. Messages never quote its content. */
-export function readRolePasswords(folder: string): Readonly<Record<string, string>> {
-  const path = join(folder, "roles.json");
+export function readRolePasswords(directory: string): Readonly<Record<string, string>> {
+  const path = join(directory, "roles.json");
   const text = readTextIfAny(path);
   if (text === null) return {};
   const value = parseJson(text, path, "HOLDFAST_SECRET_INVALID");

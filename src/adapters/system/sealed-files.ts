@@ -41,35 +41,35 @@ export function unseal(sealed: string, key: Buffer, number: number): Files | nul
 }
 
 /** The password files of a change, in the form that a witness may read. */
-export function hidePasswords(files: Files, folder: string): Files {
-  if (!hasPasswordsKey(folder)) return files;
+export function hidePasswords(files: Files, directory: string): Files {
+  if (!hasPasswordsKey(directory)) return files;
   return {
     [passwordsFile]: withheldPasswords(files[passwordsFile] ?? ""),
-    [sealedPasswordsFile]: seal(files, derivedKey(folder, "passwords"), 0),
+    [sealedPasswordsFile]: seal(files, derivedKey(directory, "passwords"), 0),
   };
 }
 
 /** The files of a change that has hidden its passwords, for a host that needs them. */
-export function revealPasswords(files: Files, folder: string): Files {
+export function revealPasswords(files: Files, directory: string): Files {
   const { [passwordsFile]: _withheld, ...others } = files;
   const sealed = files[sealedPasswordsFile];
   // A witness made the change, and it has no newer passwords.
-  if (sealed === undefined || sealed === readTextIfAny(join(folder, sealedPasswordsFile))) return others;
-  const revealed = hasPasswordsKey(folder) ? unseal(sealed, derivedKey(folder, "passwords"), 0) : null;
+  if (sealed === undefined || sealed === readTextIfAny(join(directory, sealedPasswordsFile))) return others;
+  const revealed = hasPasswordsKey(directory) ? unseal(sealed, derivedKey(directory, "passwords"), 0) : null;
   if (revealed === null)
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
-      `cannot decrypt the new ${passwordsFile} and ${rolesFile}: copy ${passwordsKeyFile} into ${folder} from a host with a database`,
+      `cannot decrypt the new ${passwordsFile} and ${rolesFile}: copy ${passwordsKeyFile} into ${directory} from a host with a database`,
     );
   return { ...others, ...revealed };
 }
 
-export function derivedKey(folder: string, purpose: string, file = passwordsKeyFile): Buffer {
-  const text = readTextFile(join(folder, file)).trim();
+export function derivedKey(directory: string, purpose: string, file = passwordsKeyFile): Buffer {
+  const text = readTextFile(join(directory, file)).trim();
   if (text.length < 24)
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
-      `${join(folder, file)} has fewer than 24 characters: copy it from another host with a database`,
+      `${join(directory, file)} has fewer than 24 characters: copy it from another host with a database`,
     );
   return Buffer.from(hkdfSync("sha256", text, "", `holdfast ${purpose}`, 32));
 }

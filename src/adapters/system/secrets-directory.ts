@@ -83,12 +83,12 @@ const shareKeyForMs = 3_600_000;
 export class SecretsDirectory implements Secrets {
   readonly directory: string;
   readonly #wall: () => number;
-  #read: Read;
+  #stored: StoredSecrets;
   /** Identifies the files as last read, to detect a change. */
-  #marks: string;
+  #fileStamps: string;
 
   /** The CA that was generated for the next rotation. */
-  #made: Promise<Authority> | null = null;
+  #pendingAuthority: Promise<Authority> | null = null;
 
   /** A witness that still has the passwords gives them up with the first change that hides them. */
   isWitness: () => boolean = () => false;
@@ -101,40 +101,40 @@ export class SecretsDirectory implements Secrets {
         ? { adminSignature: this.#adminKey().sign(text) }
         : {},
     verify: (text, signature = "") => {
-      const { adminPublicKey } = this.#read;
+      const { adminPublicKey } = this.#stored;
       return adminPublicKey === null || isSignedWith(adminPublicKey, text, signature);
     },
   };
 
   /** Creates missing secrets, as the first agent of the first region does. */
-  constructor(folder: string, wall: () => number = Date.now) {
-    this.directory = folder;
+  constructor(directory: string, wall: () => number = Date.now) {
+    this.directory = directory;
     this.#wall = wall;
-    this.#read = readFolder(folder);
-    this.#marks = watched
-      .map((name) => markOf(statSync(join(folder, name), { throwIfNoEntry: false })))
+    this.#stored = readSecrets(directory);
+    this.#fileStamps = watchedFiles
+      .map((name) => stampOf(statSync(join(directory, name), { throwIfNoEntry: false })))
       .join();
   }
 
   get token(): string {
-    return this.#read.token;
+    return this.#stored.token;
   }
 
   get signingKey(): SigningKey {
-    return this.#read.signingKey;
+    return this.#stored.signingKey;
   }
 
   get postgres(): Passwords {
-    return this.#read.postgres;
+    return this.#stored.postgres;
   }
 
   /** False on a witness that has at most the replication password (`witness-secrets.ts`). */
   get hasPasswords(): boolean {
-    return !isWithheld(this.#read.texts[passwordsFile]);
+    return !isWithheld(this.#stored.texts[passwordsFile]);
   }
 
   get isRestricted(): boolean {
-    return this.#read.adminPublicKey !== null;
+    return this.#stored.adminPublicKey !== null;
   }
 
   get hasSurplusKeys(): boolean {
@@ -150,7 +150,7 @@ export class SecretsDirectory implements Secrets {
   }
 
   get sharesPasswordsKey(): boolean {
-    return this.#wall() < (this.#read.rotation.sharesKeyUntil ?? 0);
+    return this.#wall() < (this.#stored.rotation.sharesKeyUntil ?? 0);
   }
 
   isAuthentic(record: SecretsRecord): boolean {
@@ -159,7 +159,7 @@ export class SecretsDirectory implements Secrets {
 
   #adminKey(): SigningKey {
     const key = adminKeyIn(this.directory);
-    if (key.publicKey === this.#read.adminPublicKey) return key;
+    if (key.publicKey === this.#stored.adminPublicKey) return key;
     throw new HoldfastError(
       code,
       `${passwordsKeyFile} in ${this.directory} does not match ${adminPublicFile}: copy both from another database host`,
@@ -168,13 +168,13 @@ export class SecretsDirectory implements Secrets {
 
   /** Tokens that are accepted, including the one in use. */
   get tokens(): readonly string[] {
-    const { token, rotation } = this.#read;
+    const { token, rotation } = this.#stored;
     return [token, rotation.next.token, rotation.before.token].filter((one) => one !== undefined);
   }
 
   /** Public keys whose signatures are accepted, PEM. */
   get verifyingKeys(): readonly string[] {
-    const { signingKey, rotation } = this.#read;
+    const { signingKey, rotation } = this.#stored;
     const { "signing-key": next } = rotation.next;
     const { "signing-key": before } = rotation.before;
     return [
@@ -185,12 +185,12 @@ export class SecretsDirectory implements Secrets {
   }
 
   get keyId(): string {
-    return this.#read.signingKey.keyId;
+    return this.#stored.signingKey.keyId;
   }
 
   /** The tokens and keys that edges should accept from now on. */
   trust(): SignedTrust {
-    const { signingKey, rotation } = this.#read;
+    const { signingKey, rotation } = this.#stored;
     const tokens = this.tokens.map((token) => createHash("sha256").update(token).digest("hex"));
     const notice: TrustedCredentials = {
       number: rotation.number,
@@ -202,80 +202,84 @@ export class SecretsDirectory implements Secrets {
   }
 
   get number(): number {
-    return this.#read.rotation.number;
+    return this.#stored.rotation.number;
   }
 
   get login() {
-    return this.#read.rotation.login;
+    return this.#stored.rotation.login;
   }
 
   get logins() {
-    return this.#read.rotation.logins;
+    return this.#stored.rotation.logins;
   }
 
   get alsoBefore() {
-    return this.#read.rotation.alsoBefore;
+    return this.#stored.rotation.alsoBefore;
   }
 
   get staged() {
-    return Object.keys(this.#read.rotation.next) as SecretName[];
+    return Object.keys(this.#stored.rotation.next) as SecretName[];
   }
 
   get locallyRevoked() {
-    const known = new Set(this.#read.rotation.revoked.map(({ serial }) => serial));
+    const known = new Set(this.#stored.rotation.revoked.map(({ serial }) => serial));
     const { revoked } = readTrust(trustDirectoryOf(this.directory));
     return revokedIn(revoked).filter(({ serial }) => !known.has(serial));
   }
 
   metadata(): readonly SecretMetadata[] {
-    const { postgres, rotation, signingKey } = this.#read;
+    const { postgres, rotation, signingKey } = this.#stored;
     const { app_b = "" } = postgres;
     const key = signingKey.derive("digests");
     const digestOf = (value: string) => createHmac("sha256", key).update(value).digest("hex");
-    const sightOf = (name: SecretName, file: string, digest: string): SecretMetadata => {
-      const madeAt = statSync(join(this.directory, file), { throwIfNoEntry: false })?.mtimeMs;
-      const changedAt = rotation.changedAt[name] ?? (madeAt === undefined ? null : Math.round(madeAt));
+    const describeSecret = (name: SecretName, file: string, digest: string): SecretMetadata => {
+      const modifiedAt = statSync(join(this.directory, file), { throwIfNoEntry: false })?.mtimeMs;
+      const changedAt =
+        rotation.changedAt[name] ?? (modifiedAt === undefined ? null : Math.round(modifiedAt));
       return { name, digest: digest.slice(0, 12), changedAt };
     };
     const authority = authorityIn(this.directory);
-    const sights = [
-      ...(authority === "" ? [] : [sightOf("authority", trustKeyFile, digestOf(authority))]),
-      sightOf("app", passwordsFile, digestOf(`${postgres.app}\n${app_b}`)),
-      sightOf("replicator", passwordsFile, digestOf(postgres.replicator)),
-      sightOf("holdfast", passwordsFile, digestOf(postgres.admin)),
-      sightOf("token", tokenFile, digestOf(this.#read.token)),
-      sightOf("signing-key", keyFile, signingKey.keyId),
+    const secrets = [
+      ...(authority === "" ? [] : [describeSecret("authority", trustKeyFile, digestOf(authority))]),
+      describeSecret("app", passwordsFile, digestOf(`${postgres.app}\n${app_b}`)),
+      describeSecret("replicator", passwordsFile, digestOf(postgres.replicator)),
+      describeSecret("holdfast", passwordsFile, digestOf(postgres.admin)),
+      describeSecret("token", tokenFile, digestOf(this.#stored.token)),
+      describeSecret("signing-key", keyFile, signingKey.keyId),
     ];
     const withheld = [
       ...(this.hasPasswords ? [] : ["app", "holdfast"]),
       ...(postgres.replicator ? [] : ["replicator"]),
     ];
-    return sights.filter(({ name }) => !withheld.includes(name));
+    return secrets.filter(({ name }) => !withheld.includes(name));
   }
 
   async reload(): Promise<void> {
-    const marks = await Promise.all(
-      watched.map((name) => stat(join(this.directory, name)).then(markOf, () => "none")),
+    const stamps = await Promise.all(
+      watchedFiles.map((name) => stat(join(this.directory, name)).then(stampOf, () => "none")),
     );
-    if (marks.join() === this.#marks) return;
-    this.#read = readFolder(this.directory);
-    this.#marks = marks.join();
+    if (stamps.join() === this.#fileStamps) return;
+    this.#stored = readSecrets(this.directory);
+    this.#fileStamps = stamps.join();
   }
 
   async apply(record: SecretsRecord): Promise<void> {
     if (record.number <= this.number) return;
     if (!this.isAuthentic(record))
       throw new HoldfastError(code, `"${record.did}" is not signed by a database host`);
-    const { signingKey, rotation } = this.#read;
+    const { signingKey, rotation } = this.#stored;
     const { "signing-key": next } = rotation.next;
     // If an earlier attempt was interrupted, the next key may already have replaced this host's own.
     const keys = [signingKey, ...(next === undefined ? [] : [signingKeyIn(next, rotationFile)])];
-    const shared = filesOf(record, keys, this.directory);
+    const shared = decryptChange(record, keys, this.directory);
     const files = record.adminSignature ? this.#restrictedPartOf(shared, record) : this.#ownPartOf(shared);
     // Checks the passwords before anything is written.
-    passwordsIn(files[passwordsFile] ?? this.#read.texts[passwordsFile], `${passwordsFile} of ${record.did}`);
+    passwordsIn(
+      files[passwordsFile] ?? this.#stored.texts[passwordsFile],
+      `${passwordsFile} of ${record.did}`,
+    );
     await this.#write(files);
-    this.#made = null;
+    this.#pendingAuthority = null;
   }
 
   #restrictedPartOf(shared: Files, { number, did }: SecretsRecord): Files {
@@ -307,27 +311,27 @@ export class SecretsDirectory implements Secrets {
 
   /** The password files for a change. A witness passes on what it has. */
   #passwordFiles({ postgres, roles }: SecretsContents, isRestricted: boolean): Files {
-    const text = this.#read.texts[passwordsFile];
+    const text = this.#stored.texts[passwordsFile];
     if (!this.hasPasswords) {
       const sealed = readTextIfAny(join(this.directory, sealedPasswordsFile));
       return { [passwordsFile]: text, ...(sealed !== null && { [sealedPasswordsFile]: sealed }) };
     }
     const files = {
       // Keeps fields that a later version has written.
-      [passwordsFile]: textOf({ ...(JSON.parse(text) as object), ...postgres }),
-      ...(Object.keys(roles).length > 0 && { [rolesFile]: textOf(roles) }),
+      [passwordsFile]: toJsonFile({ ...(JSON.parse(text) as object), ...postgres }),
+      ...(Object.keys(roles).length > 0 && { [rolesFile]: toJsonFile(roles) }),
     };
     return isRestricted ? files : hidePasswords(files, this.directory);
   }
 
   async prepareChange(
     next: NextSecrets,
-    told: Parameters<Secrets["prepareChange"]>[1],
+    metadata: Parameters<Secrets["prepareChange"]>[1],
     topology: string,
   ): Promise<SecretsChange> {
-    const { postgres, token, rotation, texts } = this.#read;
+    const { postgres, token, rotation, texts } = this.#stored;
     const at = this.#wall();
-    const isRestricted = this.isRestricted || told.did === "restrict authority";
+    const isRestricted = this.isRestricted || metadata.did === "restrict authority";
     if (isRestricted) this.#prepareAdminKey();
     const sharing = isRestricted &&
       !hasPasswordsKey(this.directory) && { sharesKeyUntil: at + shareKeyForMs };
@@ -336,13 +340,16 @@ export class SecretsDirectory implements Secrets {
     const known = { ...rotation, ...sharing, changedAt: { ...ages, ...rotation.changedAt } };
     const roles = readRolePasswords(this.directory);
     const authority = authorityIn(this.directory);
-    const made = told.did === "rotate authority" ? await this.#makeAuthority(topology) : "";
+    const newAuthority = metadata.did === "rotate authority" ? await this.#makeAuthority(topology) : "";
     const contents: SecretsContents = {
-      ...{ postgres, roles, token, authority },
+      postgres,
+      roles,
+      token,
+      authority,
       signingKey: texts[keyFile],
       rotation: known,
     };
-    const changed = next(contents, { ...makers, authority: () => made }, at);
+    const changed = next(contents, { ...generators, authority: () => newAuthority }, at);
     if (changed.kind === "unchanged") return changed;
     if (!this.hasPasswords && (changed.contents.postgres !== postgres || changed.contents.roles !== roles))
       throw new HoldfastError(
@@ -350,26 +357,26 @@ export class SecretsDirectory implements Secrets {
         "a witness cannot change passwords: ask the agent of a region with a database",
       );
     // Checks that the directory is writable, before other files change.
-    await this.#replace(rotationFile, texts[rotationFile] ?? textOf(rotation));
+    await this.#replace(rotationFile, texts[rotationFile] ?? toJsonFile(rotation));
     const { signingKey } = changed.contents;
     const files = {
       ...this.#passwordFiles(changed.contents, isRestricted),
       [acmeAccountFile]: loadOrMakeAcmeAccount(this.directory, this.signingKey),
       [tokenFile]: `${changed.contents.token}\n`,
       [keyFile]: signingKey,
-      [publicKeyFile]: makers.publicKeyOf(signingKey),
+      [publicKeyFile]: generators.publicKeyOf(signingKey),
       ...trustTexts(changed.contents),
-      ...(/^(rotate|retire|revoke) authority$/.test(told.did)
+      ...(/^(rotate|retire|revoke) authority$/.test(metadata.did)
         ? await revokedTexts(contents, changed.contents, this.directory, at)
         : storedRevocations(this.directory)),
-      [rotationFile]: textOf(changed.contents.rotation),
+      [rotationFile]: toJsonFile(changed.contents.rotation),
     };
     // Encrypted with the key that all hosts have by the time that it is used (ROTATE-3).
     const key = signingKeyIn(signingKey, keyFile);
-    const header = { schema: 1, ...told, at } as const;
+    const header = { schema: 1, ...metadata, at } as const;
     const record = isRestricted
       ? sealRestricted(header, files, key, this.directory)
-      : { ...header, sealed: seal(files, key.derive("secrets"), told.number) };
+      : { ...header, sealed: seal(files, key.derive("secrets"), metadata.number) };
     return { kind: "changed", record };
   }
 
@@ -389,15 +396,15 @@ export class SecretsDirectory implements Secrets {
 
   /** Rejects if an external CA issues the certificates. */
   async #makeAuthority(topology: string): Promise<string> {
-    const theirs = join(this.directory, trustAuthoritiesFile);
-    if (authorityIn(this.directory) === "" && readTextIfAny(theirs) !== null)
+    const caFile = join(this.directory, trustAuthoritiesFile);
+    if (authorityIn(this.directory) === "" && readTextIfAny(caFile) !== null)
       throw new HoldfastError(
         code,
-        `${theirs} is a CA whose private key is not on this host: rotate it where the key is`,
+        `${caFile} is a CA whose private key is not on this host: rotate it where the key is`,
       );
     // Cache the CA, because on a busy machine the caller may time out and retry.
-    this.#made ??= makeAuthority(topology);
-    const { key, certificate } = await this.#made;
+    this.#pendingAuthority ??= makeAuthority(topology);
+    const { key, certificate } = await this.#pendingAuthority;
     return key + certificate;
   }
 
@@ -420,16 +427,16 @@ export class SecretsDirectory implements Secrets {
 
   /** The number is written last, so that an interrupted change is repeated as a whole. */
   async #write(files: Files): Promise<void> {
-    for (const name of written) {
+    for (const name of writeOrder) {
       const text = files[name];
       const isNew = text !== undefined && text !== readTextIfAny(join(this.directory, name));
       if (isNew) await this.#replace(name, text);
     }
-    this.#read = readFolder(this.directory);
+    this.#stored = readSecrets(this.directory);
   }
 }
 
-interface Read {
+interface StoredSecrets {
   readonly adminPublicKey: string | null;
   readonly token: string;
   readonly signingKey: SigningKey;
@@ -442,7 +449,7 @@ interface Read {
   };
 }
 
-const makers: Omit<SecretGenerators, "authority"> = {
+const generators: Omit<SecretGenerators, "authority"> = {
   password: makePassword,
   token: makeToken,
   signingKey: makeSigningKey,
@@ -450,65 +457,65 @@ const makers: Omit<SecretGenerators, "authority"> = {
   certificateOf: (authority) => certificatesIn(authority).join(""),
 };
 
-const watched = [passwordsFile, tokenFile, keyFile, adminPublicFile, rotationFile] as const;
+const watchedFiles = [passwordsFile, tokenFile, keyFile, adminPublicFile, rotationFile] as const;
 /** The files that a change may replace, in this order. */
-const written = [
+const writeOrder = [
   ...[passwordsFile, rolesFile, sealedPasswordsFile, acmeAccountFile, tokenFile, keyFile, publicKeyFile],
   // Write the key first, because a CA without one looks external. Then the CRLs, because OpenSSL trusts no CA
   // that lacks one.
   ...[trustKeyFile, trustRevokedFile, trustAuthoritiesFile, adminPublicFile, rotationFile],
 ] as const;
 
-function readFolder(folder: string): Read {
-  const signingKey = loadOrMakeSigningKey(folder);
-  loadOrMakeAcmeAccount(folder, signingKey);
-  const token = loadOrMakeToken(join(folder, "token"));
-  const postgres = loadOrMakePasswords(folder);
+function readSecrets(directory: string): StoredSecrets {
+  const signingKey = loadOrMakeSigningKey(directory);
+  loadOrMakeAcmeAccount(directory, signingKey);
+  const token = loadOrMakeToken(join(directory, "token"));
+  const postgres = loadOrMakePasswords(directory);
   const [passwords, key, rotation] = [passwordsFile, keyFile, rotationFile].map((name) =>
-    readTextIfAny(join(folder, name)),
+    readTextIfAny(join(directory, name)),
   );
   return {
-    adminPublicKey: readTextIfAny(join(folder, adminPublicFile)),
+    adminPublicKey: readTextIfAny(join(directory, adminPublicFile)),
     token,
     signingKey,
     postgres,
-    rotation: rotation ? rotationIn(rotation, join(folder, rotationFile)) : firstRotation,
+    rotation: rotation ? parseRotation(rotation, join(directory, rotationFile)) : firstRotation,
     texts: {
-      [passwordsFile]: passwords ?? textOf(postgres),
+      [passwordsFile]: passwords ?? toJsonFile(postgres),
       [keyFile]: key ?? "",
       [rotationFile]: rotation ?? null,
     },
   };
 }
 
-function markOf(found: { readonly mtimeMs: number; readonly ino: number } | undefined): string {
+function stampOf(found: { readonly mtimeMs: number; readonly ino: number } | undefined): string {
   return found ? `${found.ino} ${found.mtimeMs}` : "none";
 }
 
-function textOf(value: object): string {
+function toJsonFile(value: object): string {
   return `${JSON.stringify(value, null, 2)}\n`;
 }
 
 /** Only commands write this file. After a manual edit, invalid parts are ignored. */
-function rotationIn(text: string, path: string): Rotation {
-  const given = parseJson(text, path, code) as Partial<Rotation> | null;
+function parseRotation(text: string, path: string): Rotation {
+  const parsed = parseJson(text, path, code) as Partial<Rotation> | null;
   return {
     ...firstRotation,
-    ...given,
-    number: Number.isSafeInteger(given?.number) ? (given?.number as number) : 0,
-    login: given?.login === "app_b" ? "app_b" : "app",
-    logins: given?.logins ?? {},
-    alsoBefore: Array.isArray(given?.alsoBefore) ? given.alsoBefore : [],
-    next: given?.next ?? {},
-    before: given?.before ?? {},
-    revoked: Array.isArray(given?.revoked) ? given.revoked : [],
+    ...parsed,
+    number: Number.isSafeInteger(parsed?.number) ? (parsed?.number as number) : 0,
+    login: parsed?.login === "app_b" ? "app_b" : "app",
+    logins: parsed?.logins ?? {},
+    alsoBefore: Array.isArray(parsed?.alsoBefore) ? parsed.alsoBefore : [],
+    next: parsed?.next ?? {},
+    before: parsed?.before ?? {},
+    revoked: Array.isArray(parsed?.revoked) ? parsed.revoked : [],
   };
 }
 
-function filesOf(
+function decryptChange(
   { sealed, number, did, adminSignature }: SecretsRecord,
   keys: readonly SigningKey[],
-  folder: string,
+  directory: string,
 ): Files {
   for (const key of keys) {
     const files = unseal(sealed, key.derive(adminSignature ? restrictedPurpose : "secrets"), number);
@@ -516,6 +523,6 @@ function filesOf(
   }
   throw new HoldfastError(
     code,
-    `"${did}" cannot be read with ${keyFile} in ${folder}, which differs from the key of the region that made the change: copy the whole directory from that region`,
+    `"${did}" cannot be read with ${keyFile} in ${directory}, which differs from the key of the region that made the change: copy the whole directory from that region`,
   );
 }

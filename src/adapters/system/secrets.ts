@@ -22,8 +22,8 @@ export interface Passwords {
 const code = "HOLDFAST_SECRET_INVALID";
 const passwordNames = ["admin", "replicator", "app"] as const;
 
-export function loadOrMakePasswords(folder: string): Passwords {
-  const path = join(folder, "postgres.json");
+export function loadOrMakePasswords(directory: string): Passwords {
+  const path = join(directory, "postgres.json");
   const make = () => ({ admin: makePassword(), replicator: makePassword(), app: makePassword() });
   return passwordsIn(
     readOrMakeFile(path, () => `${JSON.stringify(make())}\n`),
@@ -35,10 +35,10 @@ export function loadOrMakePasswords(folder: string): Passwords {
 export const makePassword = () => makeId() + makeId();
 
 /** For commands that copy from members. Only agents create secrets. On a witness, reading a withheld password throws. */
-export function readPasswords(folder: string): Passwords {
-  const path = join(folder, "postgres.json");
+export function readPasswords(directory: string): Passwords {
+  const path = join(directory, "postgres.json");
   const passwords = passwordsIn(readTextFile(path), path);
-  const because = whyNoPasswords(folder);
+  const because = whyNoPasswords(directory);
   if (because === "") return passwords;
   const refuse = (): never => {
     throw new HoldfastError(code, `${because}: run this command on a host with a database`);
@@ -60,11 +60,16 @@ export function readPasswords(folder: string): Passwords {
 export function passwordsIn(text: string, path: string): Passwords {
   if (isWithheld(text)) {
     const replicates = Object.hasOwn(JSON.parse(text) as object, "replicator");
-    return { admin: "", app: "", replicator: "", ...(replicates && textsIn(text, path, ["replicator"])) };
+    return {
+      admin: "",
+      app: "",
+      replicator: "",
+      ...(replicates && parseStringFields(text, path, ["replicator"])),
+    };
   }
-  const required = textsIn(text, path, passwordNames);
+  const required = parseStringFields(text, path, passwordNames);
   const hasSecond = Object.hasOwn(JSON.parse(text) as object, "app_b");
-  return hasSecond ? { ...required, ...textsIn(text, path, ["app_b"]) } : required;
+  return hasSecond ? { ...required, ...parseStringFields(text, path, ["app_b"]) } : required;
 }
 
 export interface EtcdSecrets {
@@ -76,23 +81,23 @@ export interface EtcdSecrets {
  * Reads `etcd-ca.pem`, `etcd-cert.pem`, `etcd-key.pem` and `etcd-user.json`; each may be missing. Rejects if one is unusable,
  * or the key does not match the certificate.
  */
-export async function readEtcdSecrets(folder: string): Promise<EtcdSecrets> {
+export async function readEtcdSecrets(directory: string): Promise<EtcdSecrets> {
   const names = ["etcd-ca.pem", "etcd-cert.pem", "etcd-key.pem", "etcd-user.json"];
-  const texts = await Promise.all(names.map((name) => loadTextIfAny(join(folder, name))));
+  const texts = await Promise.all(names.map((name) => loadTextIfAny(join(directory, name))));
   const [ca, certificate, key, user] = texts.map((text) => text ?? undefined);
-  checkPem(folder, ca, certificate, key);
+  checkPem(directory, ca, certificate, key);
   return {
     ...(ca || certificate || key
       ? { tls: { ...(ca && { ca }), ...(certificate && { certificate }), ...(key && { key }) } }
       : {}),
     ...(user !== undefined && {
-      credentials: textsIn(user, join(folder, "etcd-user.json"), ["user", "password"]),
+      credentials: parseStringFields(user, join(directory, "etcd-user.json"), ["user", "password"]),
     }),
   };
 }
 
 function checkPem(
-  folder: string,
+  directory: string,
   ca: string | undefined,
   certificate: string | undefined,
   key: string | undefined,
@@ -107,7 +112,7 @@ function checkPem(
     try {
       return read(text);
     } catch {
-      throw new HoldfastError(code, `${join(folder, name)} contains no ${what} in PEM`);
+      throw new HoldfastError(code, `${join(directory, name)} contains no ${what} in PEM`);
     }
   };
   const readCertificate = (pem: string) => new X509Certificate(pem);
@@ -119,11 +124,11 @@ function checkPem(
   if (own && secret && !own.checkPrivateKey(secret))
     throw new HoldfastError(
       code,
-      `${join(folder, "etcd-key.pem")} is not the key of ${join(folder, "etcd-cert.pem")}: install a matching pair`,
+      `${join(directory, "etcd-key.pem")} is not the key of ${join(directory, "etcd-cert.pem")}: install a matching pair`,
     );
 }
 
-function textsIn<Name extends string>(
+function parseStringFields<Name extends string>(
   text: string,
   path: string,
   names: readonly Name[],
@@ -132,24 +137,24 @@ function textsIn<Name extends string>(
   const form = `it should read {${names.map((name) => `"${name}": "..."`).join(", ")}}`;
   if (typeof value !== "object" || value === null || Array.isArray(value))
     throw new HoldfastError(code, `${path} contains no JSON object; ${form}`);
-  const given = value as Readonly<Record<string, unknown>>;
-  const missing = names.filter((name) => !Object.hasOwn(given, name));
+  const fields = value as Readonly<Record<string, unknown>>;
+  const missing = names.filter((name) => !Object.hasOwn(fields, name));
   if (missing.length > 0)
     throw new HoldfastError(
       code,
       `${path} lacks ${missing.map((name) => `"${name}"`).join(" and ")}; ${form}`,
     );
   for (const name of names) {
-    const wrong = whyNoPassword(given[name]);
-    if (wrong !== "") throw new HoldfastError(code, `"${name}" in ${path} ${wrong}; ${form}`);
+    const problem = passwordError(fields[name]);
+    if (problem !== "") throw new HoldfastError(code, `"${name}" in ${path} ${problem}; ${form}`);
   }
-  return Object.fromEntries(names.map((name) => [name, given[name]])) as Record<Name, string>;
+  return Object.fromEntries(names.map((name) => [name, fields[name]])) as Record<Name, string>;
 }
 
 /**
  * Returns why a value is not a valid password, or "". A line feed would truncate it in PostgreSQL's files.
  */
-function whyNoPassword(value: unknown): string {
+function passwordError(value: unknown): string {
   if (typeof value !== "string") return "is not a string in double quotes";
   if (value === "") return "is empty";
   return /\p{Cc}/u.test(value) ? "contains a control character, such as a line feed" : "";

@@ -51,14 +51,14 @@ export function openSingletons({ commandsFile, directory, dataDir }: SingletonCo
         else if (!states.has(singleton)) states.set(singleton, "exited");
       return states;
     },
-    async start(name, variables, whyNot) {
+    async start(name, variables, checkStart) {
       const command = findSingleton(commandsFile, name);
       if (typeof command === "string") return command;
       let leader: ChildProcess | undefined;
       try {
         const marker = join(directory, markerName(dataDir, name));
         leader = await spawnLeader(command, variables, logFile(name), marker);
-        const because = await whyNot();
+        const because = await checkStart();
         if (because === "") leader.stdin?.write("\n");
         return because;
       } catch (error) {

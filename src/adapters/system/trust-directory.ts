@@ -34,8 +34,8 @@ export const trustFiles = {
 /** While this file exists, TLS is required, even by an agent that has just started. */
 export const requiredFile = "required";
 
-export function isTlsRequired(folder: string): boolean {
-  return readTextIfAny(join(folder, requiredFile)) !== null;
+export function isTlsRequired(directory: string): boolean {
+  return readTextIfAny(join(directory, requiredFile)) !== null;
 }
 
 export function trustDirectoryOf(secretsDir: string): string {
@@ -48,56 +48,63 @@ export function leafFileOf({ role, name }: Pick<Identity, "role" | "name">): str
 }
 
 /** Reads the trusted CAs and their CRLs. `authorities` is null without a trust directory. */
-export function readTrust(folder: string): { readonly authorities: string | null; readonly revoked: string } {
-  const revoked = readBytesIfAny(join(folder, trustFiles.revoked));
+export function readTrust(directory: string): {
+  readonly authorities: string | null;
+  readonly revoked: string;
+} {
+  const revoked = readBytesIfAny(join(directory, trustFiles.revoked));
   return {
-    authorities: readTextIfAny(join(folder, trustFiles.authorities)),
+    authorities: readTextIfAny(join(directory, trustFiles.authorities)),
     revoked: revoked === null ? "" : revocationsIn(revoked),
   };
 }
 
 /** Whether database hosts issue this host's certificates. A CA key that is left on such a host may be outdated. */
-export function requestsCertificates(folder: string): boolean {
-  if (!existsSync(join(dirname(folder), renewalKeyFile))) return false;
-  if (hasPasswordsKey(dirname(folder)) && existsSync(join(folder, trustFiles.key))) return false;
-  const [first] = certificatesIn(readTextIfAny(join(folder, trustFiles.authorities)) ?? "");
+export function requestsCertificates(directory: string): boolean {
+  if (!existsSync(join(dirname(directory), renewalKeyFile))) return false;
+  if (hasPasswordsKey(dirname(directory)) && existsSync(join(directory, trustFiles.key))) return false;
+  const [first] = certificatesIn(readTextIfAny(join(directory, trustFiles.authorities)) ?? "");
   return first !== undefined && new X509Certificate(first).subject.includes("CN=Holdfast authority");
 }
 
 /** Whether the certificate is missing, damaged or due. */
-export function needsRenewal(folder: string, wish: LeafRequest, at: WallMs = Date.now()): boolean {
-  const { authorities, revoked } = readTrust(folder);
+export function needsRenewal(directory: string, request: LeafRequest, at: WallMs = Date.now()): boolean {
+  const { authorities, revoked } = readTrust(directory);
   if (authorities === null) return false;
-  const found = foundIn(join(folder, leafFileOf(wish.identity)), { authorities, revoked }, true);
-  return found === null || isDue(found, wish, { certificate: authorities }, at);
+  const found = readCredentials(
+    join(directory, leafFileOf(request.identity)),
+    { authorities, revoked },
+    true,
+  );
+  return found === null || isDue(found, request, { certificate: authorities }, at);
 }
 
 /** Returns the CA with which this host issues certificates, if it has one. */
-export function readAuthority(folder: string): Authority | null {
-  if (requestsCertificates(folder)) return null;
-  const authorities = readTextIfAny(join(folder, trustFiles.authorities));
-  const key = readTextIfAny(join(folder, trustFiles.key));
+export function readAuthority(directory: string): Authority | null {
+  if (requestsCertificates(directory)) return null;
+  const authorities = readTextIfAny(join(directory, trustFiles.authorities));
+  const key = readTextIfAny(join(directory, trustFiles.key));
   const [certificate] = certificatesIn(authorities ?? "");
   return key === null || certificate === undefined ? null : { certificate, key };
 }
 
 /** Creates Holdfast's own CA, unless the directory has one. */
 export async function makeTrust(
-  folder: string,
+  directory: string,
   topology: string,
   at: WallMs = Date.now(),
 ): Promise<Authority> {
-  const found = readAuthority(folder);
+  const found = readAuthority(directory);
   if (found !== null) return found;
-  if (readTextIfAny(join(folder, trustFiles.authorities)) !== null)
+  if (readTextIfAny(join(directory, trustFiles.authorities)) !== null)
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
-      `${join(folder, trustFiles.authorities)} is a CA whose private key is not on this host: its certificates are issued elsewhere`,
+      `${join(directory, trustFiles.authorities)} is a CA whose private key is not on this host: its certificates are issued elsewhere`,
     );
   const authority = await makeAuthority(topology, at);
   // Write the key first, because a CA without one looks external.
-  replaceFile(join(folder, trustFiles.key), authority.key);
-  replaceFile(join(folder, trustFiles.authorities), authority.certificate, 0o644);
+  replaceFile(join(directory, trustFiles.key), authority.key);
+  replaceFile(join(directory, trustFiles.authorities), authority.certificate, 0o644);
   return authority;
 }
 
@@ -106,44 +113,48 @@ export async function makeTrust(
  * trust directory, and therefore uses no TLS.
  */
 export async function openCredentials(
-  folder: string,
-  wish: LeafRequest,
+  directory: string,
+  request: LeafRequest,
   at: WallMs = Date.now(),
 ): Promise<Credentials | null> {
-  const { authorities, revoked } = readTrust(folder);
+  const { authorities, revoked } = readTrust(directory);
   if (authorities === null) return null;
-  const path = join(folder, leafFileOf(wish.identity));
-  const authority = readAuthority(folder);
-  const found = foundIn(path, { authorities, revoked }, authority !== null);
+  const path = join(directory, leafFileOf(request.identity));
+  const authority = readAuthority(directory);
+  const found = readCredentials(path, { authorities, revoked }, authority !== null);
   if (authority === null) {
     if (found !== null) return found;
     // Database hosts issue the certificate of a new WAL copy only once the rollout has reached them.
-    if (wish.identity.role === "member" && requestsCertificates(folder)) return null;
+    if (request.identity.role === "member" && requestsCertificates(directory)) return null;
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
-      `${path} is missing, and so is the CA's key: ask the issuer of your certificates for one with the URI ${uriOf(wish.identity)}`,
+      `${path} is missing, and so is the CA's key: ask the issuer of your certificates for one with the URI ${uriOf(request.identity)}`,
     );
   }
-  if (found !== null && !isDue(found, wish, authority, at)) return found;
-  const { certificate, key } = await issueLeaf(authority, wish, at);
+  if (found !== null && !isDue(found, request, authority, at)) return found;
+  const { certificate, key } = await issueLeaf(authority, request, at);
   const leaf = `${key}${certificate}`;
-  const made = credentialsIn(path, { leaf, authorities, revoked });
+  const issued = credentialsIn(path, { leaf, authorities, revoked });
   try {
     replaceFile(path, leaf);
   } catch {
     // A full disk must not block a start or lock out an operator. The next process issues its own
     // certificate.
   }
-  return made;
+  return issued;
 }
 
 /** Returns null if the file is missing. With `canReissue`, also if it is corrupt or unreadable. */
-function foundIn(path: string, believed: Omit<TrustTexts, "leaf">, isOurs: boolean): Credentials | null {
+function readCredentials(
+  path: string,
+  trusted: Omit<TrustTexts, "leaf">,
+  canReissue: boolean,
+): Credentials | null {
   try {
     const leaf = readFileIfAny(path);
-    return leaf === null ? null : credentialsIn(path, { leaf, ...believed });
+    return leaf === null ? null : credentialsIn(path, { leaf, ...trusted });
   } catch (error) {
-    if (isOurs) return null;
+    if (canReissue) return null;
     throw error;
   }
 }
@@ -154,19 +165,19 @@ function foundIn(path: string, believed: Omit<TrustTexts, "leaf">, isOurs: boole
  */
 function isDue(
   { certificate, identity, beganAt, endsAt, texts }: Credentials,
-  wish: LeafRequest,
+  request: LeafRequest,
   authority: Pick<Authority, "certificate">,
   at: WallMs,
 ): boolean {
   if (beganAt + ((endsAt - beganAt) * 2) / 3 <= at) return true;
   const names = certificate.subjectAltName ?? "";
-  const misses = wish.hosts.some((host) =>
+  const lacksHost = request.hosts.some((host) =>
     isIP(host) ? !certificate.checkIP(host) : !names.includes(`DNS:${host}`),
   );
   return (
-    misses ||
+    lacksHost ||
     isRevoked(texts.revoked, certificate) ||
-    uriOf(identity) !== uriOf(wish.identity) ||
+    uriOf(identity) !== uriOf(request.identity) ||
     !certificate.checkIssued(new X509Certificate(authority.certificate))
   );
 }

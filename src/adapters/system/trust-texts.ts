@@ -18,8 +18,8 @@ export const trustRevokedFile = `trust/${trustFiles.revoked}`;
 type Files = Readonly<Record<string, string>>;
 
 /** Returns the private key and certificate of this host's issuing CA, or "" if it has none. */
-export function authorityIn(folder: string): string {
-  const authority = readAuthority(trustDirectoryOf(folder));
+export function authorityIn(directory: string): string {
+  const authority = readAuthority(trustDirectoryOf(directory));
   return authority === null ? "" : authority.key + authority.certificate;
 }
 
@@ -28,14 +28,14 @@ export function trustTexts({ authority, rotation }: SecretsContents): Files {
   if (authority === "") return {};
   const certificates = [authority, rotation.next.authority ?? "", rotation.before.authority ?? ""];
   return {
-    [trustKeyFile]: privateHalf(authority),
+    [trustKeyFile]: privateKeyOf(authority),
     [trustAuthoritiesFile]: certificates.flatMap(certificatesIn).join(""),
   };
 }
 
 /** Every change includes the current CRLs, because a returning region receives only the latest change. */
-export function storedRevocations(folder: string): Files {
-  const text = readTextIfAny(join(folder, trustRevokedFile));
+export function storedRevocations(directory: string): Files {
+  const text = readTextIfAny(join(directory, trustRevokedFile));
   return text === null ? {} : { [trustRevokedFile]: text };
 }
 
@@ -43,12 +43,12 @@ export function storedRevocations(folder: string): Files {
 export async function revokedTexts(
   before: SecretsContents,
   next: SecretsContents,
-  folder: string,
+  directory: string,
   at: WallMs,
 ): Promise<Files> {
   const { revoked } = next.rotation;
   if (revoked.length === 0)
-    return trustRevokedFile in storedRevocations(folder) ? { [trustRevokedFile]: "" } : {};
+    return trustRevokedFile in storedRevocations(directory) ? { [trustRevokedFile]: "" } : {};
   const keys = [before, next].flatMap(({ authority, rotation }) => [
     authority,
     rotation.next.authority ?? "",
@@ -58,12 +58,12 @@ export async function revokedTexts(
     const key = keys.find((one) => one.includes(certificate));
     if (key === undefined)
       throw new HoldfastError("HOLDFAST_SECRET_INVALID", "the private key of a trusted CA is missing");
-    return revocationList({ certificate, key: privateHalf(key) }, serials, at);
+    return revocationList({ certificate, key: privateKeyOf(key) }, serials, at);
   });
   return { [trustRevokedFile]: revocationsText(revoked, await Promise.all(lists)) };
 }
 
-function privateHalf(authority: string): string {
+function privateKeyOf(authority: string): string {
   return authority.slice(0, authority.indexOf("-----BEGIN CERTIFICATE"));
 }
 
@@ -72,11 +72,11 @@ function privateHalf(authority: string): string {
  * success.
  */
 export async function revokeLocally(
-  folder: string,
+  directory: string,
   certificates: readonly RevokedCertificate[],
   at: WallMs,
 ): Promise<string> {
-  const trust = trustDirectoryOf(folder);
+  const trust = trustDirectoryOf(directory);
   const authority = readAuthority(trust);
   const { authorities, revoked } = readTrust(trust);
   if (authority === null) return `${trust} has no CA key to sign the revocation list`;

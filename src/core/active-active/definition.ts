@@ -51,8 +51,8 @@ export interface Difference {
   readonly isAccess: boolean;
 }
 
-export function differences(here: Definition, there: Definition): readonly Difference[] {
-  const [own, other] = [here, there].map(
+export function differences(local: Definition, remote: Definition): readonly Difference[] {
+  const [own, other] = [local, remote].map(
     ({ parts }) =>
       new Map(parts.filter(({ kind }) => !regional.includes(kind)).map((part) => [part.name, part])),
   ) as [Map<string, Part>, Map<string, Part>];
@@ -62,7 +62,7 @@ export function differences(here: Definition, there: Definition): readonly Diffe
     const isAccess = kind === "privileges" || rowSecurity.includes(kind);
     return [{ part: name, found: a && b ? "different" : a ? "only here" : "only there", isAccess }];
   });
-  return here.owner === there.owner
+  return local.owner === remote.owner
     ? ofParts
     : [{ part: "owner", found: "different", isAccess: true }, ...ofParts];
 }
@@ -73,9 +73,9 @@ export function differences(here: Definition, there: Definition): readonly Diffe
  * - Row security, which 0.3.0 left behind when it created a table.
  * - Constraints, if one had to be left out of a change (`Step.isConstraint`).
  */
-export function repairs(here: Definition, there: Definition, owesConstraints: boolean): readonly Part[] {
-  if (here.owner !== there.owner) return [];
-  const missing = there.parts.filter(({ name }) => !here.parts.some((part) => part.name === name));
+export function repairs(local: Definition, remote: Definition, owesConstraints: boolean): readonly Part[] {
+  if (local.owner !== remote.owner) return [];
+  const missing = remote.parts.filter(({ name }) => !local.parts.some((part) => part.name === name));
   const kinds = missing.some(({ kind }) => kind === "row security")
     ? rowSecurity
     : owesConstraints

@@ -10,13 +10,13 @@ function parse(text: string): Decimal {
   return { digits: BigInt(whole + fraction), scale: fraction.length };
 }
 
-const raised = ({ digits, scale }: Decimal, to: number) => digits * 10n ** BigInt(to - scale);
+const rescale = ({ digits, scale }: Decimal, to: number) => digits * 10n ** BigInt(to - scale);
 
 /** Without zeros at the end of a fraction, as `trim_scale` leaves them. */
 export function sumOf(texts: readonly string[]): string {
   const terms = texts.map(parse);
   const scale = Math.max(0, ...terms.map((term) => term.scale));
-  const sum = terms.reduce((total, term) => total + raised(term, scale), 0n);
+  const sum = terms.reduce((total, term) => total + rescale(term, scale), 0n);
   if (scale === 0) return String(sum);
   const digits = String(sum < 0n ? -sum : sum).padStart(scale + 1, "0");
   const text = `${digits.slice(0, -scale)}.${digits.slice(-scale)}`.replace(/\.?0+$/, "");
@@ -26,15 +26,15 @@ export function sumOf(texts: readonly string[]): string {
 export const negated = (text: string): string =>
   text.startsWith("-") ? text.slice(1) : /^0*\.?0*$/.test(text) ? text : `-${text}`;
 
-const plain = /^-?\d+(\.\d+)?$/;
+const decimalPattern = /^-?\d+(\.\d+)?$/;
 
 /** Numbers, dates and times; null is the smallest, as `greatest` has it. */
 export function isLarger(a: string | null, b: string | null): boolean {
   if (a === null || b === null) return b === null && a !== null;
-  if (plain.test(a) && plain.test(b)) {
+  if (decimalPattern.test(a) && decimalPattern.test(b)) {
     const [one, other] = [parse(a), parse(b)];
     const scale = Math.max(one.scale, other.scale);
-    return raised(one, scale) > raised(other, scale);
+    return rescale(one, scale) > rescale(other, scale);
   }
   const [one, other] = [rankOf(a), rankOf(b)];
   return one === other ? a > b : one > other;

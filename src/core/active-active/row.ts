@@ -59,10 +59,10 @@ export function mergeRows(
     const part = partOf(rule, column);
     const kind = part === defaultPart ? undefined : rule.columns[column];
     if (kind === "counter") {
-      shares[column] = joinShares(column, newer, older);
+      shares[column] = mergeCounter(column, newer, older);
       values[column] = sumOf(Object.values(shares[column]));
     } else if (kind === "set") {
-      members[column] = joinMembers(column, newer, older);
+      members[column] = mergeSet(column, newer, older);
       values[column] = elementsText(Object.keys(members[column]));
     } else {
       const winner = winners.get(part) ?? winnerOf(rule, part, column, newer, older);
@@ -81,7 +81,7 @@ export function mergeRows(
     shares,
     members,
   };
-  return { row, lost: lostIn(rule, newer, older, winners) };
+  return { row, lost: losingVersions(rule, newer, older, winners) };
 }
 
 /** Merges one or more states of a row. */
@@ -92,9 +92,9 @@ export function mergeAllRows(
   let row = first as Row;
   const lost: LosingVersion[] = [];
   for (const other of others) {
-    const both = mergeRows(rule, row, other);
-    row = both.row;
-    lost.push(...both.lost);
+    const merged = mergeRows(rule, row, other);
+    row = merged.row;
+    lost.push(...merged.lost);
   }
   return { row, lost };
 }
@@ -108,12 +108,12 @@ const valueAt = (row: Row, part: string): Version => row.at[part] ?? newest(row)
  * one region.
  */
 function winnerOf(rule: TableRule, part: string, column: string, newer: Row, older: Row): Row {
-  const isMost = rule.columns[column] === "larger";
-  const [a, b] = isMost
+  const isMaximum = rule.columns[column] === "larger";
+  const [a, b] = isMaximum
     ? [newer.at[part] ?? 0, older.at[part] ?? 0]
     : [valueAt(newer, part), valueAt(older, part)];
   if (a !== b) return a < b ? older : newer;
-  if (isMost) return isLarger(older.values[column] ?? null, newer.values[column] ?? null) ? older : newer;
+  if (isMaximum) return isLarger(older.values[column] ?? null, newer.values[column] ?? null) ? older : newer;
   const text = ({ values }: Row) =>
     JSON.stringify(
       Object.entries(valuesOf(rule, part, values))
@@ -126,7 +126,7 @@ function winnerOf(rule: TableRule, part: string, column: string, newer: Row, old
 }
 
 /** A region's share is the one that it had at its newest write. */
-function joinShares(column: string, a: Row, b: Row): Row["shares"][string] {
+function mergeCounter(column: string, a: Row, b: Row): Row["shares"][string] {
   const [one, other] = [a.shares[column] ?? {}, b.shares[column] ?? {}];
   const regions = Object.keys({ ...one, ...other });
   return Object.fromEntries(
@@ -140,9 +140,9 @@ function joinShares(column: string, a: Row, b: Row): Row["shares"][string] {
 }
 
 /** An observed-remove set: an element stays if one side has an insertion that the other has not seen. */
-function joinMembers(column: string, a: Row, b: Row): Row["members"][string] {
+function mergeSet(column: string, a: Row, b: Row): Row["members"][string] {
   const [one, other] = [a.members[column] ?? {}, b.members[column] ?? {}];
-  const joined = Object.keys({ ...one, ...other }).map((element) => {
+  const merged = Object.keys({ ...one, ...other }).map((element) => {
     const [mine = [], theirs = []] = [one[element], other[element]];
     const kept = [
       ...mine.filter((write) => theirs.includes(write) || !includesVersion(b.seen, write)),
@@ -150,7 +150,7 @@ function joinMembers(column: string, a: Row, b: Row): Row["members"][string] {
     ];
     return [element, kept.sort((x, y) => x - y)] as const;
   });
-  return Object.fromEntries(joined.filter(([, writes]) => writes.length > 0));
+  return Object.fromEntries(merged.filter(([, writes]) => writes.length > 0));
 }
 
 export const elementsText = (elements: readonly string[]): string => JSON.stringify([...elements].sort());
@@ -159,7 +159,7 @@ function valuesOf(rule: TableRule, part: string, values: Values): Values {
   return Object.fromEntries(Object.entries(values).filter(([column]) => partOf(rule, column) === part));
 }
 
-function lostIn(
+function losingVersions(
   rule: TableRule,
   newer: Row,
   older: Row,

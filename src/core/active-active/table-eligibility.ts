@@ -38,7 +38,7 @@ export interface Refusal {
   readonly because: string;
   readonly instead: string;
   /** Whether changes can still be captured, so that none looks outdated when replication resumes. */
-  readonly isTakeable: boolean;
+  readonly canCapture: boolean;
 }
 
 /** Sequences with this increment and different offsets never collide. */
@@ -57,7 +57,7 @@ const keyTypes = [
   "boolean",
   "bytea",
 ];
-const fits: Readonly<Record<TableRule["columns"][string], readonly string[]>> = {
+const supportedTypes: Readonly<Record<TableRule["columns"][string], readonly string[]>> = {
   counter: [...integers, "numeric"],
   set: [...integers, "text", "character varying", "uuid", "date", "boolean"],
   larger: [...integers, "numeric", "real", "double precision", ...times],
@@ -71,15 +71,15 @@ export function checkEligibility(
   isNew = true,
 ): readonly Refusal[] {
   const { kind, isLogged, columns, key, uniques, references, checks } = facts;
-  const found: Refusal[] = [];
-  const refuse = (because: string, instead: string, isTakeable = false) =>
-    void found.push({ because, instead, isTakeable });
+  const refusals: Refusal[] = [];
+  const refuse = (because: string, instead: string, canCapture = false) =>
+    void refusals.push({ because, instead, canCapture });
   if (kind !== "table" || !isLogged) {
     refuse(
       `it is ${isLogged ? { partitioned: "partitioned", partition: "a partition", child: "a part of another table", other: "no table" }[kind as "other"] : "not logged"}`,
       "use an ordinary table",
     );
-    return found;
+    return refusals;
   }
   if (key.length === 0 || facts.isKeyDeferrable)
     refuse(
@@ -121,10 +121,10 @@ export function checkEligibility(
       );
     else if (key.includes(name) || column.isGenerated)
       refuse(`${name} cannot have a rule, since it never changes`, `remove ${name} from "columns"`);
-    else if (!fits[wanted].includes(column.base) || column.isArray !== (wanted === "set"))
+    else if (!supportedTypes[wanted].includes(column.base) || column.isArray !== (wanted === "set"))
       refuse(
         `${name} cannot be a ${wanted}: its type is ${column.type}`,
-        `use ${wanted === "set" ? "an array of" : ""} ${fits[wanted].join(", ")}`,
+        `use ${wanted === "set" ? "an array of" : ""} ${supportedTypes[wanted].join(", ")}`,
       );
   }
   const home = columns.find(({ name }) => name === rule.home);
@@ -147,5 +147,5 @@ export function checkEligibility(
           true,
         );
     }
-  return found;
+  return refusals;
 }

@@ -13,46 +13,47 @@ import { newestOf, type Version, writerOf } from "./version.ts";
 export function write(rule: TableRule, before: Row | null, values: Values | null, version: Version): Row {
   const region = writerOf(version);
   const seen = [version, ...(before?.seen ?? []).filter((one) => writerOf(one) !== region)];
-  if (values === null) return { ...(before ?? nothing), seen, isGone: true };
+  if (values === null) return { ...(before ?? emptyRow), seen, isGone: true };
   const old = before === null || before.isGone ? null : before;
-  const given: Record<string, string | null> = { ...old?.values, ...values };
+  const nextValues: Record<string, string | null> = { ...old?.values, ...values };
   const at: Record<string, Version> = {};
   const shares: Record<string, Row["shares"][string]> = {};
   const members: Record<string, Row["members"][string]> = {};
-  const isParted = Object.keys(given).some((column) => partOf(rule, column) !== defaultPart);
-  for (const [column, value] of Object.entries(given)) {
+  const hasColumnParts = Object.keys(nextValues).some((column) => partOf(rule, column) !== defaultPart);
+  for (const [column, value] of Object.entries(nextValues)) {
     const part = partOf(rule, column);
     switch (part === defaultPart ? undefined : rule.columns[column]) {
       case "counter": {
-        given[column] = sumOf([value ?? "0"]);
+        nextValues[column] = sumOf([value ?? "0"]);
         const others = othersOf(before?.shares[column], region);
-        shares[column] = { ...others, [region]: restOf(given[column], others) };
+        shares[column] = { ...others, [region]: restOf(nextValues[column], others) };
         break;
       }
       case "set": {
         const elements = JSON.parse(value ?? "[]") as readonly string[];
         const had = old?.members[column] ?? {};
         members[column] = Object.fromEntries(elements.map((one) => [one, had[one] ?? [version]]));
-        given[column] = elementsText(Object.keys(members[column]));
+        nextValues[column] = elementsText(Object.keys(members[column]));
         break;
       }
       case "larger": {
         const since = old ? old.at[column] : before?.seen[0];
         if (since !== undefined) at[column] = since;
-        if (old && isLarger(old.values[column] ?? null, value)) given[column] = old.values[column] ?? null;
+        if (old && isLarger(old.values[column] ?? null, value))
+          nextValues[column] = old.values[column] ?? null;
         break;
       }
       case undefined: {
-        if (!isParted) break;
+        if (!hasColumnParts) break;
         const isChanged = !old || at[part] === version || old.values[column] !== value;
         at[part] = isChanged ? version : (old?.at[part] ?? old?.seen[0] ?? 0);
       }
     }
   }
-  return { seen, isGone: false, values: given, at, shares, members };
+  return { seen, isGone: false, values: nextValues, at, shares, members };
 }
 
-const nothing: Row = { seen: [], isGone: true, values: {}, at: {}, shares: {}, members: {} };
+const emptyRow: Row = { seen: [], isGone: true, values: {}, at: {}, shares: {}, members: {} };
 
 const othersOf = (shares: Row["shares"][string] | undefined, region: number) =>
   Object.fromEntries(Object.entries(shares ?? {}).filter(([one]) => Number(one) !== region));

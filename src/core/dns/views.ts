@@ -80,7 +80,7 @@ export function viewsOf(
       const view = {
         near: regions,
         allowed: (service: string) => allowed.get(service) ?? null,
-        shut: avoided,
+        avoided,
         draw,
       };
       zone = sign(compileZone(source, view));

@@ -123,7 +123,7 @@ export class ServedZone {
       plan: this.config,
       records: [...records, ...(this.#aliases?.records ?? [])],
       table,
-      more: serialOffset,
+      serialOffset,
     };
     try {
       this.views = viewsOf(source, (zone) => signer?.sign(zone) ?? zone, avoidedRegions);

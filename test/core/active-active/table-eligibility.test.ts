@@ -19,11 +19,11 @@ test("a table that got a unique index or a foreign key goes on saying what chang
   assert.deepEqual(refusalsOf({}), []);
   const unique = refusalsOf({ uniques: ["carts_note_idx"], references: [{ name: "own", on: "carts" }] });
   assert.deepEqual(
-    unique.map(({ isTakeable }) => isTakeable),
+    unique.map(({ canCapture }) => canCapture),
     [true, true],
   );
   assert.deepEqual(
-    refusalsOf({ key: [] }).map(({ isTakeable }) => isTakeable),
+    refusalsOf({ key: [] }).map(({ canCapture }) => canCapture),
     [false],
   );
 });

@@ -13,7 +13,7 @@ import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import type { Change } from "./run-steps.ts";
 import { keyOf, type Query, type SharedTable, schema, stateColumn } from "./shared-table.ts";
 
-const list = `${schema}.alterations`;
+const alterationsTable = `${schema}.alterations`;
 const rowsWritten = `(select coalesce(sum(n_tup_ins + n_tup_upd + n_tup_del), 0) from pg_catalog.pg_stat_xact_user_tables where schemaname <> '${schema}')`;
 
 /** While `everywhere` runs a statement, this setting names its table. */
@@ -24,23 +24,23 @@ export const verbatimSetting = "holdfast.everywhere";
  * change without `details`.
  */
 export const alterationSetupSql = `
-  create table if not exists ${list} (
+  create table if not exists ${alterationsTable} (
     id text primary key,
     tab text not null,
     statement text not null,
     is_made boolean not null,
     number bigint generated always as identity
   );
-  alter table ${list} add column if not exists details jsonb;
-  revoke insert, update, delete on ${list} from ${activeActiveRole};
-  grant select on ${list} to ${activeActiveRole};
+  alter table ${alterationsTable} add column if not exists details jsonb;
+  revoke insert, update, delete on ${alterationsTable} from ${activeActiveRole};
+  grant select on ${alterationsTable} to ${activeActiveRole};
   create or replace function ${schema}.add_alteration(known text, ordered text, about jsonb) returns void
     language plpgsql set search_path = pg_catalog, pg_temp as ${quoteBody(`begin
       -- So that they are committed in the order of their numbers.
-      lock ${list} in share row exclusive mode;
-      insert into ${list} (id, tab, statement, is_made, details)
+      lock ${alterationsTable} in share row exclusive mode;
+      insert into ${alterationsTable} (id, tab, statement, is_made, details)
         select encode(sha256(convert_to(concat_ws(' ', known, count(*), ordered), 'UTF8')), 'hex'), known, ordered, true, about
-        from ${list} where tab = known and statement = ordered and is_made
+        from ${alterationsTable} where tab = known and statement = ordered and is_made
         on conflict (id) do update set is_made = true;
     end`)};
   revoke execute on function ${schema}.add_alteration from public;
@@ -88,16 +88,16 @@ export interface Alteration {
 }
 
 /** Lists the applied changes whose IDs are not in `known`, in order. */
-export function alterationsIn(ask: Query, known: readonly string[] = []): Promise<readonly Alteration[]> {
-  return ask<Alteration>(
-    `select id, tab, statement, to_jsonb(a)->'details' as details from ${list} a where is_made and id <> all ($1) order by number`,
+export function alterationsIn(query: Query, known: readonly string[] = []): Promise<readonly Alteration[]> {
+  return query<Alteration>(
+    `select id, tab, statement, to_jsonb(a)->'details' as details from ${alterationsTable} a where is_made and id <> all ($1) order by number`,
     [known],
   );
 }
 
 /** SQL that records a change as applied. It must run as the superuser. */
 export const recordAlteration = ({ id, tab, statement, details }: Alteration) =>
-  `insert into ${list} (id, tab, statement, details, is_made)
+  `insert into ${alterationsTable} (id, tab, statement, details, is_made)
     values (${[id, tab, statement].map(quoteText).join(", ")}, ${details ? quoteText(JSON.stringify(details)) : "null"}, true)
     on conflict (id) do update set is_made = true;`;
 
@@ -107,10 +107,10 @@ export function changeFor(table: SharedTable, owner: string, alteration: Alterat
   if (details && !details.owners.includes(owner))
     throw new Error(`the table belongs to ${owner} here and to ${details.owners[0]} there`);
   const steps = details?.steps ?? [{ role: owner, sql: statement, isVerbatim: true }];
-  const kept = details?.drops ? keepUnseen(table, details.drops) : [];
+  const kept = details?.drops ? preserveUnseenValues(table, details.drops) : [];
   return {
     table: table.name,
-    before: `if exists (select from ${list} where id = ${quoteText(id)} and is_made) then return; end if;`,
+    before: `if exists (select from ${alterationsTable} where id = ${quoteText(id)} and is_made) then return; end if;`,
     steps: [...kept, ...steps],
     after: `${recordAlteration(alteration)} perform ${schema}.remember(name) from ${schema}.definitions
       where name = ${quoteText(table.name)} or ${steps.some((step) => step.isVerbatim || step.isDependency)};`,
@@ -121,7 +121,7 @@ export function changeFor(table: SharedTable, owner: string, alteration: Alterat
  * A migration copies a column and then drops it. Values that the migrating region had not received were not
  * copied, so they are saved as losing versions.
  */
-function keepUnseen(
+function preserveUnseenValues(
   table: SharedTable,
   { columns, region, since }: NonNullable<NonNullable<Alteration["details"]>["drops"]>,
 ): readonly Step[] {

@@ -50,7 +50,7 @@ const plainKey = /^(smallint|integer|bigint|uuid|text|character varying|boolean)
 /**
  * Triggers fire in name order. The `~` prefix runs the stamp after user triggers, which may change the row.
  */
-const triggerFor = (does: string) => (does === "stamp" ? "~holdfast_stamp" : `holdfast_${does}`);
+const triggerFor = (purpose: string) => (purpose === "stamp" ? "~holdfast_stamp" : `holdfast_${purpose}`);
 
 /** Idempotent SQL that creates the objects that all replicated tables of a database use. */
 export const captureSetupSql = `
@@ -154,18 +154,22 @@ export const captureSetupSql = `
 `;
 
 const list = (parts: readonly string[]) => parts.join(", ");
-const own = quoteIdentifier;
+const quoted = quoteIdentifier;
 
 /**
  * Returns idempotent SQL that installs a table's triggers. Run it again after the columns change. `region` is
  * this region's number.
  */
-export function captureOf(table: SharedTable, region: number, name: string): string {
-  const [stamp, again, changed, removed, emptied] = ["stamp", "again", "changed", "removed", "emptied"].map(
-    (does) => functionFor(table, does),
-  );
+export function captureSql(table: SharedTable, region: number, name: string): string {
+  const [stamp, reinserted, changed, removed, emptied] = [
+    "stamp",
+    "again",
+    "changed",
+    "removed",
+    "emptied",
+  ].map((purpose) => functionFor(table, purpose));
   const largers = columnsOfKind(table, "larger").map(({ name }) => quoteText(name));
-  const isNewKey = `(${list(table.key.map(({ name }) => `NEW.${own(name)}`))}) is distinct from (${list(table.key.map(({ name }) => `OLD.${own(name)}`))})`;
+  const isNewKey = `(${list(table.key.map(({ name }) => `NEW.${quoted(name)}`))}) is distinct from (${list(table.key.map(({ name }) => `OLD.${quoted(name)}`))})`;
   const entries = (rows: string) => `
         insert into ${schema}.log (tab, keys) select ${quoteText(table.name)}, jsonb_agg(key) from (
           select ${keyOf(table, "r")} as key, (row_number() over () - 1) / ${keysPerEntry} as piece from ${rows} r) pieces group by piece;`;
@@ -185,7 +189,7 @@ export function captureOf(table: SharedTable, region: number, name: string): str
     ...table,
     columns: table.columns.filter(({ name }) => Object.hasOwn(table.rule.columns, name)),
   };
-  const bury = (
+  const insertTombstones = (
     rows: string,
     state: string,
     values: string,
@@ -196,17 +200,17 @@ export function captureOf(table: SharedTable, region: number, name: string): str
             ${values}
           from ${rows} r cross join lateral (select ${state} as state) was
           on conflict (tab, key) do update set state = excluded.state, row = excluded.row, xid = excluded.xid;`;
-  const remove = (rows: string) => `${goneGuard(table, name, rows)}
+  const remove = (rows: string) => `${deleteGuard(table, name, rows)}
       begin
-        ${bury(rows, stateOf(table, "r"), valuesOf(table, "r"))}
+        ${insertTombstones(rows, stateOf(table, "r"), valuesOf(table, "r"))}
       exception when undefined_column then
-        ${bury(rows, stateOf(table, "r"), valuesOf(ruled, "r"))}
+        ${insertTombstones(rows, stateOf(table, "r"), valuesOf(ruled, "r"))}
       end;${log(rows)}${enqueueRemoved(table, rows)}
       return null;`;
   const settings = Object.entries(textSettings).map(([setting, value]) => ` set ${setting} = '${value}'`);
   // Each function setting adds microseconds to a write, and most key types need none.
   const hasPlainKey = table.key.every(({ type }) => plainKey.test(type));
-  const asJoiner = (isKeyOnly = false) =>
+  const definerOptions = (isKeyOnly = false) =>
     `language plpgsql security definer set search_path = pg_catalog, pg_temp${isKeyOnly && hasPlainKey ? "" : settings.join("")}`;
   // Each expression costs a transaction some microseconds.
   const firstStamp = `
@@ -216,13 +220,13 @@ export function captureOf(table: SharedTable, region: number, name: string): str
       end if;`;
   const hasDates = columnsOfKind(table, "set").some(({ element }) => element === "date");
   const counters = columnsOfKind(table, "counter").map(({ name }) => quoteText(name));
-  const trigger = (does: string, when: string, rows: string, runs = "") => `
-    create or replace trigger ${own(triggerFor(does))} ${when} on ${table.sql} ${rows}
+  const trigger = (purpose: string, when: string, rows: string, runs = "") => `
+    create or replace trigger ${quoted(triggerFor(purpose))} ${when} on ${table.sql} ${rows}
       when (current_user <> '${activeActiveRole}') execute function ${runs};
-    alter table ${table.sql} enable always trigger ${own(triggerFor(does))};`;
+    alter table ${table.sql} enable always trigger ${quoted(triggerFor(purpose))};`;
   // These are not public, because a user could attach them to another table and forge changes of this one.
-  const closed = [stamp, changed, removed, emptied].map((one) => `${one}()`);
-  const joiners = [`${again}(jsonb, jsonb, jsonb)`, ...closed.slice(1)];
+  const privateFunctions = [stamp, changed, removed, emptied].map((one) => `${one}()`);
+  const replicationRoleFunctions = [`${reinserted}(jsonb, jsonb, jsonb)`, ...privateFunctions.slice(1)];
   return `
   -- ${table.shape} ${table.history}
   alter table ${table.sql} add column if not exists ${stateColumn} jsonb;
@@ -243,17 +247,17 @@ export function captureOf(table: SharedTable, region: number, name: string): str
         NEW.${stateColumn} := jsonb_build_object('seen', jsonb_build_array(version));
       else
         NEW.${stateColumn} := jsonb_build_object('seen', ${schema}.seen(was->'seen', version));
-      end if;${hasColumnRules(table) ? partsOf(table) : ""}
+      end if;${hasColumnRules(table) ? columnStateSql(table) : ""}
       return NEW;
     end `)};
-  create or replace function ${again}(changed jsonb, own jsonb, gone jsonb) returns void ${asJoiner()} set session_replication_role = replica as ${quoteBody(`
+  create or replace function ${reinserted}(changed jsonb, own jsonb, gone jsonb) returns void ${definerOptions()} set session_replication_role = replica as ${quoteBody(`
     #variable_conflict use_variable
     begin
       update ${table.sql} r set ${stateColumn} = ${schema}.reborn(own, gone, array[${list(largers)}]::text[])
         where ${hasKey(table, "r", "changed")};
     end `)};
-  revoke execute on function ${again}(jsonb, jsonb, jsonb) from public;
-  create or replace function ${changed}() returns trigger ${asJoiner(true)} as ${quoteBody(`
+  revoke execute on function ${reinserted}(jsonb, jsonb, jsonb) from public;
+  create or replace function ${changed}() returns trigger ${definerOptions(true)} as ${quoteBody(`
     declare hit record;
     begin
       if TG_OP = 'INSERT' then
@@ -261,23 +265,23 @@ export function captureOf(table: SharedTable, region: number, name: string): str
         if not found then
           for hit in select g.key::jsonb as key, g.state, r.${stateColumn} as own from holdfast_rows r join ${isGone} = ${keyOf(table, "r")}::text
           loop
-            perform ${again}(hit.key, hit.own, hit.state);
+            perform ${reinserted}(hit.key, hit.own, hit.state);
           end loop;${entries("holdfast_rows")}
         end if;
       else${log("holdfast_rows")}
       end if;${enqueueWritten(table, "holdfast_rows")}
       return null;
     end `)};
-  create or replace function ${removed}() returns trigger ${asJoiner()} as ${quoteBody(`
+  create or replace function ${removed}() returns trigger ${definerOptions()} as ${quoteBody(`
     begin${remove("holdfast_rows")} end `)};
-  create or replace function ${emptied}() returns trigger ${asJoiner()} as ${quoteBody(`
+  create or replace function ${emptied}() returns trigger ${definerOptions()} as ${quoteBody(`
     begin
       -- An older snapshot would miss rows, which would then come back from the other regions.
       if current_setting('transaction_isolation') <> 'read committed' then
         perform ${schema}.refuse(${quoteText(table.name)}, 'TRUNCATE needs the isolation level READ COMMITTED', 'Use DELETE, or that isolation level.');
       end if;${remove(table.sql)} end `)};
-  revoke execute on function ${list(closed)} from public;
-  ${joiners.map((one) => `alter function ${one} owner to ${activeActiveRole};`).join("\n  ")}
+  revoke execute on function ${list(privateFunctions)} from public;
+  ${replicationRoleFunctions.map((one) => `alter function ${one} owner to ${activeActiveRole};`).join("\n  ")}
   ${grantTable(table)}
   ${beginOutbox(table)}
   ${trigger("stamp", "before insert or update", "for each row", `${stamp}(${list(counters)})`)}
@@ -308,19 +312,19 @@ const plainState = (row: string) => `coalesce(${row}.${stateColumn}, '{"seen": [
 const triggers = ["stamp", "inserted", "updated", "removed", "emptied"];
 
 /** Returns SQL that stops capturing a table's changes. The version column remains. */
-export const releaseOf = ({ name, sql }: SharedTable) =>
+export const stopCaptureSql = ({ name, sql }: SharedTable) =>
   `delete from ${schema}.definitions where name = ${quoteText(name)}; ${recordRelease(name)};
-  ${triggers.map((does) => `drop trigger if exists ${own(triggerFor(does))} on ${sql}`).join("; ")}; revoke all on ${sql} from ${activeActiveRole}`;
+  ${triggers.map((purpose) => `drop trigger if exists ${quoted(triggerFor(purpose))} on ${sql}`).join("; ")}; revoke all on ${sql} from ${activeActiveRole}`;
 
 /**
  * Maintains the per-column state, as in `core/active-active/write.ts`. Just after a column is dropped or
  * renamed, the whole row counts as written.
  */
-function partsOf(table: SharedTable): string {
+function columnStateSql(table: SharedTable): string {
   const state = `NEW.${stateColumn}`;
   const at = [...registersOf(table)].map(([part, columns]) => {
     const [now, before] = ["NEW", "OLD"].map(
-      (row) => `row(${list(columns.map(({ name }) => `${row}.${own(name)}`))})::record`,
+      (row) => `row(${list(columns.map(({ name }) => `${row}.${quoted(name)}`))})::record`,
     );
     const kept = `coalesce((was->'at'->>${quoteText(part)})::bigint, newest)`;
     // The rest of the row may have a new column.
@@ -334,19 +338,19 @@ function partsOf(table: SharedTable): string {
       ? "'{}'::jsonb"
       : pairs.map(([name, value]) => `jsonb_build_object(${name}, ${value})`).join(" || ");
   const counters = columnsOfKind(table, "counter").map(
-    ({ name }) => `NEW.${own(name)} := coalesce(NEW.${own(name)}, 0);`,
+    ({ name }) => `NEW.${quoted(name)} := coalesce(NEW.${quoted(name)}, 0);`,
   );
   const sets = columnsOfKind(table, "set").map(
     ({ name }) =>
-      `NEW.${own(name)} := array(select e from (select distinct e from unnest(NEW.${own(name)}) e where e is not null) once order by e::text collate "C");`,
+      `NEW.${quoted(name)} := array(select e from (select distinct e from unnest(NEW.${quoted(name)}) e where e is not null) once order by e::text collate "C");`,
   );
   const largers = columnsOfKind(table, "larger").map(({ name }) => ({
     name: quoteText(name),
-    grows: `NEW.${own(name)} := greatest(OLD.${own(name)}, NEW.${own(name)});`,
+    grows: `NEW.${quoted(name)} := greatest(OLD.${quoted(name)}, NEW.${quoted(name)});`,
   }));
   const members = columnsOfKind(table, "set").map(({ name }) => {
     const had = `was->'members'->${quoteText(name)}->(e::text)`;
-    const each = `(select coalesce(jsonb_object_agg(e::text, coalesce(${had}, jsonb_build_array(version))), '{}') from unnest(NEW.${own(name)}) e)`;
+    const each = `(select coalesce(jsonb_object_agg(e::text, coalesce(${had}, jsonb_build_array(version))), '{}') from unnest(NEW.${quoted(name)}) e)`;
     return [quoteText(name), each] as const;
   });
   const since = largers.map(({ name }) => [name, `was->'at'->${name}`] as const);
@@ -376,18 +380,18 @@ const refusal = (table: SharedTable, home: string) => `
 
 function homeGuard({ rule, ...rest }: SharedTable, region: string): string {
   if (rule.home === undefined) return "";
-  const home = own(rule.home);
+  const home = quoted(rule.home);
   return `
       if TG_OP = 'UPDATE' and OLD.${home} is distinct from ${quoteText(region)} then${refusal({ rule, ...rest }, `OLD.${home}`)}
       elsif TG_OP = 'INSERT' and NEW.${home} is distinct from ${quoteText(region)} then${refusal({ rule, ...rest }, `NEW.${home}`)}
       end if;`;
 }
 
-function goneGuard(table: SharedTable, region: string, rows: string): string {
+function deleteGuard(table: SharedTable, region: string, rows: string): string {
   const { home } = table.rule;
   if (home === undefined) return "";
-  const others = `from ${rows} where ${own(home)} is distinct from ${quoteText(region)} limit 1`;
+  const others = `from ${rows} where ${quoted(home)} is distinct from ${quoteText(region)} limit 1`;
   return `
-      if exists (select ${others}) then${refusal(table, `(select ${own(home)} ${others})`)}
+      if exists (select ${others}) then${refusal(table, `(select ${quoted(home)} ${others})`)}
       end if;`;
 }

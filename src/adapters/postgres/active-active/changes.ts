@@ -113,16 +113,16 @@ function smallValuesOf(table: SharedTable): string {
     ? `case when ${bytes} <= ${largeRowBytes} then ${valuesOf(table, "r")} end`
     : valuesOf(table, "r");
 }
-const smallRemoval = `case when pg_column_size(g.row) <= ${largeRowBytes / 100} or octet_length(g.row::text) <= ${largeRowBytes} then g.row end`;
+const smallTombstone = `case when pg_column_size(g.row) <= ${largeRowBytes / 100} or octet_length(g.row::text) <= ${largeRowBytes} then g.row end`;
 
 /** Rows and tombstones of the keys in `wanted (tab, key)`. */
 function rowsOfWanted(tables: readonly SharedTable[], withLarge = false): string {
-  const of = (table: SharedTable, at: number) => `
+  const selectTable = (table: SharedTable, at: number) => `
     select ${at} as place, false as is_gone, w.key::text, r.state, r.values from wanted w cross join lateral (
       select ${stateOf(table, "r")} as state, ${withLarge ? valuesOf(table, "r") : smallValuesOf(table)} as values from ${table.sql} r where ${hasKey(table, "r", "w.key")} limit 1
     ) r where ${hasKnownColumns(table)} and w.tab = ${quoteText(table.name)} union all`;
-  return `${tables.map(of).join("")}
-    select ${tableNumbers(tables, "g.tab")}, true, g.key, g.state, ${withLarge ? "g.row" : smallRemoval} from wanted w join ${schema}.gone g on g.tab = w.tab and g.key = w.key::text`;
+  return `${tables.map(selectTable).join("")}
+    select ${tableNumbers(tables, "g.tab")}, true, g.key, g.state, ${withLarge ? "g.row" : smallTombstone} from wanted w join ${schema}.gone g on g.tab = w.tab and g.key = w.key::text`;
 }
 
 /** The rows with the keys of the JSON array $1. */
@@ -140,7 +140,7 @@ export function pageOf(table: SharedTable): string {
 }
 
 /** Selects a page of tombstones, ordered by the text of their keys. */
-export const removalsPage = `select 0 as place, true as is_gone, key, state, ${smallRemoval} as values
+export const tombstonesPage = `select 0 as place, true as is_gone, key, state, ${smallTombstone} as values
   from ${schema}.gone g where tab = $1 and key > coalesce($2, '') order by key limit ${pageRows}`;
 
 const tableNumbers = (tables: readonly SharedTable[], tab: string) =>
@@ -171,7 +171,7 @@ export function sentRows(rule: TableRule, region: number, found: readonly FoundR
 }
 
 /** Separates complete rows from the keys of large rows. */
-export function bySize(listed: readonly ListedRow[]) {
+export function splitBySize(listed: readonly ListedRow[]) {
   const large = new Set(listed.filter(({ values }) => values === null).map(({ key }) => key));
   return { small: listed.filter((one): one is FoundRow => !large.has(one.key)), large: [...large] };
 }
@@ -189,7 +189,7 @@ export function readChanges(
     "reading" | "xid" | "number" | "behind",
     string
   >;
-  const sized = tables.map((_, at) => bySize(found.filter(({ place }) => place === at)));
+  const sized = tables.map((_, at) => splitBySize(found.filter(({ place }) => place === at)));
   const rows = tables.map(({ rule }, at) => sentRows(rule, region, sized[at]?.small ?? []));
   const next = end.is_gone ? cursorAt(reading) : { read: cursor.read, reading, xid, number };
   return {

@@ -14,9 +14,9 @@ import { quoteIdentifier } from "../server/quote.ts";
 import { type FoundRow, rowsWithKeys, type SentRow, sentRows } from "./changes.ts";
 import { keyOf, type Query, type SharedTable, schema, stateOf, valuesOf } from "./shared-table.ts";
 
-const rowsAtOnce = 5000;
-const mendedAtOnce = 500;
-const againAfterMs: SpanMs = 10_000;
+const rangeRows = 5000;
+const repairBatchRows = 500;
+const recheckAfterMs: SpanMs = 10_000;
 
 interface Range {
   /** The exclusive lower bound as a JSON key, or null for the first range. */
@@ -32,7 +32,7 @@ export interface RepairTarget {
   isCurrent(): boolean;
 }
 
-interface Doubt {
+interface SuspectRange {
   readonly table: string;
   readonly range: Range;
   readonly since: number;
@@ -40,24 +40,29 @@ interface Doubt {
 }
 
 export class Comparison {
-  readonly #own: RepairTarget;
+  readonly #target: RepairTarget;
   /** Table -> the last key that was compared. */
   readonly #after = new Map<string, string | null>();
-  readonly #doubted: Doubt[] = [];
+  readonly #suspects: SuspectRange[] = [];
   /** How many unexplained differences were repaired. */
-  mended = 0;
+  repairedRows = 0;
 
   constructor(own: RepairTarget) {
-    this.#own = own;
+    this.#target = own;
   }
 
   /** Compares the next key range of one table. */
-  async step(here: Query, there: Query, tables: readonly SharedTable[], number: number): Promise<void> {
-    const [first] = this.#doubted;
-    if (first && first.since + againAfterMs < performance.now()) {
-      this.#doubted.shift();
+  async step(
+    local: Query,
+    remote: Query,
+    tables: readonly SharedTable[],
+    remoteNumber: number,
+  ): Promise<void> {
+    const [first] = this.#suspects;
+    if (first && first.since + recheckAfterMs < performance.now()) {
+      this.#suspects.shift();
       const table = tables.find(({ name }) => name === first.table);
-      if (table) await this.#mend(here, there, table, first, number);
+      if (table) await this.#repair(local, remote, table, first, remoteNumber);
       return;
     }
     // The map is ordered with the least recently compared table first.
@@ -65,40 +70,48 @@ export class Comparison {
     const table = tables.find((one) => !this.#after.has(one.name)) ?? tables.find((one) => one.name === name);
     if (!table) return;
     const after = this.#after.get(table.name) ?? null;
-    const theirs = await hashOf(there, table, { after, until: null });
-    const own = await hashOf(here, table, { after, until: theirs.last });
+    const theirs = await hashOf(remote, table, { after, until: null });
+    const own = await hashOf(local, table, { after, until: theirs.last });
     const isSame = own.count === theirs.count && own.sum === theirs.sum;
     // Bound the range: a new region may have no rows yet, while this one has millions.
-    const isCut = !isSame && Number(own.count) === rowsAtOnce;
+    const isCut = !isSame && Number(own.count) === rangeRows;
     const until = isCut ? own.last : theirs.last;
     this.#after.delete(table.name);
     this.#after.set(table.name, until);
     if (isSame) return;
     const range = { after, until };
-    const rows = await differingIn(here, there, table, range);
-    if (rows.size > 0) this.#doubted.push({ table: table.name, range, since: performance.now(), rows });
+    const rows = await differingIn(local, remote, table, range);
+    if (rows.size > 0) this.#suspects.push({ table: table.name, range, since: performance.now(), rows });
   }
 
-  async #mend(here: Query, there: Query, table: SharedTable, doubt: Doubt, number: number): Promise<void> {
-    const wasCurrent = this.#own.isCurrent();
-    const now = await differingIn(here, there, table, doubt.range);
-    const keys = [...now.keys()].filter((key) => doubt.rows.has(key));
+  async #repair(
+    local: Query,
+    remote: Query,
+    table: SharedTable,
+    suspect: SuspectRange,
+    remoteNumber: number,
+  ): Promise<void> {
+    const wasCurrent = this.#target.isCurrent();
+    const now = await differingIn(local, remote, table, suspect.range);
+    const keys = [...now.keys()].filter((key) => suspect.rows.has(key));
     // The shape is that of the other region.
     const { shape: _, ...unshaped } = table;
-    for (let at = 0; at < keys.length; at += mendedAtOnce) {
-      const read = async (ask: Query, of: SharedTable, region: number) => {
-        const wanted = `[${keys.slice(at, at + mendedAtOnce).join(",")}]`;
-        return sentRows(table.rule, region, await ask<FoundRow>(rowsWithKeys(of), [wanted]));
+    for (let at = 0; at < keys.length; at += repairBatchRows) {
+      const read = async (query: Query, of: SharedTable, region: number) => {
+        const wanted = `[${keys.slice(at, at + repairBatchRows).join(",")}]`;
+        return sentRows(table.rule, region, await query<FoundRow>(rowsWithKeys(of), [wanted]));
       };
-      const theirs = await read(there, table, number);
-      const own = new Map((await read(here, unshaped, this.#own.number())).map(({ key, row }) => [key, row]));
+      const theirs = await read(remote, table, remoteNumber);
+      const own = new Map(
+        (await read(local, unshaped, this.#target.number())).map(({ key, row }) => [key, row]),
+      );
       // A frequently written row differs at every check, but with different hashes.
-      const stuck = wasCurrent ? theirs.filter(({ key }) => now.get(key) === doubt.rows.get(key)) : [];
+      const stuck = wasCurrent ? theirs.filter(({ key }) => now.get(key) === suspect.rows.get(key)) : [];
       const replaced = stuck.flatMap((sent) => replacedBy(table, sent, own.get(sent.key)));
       if (replaced.length > 0)
-        await here(keepReplaced, [table.name, table.rule.row, JSON.stringify(replaced)]);
-      await this.#own.take(table, theirs);
-      this.mended += new Set(replaced.map(({ key }) => key)).size;
+        await local(saveReplacedSql, [table.name, table.rule.row, JSON.stringify(replaced)]);
+      await this.#target.take(table, theirs);
+      this.repairedRows += new Set(replaced.map(({ key }) => key)).size;
     }
   }
 }
@@ -123,7 +136,7 @@ function replacedBy({ rule }: SharedTable, { key, row: theirs }: SentRow, own: R
   });
 }
 
-const keepReplaced = `insert into ${schema}.lost (tab, key, part, version, winner, row, instead, rule, settled)
+const saveReplacedSql = `insert into ${schema}.lost (tab, key, part, version, winner, row, instead, rule, settled)
   select $1, key, part, version, winner, row, instead, $2, 'differed without a reason'
   from json_to_recordset($3) l (key text, part text, version bigint, winner bigint, row json, instead json) on conflict do nothing`;
 
@@ -144,13 +157,13 @@ interface Hash {
 const hashOfRow = (table: SharedTable) =>
   `hashtextextended(concat(${keyOf(table, "r")}, ${stateOf(table, "r")}->'seen', ${valuesOf(table, "r")}), 0)`;
 
-async function hashOf(ask: Query, table: SharedTable, { after, until }: Range): Promise<Hash> {
+async function hashOf(query: Query, table: SharedTable, { after, until }: Range): Promise<Hash> {
   const columns = table.key.map(({ name }) => `r.${quoteIdentifier(name)} desc`).join(", ");
-  const [row] = await ask<Hash>(
+  const [row] = await query<Hash>(
     `with r as materialized (${rowsIn(table)} limit $3)
       select (select ${keyOf(table, "r")}::text from r order by ${columns} limit 1) as last, count(*) as count,
         coalesce(sum(${hashOfRow(table)}), 0)::text as sum from r`,
-    [after, until, rowsAtOnce],
+    [after, until, rangeRows],
   );
   return row as Hash;
 }
@@ -158,15 +171,20 @@ async function hashOf(ask: Query, table: SharedTable, { after, until }: Range): 
 /** Key -> the hashes of its row in both regions. */
 type Differing = ReadonlyMap<string, string>;
 
-async function differingIn(here: Query, there: Query, table: SharedTable, range: Range): Promise<Differing> {
-  const hashesIn = async (ask: Query) => {
-    const rows = await ask<{ readonly key: string; readonly hash: string }>(
+async function differingIn(
+  local: Query,
+  remote: Query,
+  table: SharedTable,
+  range: Range,
+): Promise<Differing> {
+  const hashesIn = async (query: Query) => {
+    const rows = await query<{ readonly key: string; readonly hash: string }>(
       `select ${keyOf(table, "r")}::text as key, ${hashOfRow(table)}::text as hash from (${rowsIn(table)} limit $3) r`,
-      [range.after, range.until, rowsAtOnce],
+      [range.after, range.until, rangeRows],
     );
     return new Map(rows.map(({ key, hash }) => [key, hash]));
   };
-  const [own, other] = await Promise.all([hashesIn(here), hashesIn(there)]);
+  const [own, other] = await Promise.all([hashesIn(local), hashesIn(remote)]);
   const keys = [...new Set([...own.keys(), ...other.keys()])].filter(
     (key) => own.get(key) !== other.get(key),
   );

@@ -21,14 +21,14 @@ import {
   valueFrom,
 } from "./shared-table.ts";
 
-const atOnce = 500;
-const answerMaxMs: SpanMs = 5000;
+const batchRows = 500;
+const queryTimeoutMs: SpanMs = 5000;
 /** The function runs with the row locked, so it must be quick and must not wait for users. */
 const limits = "-c lock_timeout=10 -c statement_timeout=1000";
 /** The SQLSTATE when a user holds the row's lock. */
-const locked = "55P03";
+const lockNotAvailable = "55P03";
 
-interface Open {
+interface OpenConflict {
   readonly key: string;
   readonly version: string;
   readonly row: object;
@@ -43,9 +43,9 @@ export class ConflictResolver {
   /** The current error, or "" if there is none. */
   because = "";
 
-  constructor(way: () => ClientConfig, admin: Query) {
+  constructor(connection: () => ClientConfig, admin: Query) {
     const options = `${textOptions} ${limits}`;
-    this.#session = new Session(() => [{ ...way(), options, application_name: "holdfast-decides" }]);
+    this.#session = new Session(() => [{ ...connection(), options, application_name: "holdfast-decides" }]);
     this.#admin = admin;
   }
 
@@ -54,7 +54,7 @@ export class ConflictResolver {
     const problems: string[] = [];
     for (const table of tables)
       await this.#decide(table).catch((error: Error & { readonly code?: string }) => {
-        if (error.code !== locked) problems.push(`${table.name}: ${error.message}`);
+        if (error.code !== lockNotAvailable) problems.push(`${table.name}: ${error.message}`);
       });
     this.because = problems.join("; ");
   }
@@ -66,25 +66,25 @@ export class ConflictResolver {
   async #decide(table: SharedTable): Promise<void> {
     const { name, rule } = table;
     if (rule.decide === undefined) return;
-    const open = await this.#session.query<Open & Record<string, unknown>>(
+    const conflicts = await this.#session.query<OpenConflict & Record<string, unknown>>(
       `select key, version::text, row, at::text from ${schema}.lost
-        where tab = $1 and settled = '' and row is not null and at > $2 order by lost.at limit ${atOnce}`,
+        where tab = $1 and settled = '' and row is not null and at > $2 order by lost.at limit ${batchRows}`,
       [name, this.#since.get(name) ?? "-infinity"],
-      answerMaxMs,
+      queryTimeoutMs,
     );
-    if (open.length === 0) return;
-    await asOwner(this.#admin, table, decision(table, rule.decide), async (decide) => {
-      for (const { key, version, row } of open) {
+    if (conflicts.length === 0) return;
+    await asOwner(this.#admin, table, resolutionSql(table, rule.decide), async (decide) => {
+      for (const { key, version, row } of conflicts) {
         const lost = `tab = ${quoteText(name)} and key = ${quoteText(key)} and version = ${version} and settled = ''`;
         const block = `begin
           if not exists (select from ${schema}.lost where ${lost}) then return; end if;
           perform ${decide}(${quoteText(key)}, ${quoteText(JSON.stringify(row))});
           update ${schema}.lost set settled = ${quoteText(`decided by ${rule.decide}`)}, decided = clock_timestamp() where ${lost};
         exception when sqlstate '${undecided}' then null; end`;
-        await this.#session.query(`do ${quoteText(block)}`, [], answerMaxMs);
+        await this.#session.query(`do ${quoteText(block)}`, [], queryTimeoutMs);
       }
     });
-    this.#since.set(name, (open.at(-1) as Open).at);
+    this.#since.set(name, (conflicts.at(-1) as OpenConflict).at);
   }
 }
 
@@ -92,9 +92,9 @@ export class ConflictResolver {
 const undecided = "HF001";
 
 /** `$1` is the key and `$2` the losing values. Columns with their own rule are already merged. */
-function decision(table: SharedTable, decide: string): string {
+function resolutionSql(table: SharedTable, decide: string): string {
   const columns = [...registersOf(table).values()].flat();
-  const of = (row: string) => columns.map(({ name }) => `${row}.${quoteIdentifier(name)}`).join(", ");
+  const columnList = (row: string) => columns.map(({ name }) => `${row}.${quoteIdentifier(name)}`).join(", ");
   const lost = columns.map(
     (column) =>
       `if $2::jsonb ? ${quoteText(column.name)}::text then holdfast_lost.${quoteIdentifier(column.name)} := ${valueFrom(table, column, "$2")}; end if;`,
@@ -110,7 +110,7 @@ function decision(table: SharedTable, decide: string): string {
     if holdfast_lost::text = holdfast_counts::text then return; end if;
     holdfast_made := ${displayNameOf(decide).map(quoteIdentifier).join(".")}(holdfast_counts, holdfast_lost);
     if holdfast_made is null then raise sqlstate '${undecided}'; end if;
-    if row(${of("holdfast_made")})::text = row(${of("holdfast_counts")})::text then return; end if;
+    if row(${columnList("holdfast_made")})::text = row(${columnList("holdfast_counts")})::text then return; end if;
     ${written.length === 0 ? "" : `update ${table.sql} r set ${written.join(", ")} where ${hasKey(table, "r", "$1")};`}
   end`;
 }

@@ -73,29 +73,35 @@ const enumLabels = "pg_enum where enumtypid = y.oid";
 
 const dependencies: readonly Select[] = [
   {
-    ...{ kind: "schema", name: "quote_ident(s.nspname)", rank: 0, role: "null" },
+    kind: "schema",
+    name: "quote_ident(s.nspname)",
+    rank: 0,
+    role: "null",
     make: "format('create schema if not exists %I authorization %s', s.nspname, s.nspowner::regrole)",
     from: `${dependency("pg_namespace", "s")} where s.nspname not in ('public', 'pg_catalog', '${schema}')`,
   },
   {
-    ...{ kind: "schema usage", rank: 1, role: "pg_get_userbyid(s.nspowner)" },
+    kind: "schema usage",
+    rank: 1,
+    role: "pg_get_userbyid(s.nspowner)",
     name: `format('%I for %s', s.nspname, ${roleName("g.grantee")})`,
     make: `format('grant usage on schema %I to %s', s.nspname, ${roleName("g.grantee")})`,
     from: `${dependency("pg_namespace", "s")}, lateral (select distinct grantee from aclexplode(s.nspacl) where privilege_type = 'USAGE') g
       where s.nspname not in ('public', 'pg_catalog', '${schema}') and g.grantee <> s.nspowner and pg_get_userbyid(g.grantee) <> '${activeActiveRole}'`,
   },
   {
-    ...{ kind: "extension", name: "quote_ident(x.extname)", rank: 2, position: "-n.depth" },
+    kind: "extension",
+    name: "quote_ident(x.extname)",
+    rank: 2,
+    position: "-n.depth",
     make: "format('create extension if not exists %I schema %s', x.extname, x.extnamespace::regnamespace)",
     from: `${dependency("pg_extension", "x")} where x.extname <> 'plpgsql'`,
   },
   {
-    ...{
-      kind: "collation",
-      name: "l.oid::regcollation::text",
-      rank: 3,
-      role: "pg_get_userbyid(l.collowner)",
-    },
+    kind: "collation",
+    name: "l.oid::regcollation::text",
+    rank: 3,
+    role: "pg_get_userbyid(l.collowner)",
     // The column with the locale has another name in each version.
     make: `format('create collation if not exists %s (provider = %s, deterministic = %s, locale = %L%s)', l.oid::regcollation,
       case l.collprovider when 'i' then 'icu' when 'b' then 'builtin' else 'libc' end, l.collisdeterministic::text,
@@ -104,7 +110,11 @@ const dependencies: readonly Select[] = [
     from: `${dependency("pg_collation", "l")}, to_jsonb(l) j where l.collnamespace <> 'pg_catalog'::regnamespace`,
   },
   {
-    ...{ kind: "type", name: typeName, rank: 4, position: "-n.depth", role: "pg_get_userbyid(y.typowner)" },
+    kind: "type",
+    name: typeName,
+    rank: 4,
+    position: "-n.depth",
+    role: "pg_get_userbyid(y.typowner)",
     make: `${ownedHere("pg_type", "typowner", "to_regtype", typeName)} || ${ifMissing("d.text")} || coalesce((
       select string_agg(format(';alter type %s add value if not exists %L%s', ${typeName}, enumlabel, ' before ' || quote_literal(next)), ''
         order by enumsortorder desc)
@@ -124,7 +134,10 @@ const dependencies: readonly Select[] = [
       end as text) d where y.typtype in ('e', 'd') or (select relkind from pg_class where oid = y.typrelid) = 'c'`,
   },
   {
-    ...{ kind: "function", name: "p.oid::regprocedure::text", rank: 4, position: "-n.depth" },
+    kind: "function",
+    name: "p.oid::regprocedure::text",
+    rank: 4,
+    position: "-n.depth",
     role: "pg_get_userbyid(p.proowner)",
     make: `${ownedHere("pg_proc", "proowner", "to_regprocedure", "p.oid::regprocedure")} || concat_ws(';', pg_get_functiondef(p.oid),
       ${revokeAll("function", "p.oid::regprocedure", functionGrantees)},
@@ -135,7 +148,9 @@ const dependencies: readonly Select[] = [
   },
   {
     // It has no statement: the other region must have it already.
-    ...{ kind: "dependency on", name: "pg_describe_object(n.classid, n.objid, 0)", rank: 5 },
+    kind: "dependency on",
+    name: "pg_describe_object(n.classid, n.objid, 0)",
+    rank: 5,
     facts: address,
     from: `needed n where n.objid >= 16384 and case n.classid::regclass::text
       when 'pg_class' then n.objid <> t.oid and (select relkind from pg_class where oid = n.objid) <> 'c'
@@ -149,12 +164,18 @@ const ofColumn = { name: "quote_ident(a.attname)", position: "a.attnum" };
 const alterColumn = (action: string, ...values: readonly string[]) =>
   alter(`alter column %I ${action}`, "a.attname", ...values);
 const columnSetting = (kind: string, when: string, set: string, value: string, reset: string): Select => ({
-  ...{ ...ofColumn, kind, rank: 11, from: `columns a where ${when}` },
+  ...ofColumn,
+  kind,
+  rank: 11,
+  from: `columns a where ${when}`,
   make: alterColumn(set, value),
   drop: ifPresent(alterColumn(reset)),
 });
 const flag = (kind: string, when: string, set: string, reset: string): Select => ({
-  ...{ kind, rank: 16, make: alter(set), drop: alter(reset) },
+  kind,
+  rank: 16,
+  make: alter(set),
+  drop: alter(reset),
   from: `(select) one where ${when}`,
 });
 const replacing = (drop: string, create: string) => ({ drop, make: `concat_ws(';', ${drop}, ${create})` });
@@ -166,9 +187,12 @@ const volatility = (tree: string) => `greatest(
   (select max(provolatile::text) from regexp_matches(${tree}::text, ${quoteText(":(?:op)?funcid (\\d+)")}, 'g') m join pg_proc on oid = m[1]::oid),
   case when ${tree}::text ~ 'SQLVALUEFUNCTION|COERCEVIAIO' then 's' else 'i' end)`;
 
-const own: readonly Select[] = [
+const tableParts: readonly Select[] = [
   {
-    ...{ ...ofColumn, kind: "column", rank: firstOwnRank, from: "columns a" },
+    ...ofColumn,
+    kind: "column",
+    rank: firstOwnRank,
+    from: "columns a",
     make: alter("add column if not exists %I %s%s", "a.attname", "a.type", "a.generation"),
     drop: alter("drop column if exists %I", "a.attname"),
     facts: `'column', a.attname, 'type', a.type, 'base', a.atttypid::regtype::text, 'generation', a.generation, 'identity', a.attidentity::text,
@@ -196,17 +220,17 @@ const own: readonly Select[] = [
     "set compression default",
   ),
   {
-    ...{ ...ofColumn, kind: "storage of", rank: 11 },
+    ...ofColumn,
+    kind: "storage of",
+    rank: 11,
     make: alterColumn("set storage %s", storage("a.attstorage")),
     drop: ifPresent(alterColumn("set storage %s", storage("y.typstorage"))),
     from: "columns a join pg_type y on y.oid = a.atttypid where a.attstorage <> y.typstorage",
   },
   {
-    ...{
-      kind: "primary key",
-      rank: 12,
-      from: "pg_constraint k where k.conrelid = t.oid and k.contype = 'p'",
-    },
+    kind: "primary key",
+    rank: 12,
+    from: "pg_constraint k where k.conrelid = t.oid and k.contype = 'p'",
     make: tolerating(
       "invalid_table_definition",
       alter("add constraint %I %s", "k.conname", "pg_get_constraintdef(k.oid)"),
@@ -215,12 +239,17 @@ const own: readonly Select[] = [
       'columns', (select jsonb_agg(attname order by array_position(k.conkey, attnum)) from columns where attnum = any (k.conkey))`,
   },
   {
-    ...{ ...ofColumn, kind: "not null on", rank: 13, from: "columns a where a.attnotnull" },
+    ...ofColumn,
+    kind: "not null on",
+    rank: 13,
+    from: "columns a where a.attnotnull",
     make: alterColumn("set not null"),
     drop: ifPresent(alterColumn("drop not null")),
   },
   {
-    ...{ kind: "constraint", name: "quote_ident(k.conname)", rank: 13 },
+    kind: "constraint",
+    name: "quote_ident(k.conname)",
+    rank: 13,
     ...replacing(
       alter("drop constraint if exists %I", "k.conname"),
       alter("add constraint %I %s", "k.conname", "pg_get_constraintdef(k.oid)"),
@@ -228,19 +257,19 @@ const own: readonly Select[] = [
     from: "pg_constraint k where k.conrelid = t.oid and k.contype in ('c', 'u')",
   },
   {
-    ...{ kind: "index", name: "i.indexrelid::regclass::text", rank: 14 },
+    kind: "index",
+    name: "i.indexrelid::regclass::text",
+    rank: 14,
     make: "regexp_replace(pg_get_indexdef(i.indexrelid), ' INDEX ', ' INDEX IF NOT EXISTS ')",
     drop: "'drop index if exists ' || i.indexrelid::regclass",
     from: `pg_index i where i.indrelid = t.oid and i.indisvalid
       and not exists (select from pg_constraint where conrelid = t.oid and conindid = i.indexrelid and contype in ('p', 'u', 'x'))`,
   },
   {
-    ...{
-      kind: "policy",
-      name: "quote_ident(o.polname)",
-      rank: 15,
-      from: "pg_policy o where o.polrelid = t.oid",
-    },
+    kind: "policy",
+    name: "quote_ident(o.polname)",
+    rank: 15,
+    from: "pg_policy o where o.polrelid = t.oid",
     ...replacing(
       "format('drop policy if exists %I on %s', o.polname, t.name)",
       `format('create policy %I on %s as %s for %s to %s%s%s', o.polname, t.name, case when o.polpermissive then 'permissive' else 'restrictive' end,
@@ -250,19 +279,20 @@ const own: readonly Select[] = [
     ),
   },
   {
-    ...{ kind: "trigger", name: "quote_ident(g.tgname)", rank: 15, from: "triggers g" },
+    kind: "trigger",
+    name: "quote_ident(g.tgname)",
+    rank: 15,
+    from: "triggers g",
     ...replacing(
       "format('drop trigger if exists %I on %s', g.tgname, t.name)",
       `pg_get_triggerdef(g.oid), ${enabling("trigger", "g.tgname", "g.tgenabled")}`,
     ),
   },
   {
-    ...{
-      kind: "rule",
-      name: "quote_ident(w.rulename)",
-      rank: 15,
-      from: "pg_rewrite w where w.ev_class = t.oid",
-    },
+    kind: "rule",
+    name: "quote_ident(w.rulename)",
+    rank: 15,
+    from: "pg_rewrite w where w.ev_class = t.oid",
     ...replacing(
       "format('drop rule if exists %I on %s', w.rulename, t.name)",
       `pg_get_ruledef(w.oid), ${enabling("rule", "w.rulename", "w.ev_enabled")}`,
@@ -277,12 +307,17 @@ const own: readonly Select[] = [
   ),
   flag("full replica identity", "t.relreplident = 'f'", "replica identity full", "replica identity default"),
   {
-    ...{ kind: "option", name: "o.option_name", rank: 16, from: "pg_options_to_table(t.reloptions) o" },
+    kind: "option",
+    name: "o.option_name",
+    rank: 16,
+    from: "pg_options_to_table(t.reloptions) o",
     make: alter("set (%I = %L)", "o.option_name", "o.option_value"),
     drop: alter("reset (%I)", "o.option_name"),
   },
   {
-    ...{ kind: "comment on", name: "w.what", rank: 17 },
+    kind: "comment on",
+    name: "w.what",
+    rank: 17,
     make: "format('comment on %s is %L', w.what, m.description)",
     drop: ifPresent("format('comment on %s is null', w.what)"),
     from: `pg_description m left join columns a on a.attnum = m.objsubid,
@@ -290,7 +325,9 @@ const own: readonly Select[] = [
       where m.classoid = 'pg_class'::regclass and m.objoid = t.oid`,
   },
   {
-    ...{ kind: "privileges", rank: 18, from: "(select) one" },
+    kind: "privileges",
+    rank: 18,
+    from: "(select) one",
     make: `concat_ws(';', ${revokeAll("table", "t.name", tableGrantees)}, ${grants(
       `select '' as columns, * from aclexplode(t.relacl) union all select format(' (%I)', a.attname), e.* from columns a, aclexplode(a.attacl) e`,
       "t.name",
@@ -349,5 +386,5 @@ export const definitionOf = (table: string) => `(
       select classid, objid, max(depth) as depth from reached r where not ${isExtensionMember("r")} group by classid, objid
     )
     select jsonb_agg(part order by (part->'rank')::integer, (part->'position')::integer, part->>'name' collate "C")
-    from (${[...dependencies, ...own].map(selectOf).join(" union all ")}) parts (part)
+    from (${[...dependencies, ...tableParts].map(selectOf).join(" union all ")}) parts (part)
   )) from (select *, oid::regclass::text as name from pg_class where oid = ${table}) t)`;

@@ -17,8 +17,12 @@ const stalledMs: SpanMs = 15_000;
 const rejectedMs: SpanMs = 30_000;
 const namedMax = 5;
 
-const when = (stands: boolean, key: string, urgency: Urgency, text: string): readonly MemberDiagnostic[] =>
-  stands ? [{ key, urgency, text }] : [];
+const diagnosticIf = (
+  applies: boolean,
+  key: string,
+  urgency: Urgency,
+  text: string,
+): readonly MemberDiagnostic[] => (applies ? [{ key, urgency, text }] : []);
 
 export function sharingDiagnostics({
   tables,
@@ -27,42 +31,42 @@ export function sharingDiagnostics({
   decisions,
 }: SharingView): readonly MemberDiagnostic[] {
   return [
-    ...when(
+    ...diagnosticIf(
       events !== "",
       "events",
       "look",
       `change events are queued until the receiver accepts them: ${events}`,
     ),
-    ...when(
+    ...diagnosticIf(
       decisions !== "",
       "decisions",
       "look",
       `conflicting row versions are waiting for their conflict resolution function: ${decisions}`,
     ),
     ...tables.flatMap((table) =>
-      when(
+      diagnosticIf(
         table.because !== "",
         `shared ${table.name}`,
         stalledMs < table.stalledMs ? "page" : "look",
         `${table.name} is not replicated to other regions: ${table.because}`,
       ),
     ),
-    ...from.flatMap(ofStream),
+    ...from.flatMap(streamDiagnostics),
   ];
 }
 
-function ofStream({
+function streamDiagnostics({
   region,
   because,
   behindMs,
   refused,
-  mended,
-  apart,
+  repairedRows,
+  mismatched,
   differing,
 }: StreamView): readonly MemberDiagnostic[] {
   return [
-    ...apart.flatMap(({ name, because }) =>
-      when(
+    ...mismatched.flatMap(({ name, because }) =>
+      diagnosticIf(
         true,
         `apart ${region} ${name}`,
         "page",
@@ -76,26 +80,26 @@ function ofStream({
         because === ""
           ? "repeat the intended DDL in one region, with a drop first"
           : `it cannot be added here: ${because}`;
-      return when(
-        !apart.some((table) => table.name === name),
+      return diagnosticIf(
+        !mismatched.some((table) => table.name === name),
         `definition ${region} ${name}`,
         because !== "" || differences.some(({ isAccess }) => isAccess) ? "page" : "look",
         `the definition of ${name} differs from that in ${region}: ${named.join(", ")}${more}; ${fix}`,
       );
     }),
-    ...when(
-      mended > 0,
+    ...diagnosticIf(
+      repairedRows > 0,
       `differed ${region}`,
       "note",
-      `rows differed from those of ${region} unexpectedly, and were repaired (${mended} since it started): "holdfast conflicts" shows them; check for writes while the triggers were off, and check the disks`,
+      `rows differed from those of ${region} unexpectedly, and were repaired (${repairedRows} since it started): "holdfast conflicts" shows them; check for writes while the triggers were off, and check the disks`,
     ),
-    ...when(
+    ...diagnosticIf(
       because !== "" && stalledMs < behindMs,
       stalledReplicationKey(region),
       "page",
       `no rows have been replicated from ${region} for ${describeSpan(behindMs)}: ${because}`,
     ),
-    ...when(
+    ...diagnosticIf(
       refused.count > 0,
       `refused ${region}`,
       rejectedMs < refused.forMs ? "page" : "look",

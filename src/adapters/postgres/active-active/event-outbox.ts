@@ -8,11 +8,11 @@ import { perTick } from "../../../core/active-active/version.ts";
 import { quoteBody, quoteText } from "../server/quote.ts";
 import { hasKey, keyOf, type SharedTable, schema, stateColumn, stateOf } from "./shared-table.ts";
 
-const notes = `${schema}.events`;
+const outboxTable = `${schema}.events`;
 
 /** The entry with an empty key records when a table's outbox was started. */
 export const outboxSetupSql = `
-  create table if not exists ${notes} (
+  create table if not exists ${outboxTable} (
     tab text not null,
     key text not null,
     -- The newest writes of each region that the row had seen.
@@ -20,29 +20,29 @@ export const outboxSetupSql = `
     number bigint generated always as identity,
     primary key (tab, key)
   );
-  create index if not exists events_number on ${notes} (tab, number);
+  create index if not exists events_number on ${outboxTable} (tab, number);
   create or replace function ${schema}.knows(seen jsonb, other jsonb) returns boolean language sql immutable as
     ${quoteBody(` select not exists (
       select from jsonb_array_elements(other) one where not exists (
         select from jsonb_array_elements(seen) own where own::bigint % ${perTick} = one::bigint % ${perTick} and one::bigint <= own::bigint)
     ) `)};`;
 
-const isNoted = ({ rule }: SharedTable) => rule.events !== undefined;
+const hasEvents = ({ rule }: SharedTable) => rule.events !== undefined;
 
 export const beginOutbox = (table: SharedTable) =>
-  isNoted(table)
-    ? `insert into ${notes} (tab, key, seen) values (${quoteText(table.name)}, '', jsonb_build_array(${schema}.tick() * ${perTick})) on conflict do nothing;`
-    : `delete from ${notes} where tab = ${quoteText(table.name)};`;
+  hasEvents(table)
+    ? `insert into ${outboxTable} (tab, key, seen) values (${quoteText(table.name)}, '', jsonb_build_array(${schema}.tick() * ${perTick})) on conflict do nothing;`
+    : `delete from ${outboxTable} where tab = ${quoteText(table.name)};`;
 
 /** `rows` is a query that returns `key` and `seen`. Returns "" for a table without events. */
 export const enqueueStatement = (table: SharedTable, rows: string) =>
-  isNoted(table)
-    ? `insert into ${notes} (tab, key, seen) select ${quoteText(table.name)}, key, seen from (${rows}) changed where seen <> '[]'
+  hasEvents(table)
+    ? `insert into ${outboxTable} (tab, key, seen) select ${quoteText(table.name)}, key, seen from (${rows}) changed where seen <> '[]'
         on conflict (tab, key) do update set seen = excluded.seen, number = default`
     : "";
 
 export const enqueueWritten = (table: SharedTable, rows: string) =>
-  withEnd(
+  terminated(
     enqueueStatement(
       table,
       `select ${keyOf(table, "r")}::text as key, r.${stateColumn}->'seen' as seen from ${rows} r`,
@@ -50,14 +50,14 @@ export const enqueueWritten = (table: SharedTable, rows: string) =>
   );
 
 export const enqueueRemoved = (table: SharedTable, rows: string) =>
-  withEnd(
+  terminated(
     enqueueStatement(
       table,
       `select g.key, g.state->'seen' as seen from ${rows} r join ${schema}.gone g on g.tab = ${quoteText(table.name)} and g.key = ${keyOf(table, "r")}::text`,
     ),
   );
 
-const withEnd = (statement: string) => (statement === "" ? "" : `${statement};`);
+const terminated = (statement: string) => (statement === "" ? "" : `${statement};`);
 
 export interface OutboxEntry {
   readonly number: string;
@@ -71,7 +71,7 @@ export interface OutboxEntry {
 /** Selects up to $2 entries after number $1. The row's alias cannot collide with a user's column. */
 export const nextOutboxEntries = (table: SharedTable) => `
   select n.number::text, n.key, coalesce(r.seen, g.state->'seen', n.seen)::text as seen, r.row::text as row
-  from (select * from ${notes} where tab = ${quoteText(table.name)} and key <> '' and number > $1::bigint order by number limit $2) n
+  from (select * from ${outboxTable} where tab = ${quoteText(table.name)} and key <> '' and number > $1::bigint order by number limit $2) n
   left join lateral (
     select ${stateOf(table, "holdfast_row")}->'seen' as seen, to_jsonb(holdfast_row) - '${stateColumn}' as row
     from ${table.sql} holdfast_row where ${hasKey(table, "holdfast_row", "n.key::jsonb")}
@@ -91,9 +91,9 @@ export const outboxStatusSql = (table: SharedTable) => `
     select from pg_stat_activity where datname = current_database() and usename = current_user and application_name = '${senderName}'
   ) as waits where not pg_is_in_recovery() union all
   select w.key, e.key is not null as waits from unnest($1::text[], $2::text[]) w (key, seen)
-  left join ${notes} e on e.tab = ${quoteText(table.name)} and e.key = w.key
+  left join ${outboxTable} e on e.tab = ${quoteText(table.name)} and e.key = w.key
   where e.key is not null
-    or (w.seen::jsonb->>0)::bigint > (select (seen->>0)::bigint from ${notes} where tab = ${quoteText(table.name)} and key = '')
+    or (w.seen::jsonb->>0)::bigint > (select (seen->>0)::bigint from ${outboxTable} where tab = ${quoteText(table.name)} and key = '')
     and ${schema}.knows(coalesce(
       (select ${stateOf(table, "holdfast_row")}->'seen' from ${table.sql} holdfast_row where ${hasKey(table, "holdfast_row", "w.key::jsonb")}),
       (select state->'seen' from ${schema}.gone where tab = ${quoteText(table.name)} and key = w.key)
@@ -104,10 +104,10 @@ export const outboxStatusSql = (table: SharedTable) => `
  * writers.
  */
 export const removeOutboxEntries = (table: SharedTable) => `
-  delete from ${notes} where ctid = any (array(
-    select e.ctid from ${notes} e join unnest($1::text[], $2::text[]) sent (key, seen) on e.key = sent.key
+  delete from ${outboxTable} where ctid = any (array(
+    select e.ctid from ${outboxTable} e join unnest($1::text[], $2::text[]) sent (key, seen) on e.key = sent.key
     where e.tab = ${quoteText(table.name)} and ${schema}.knows(sent.seen::jsonb, e.seen) for update of e skip locked))`;
 
 /** Selects the version at which this region started the table's outbox. */
 export const enqueuedSince = ({ name }: SharedTable) =>
-  `select (seen->>0)::bigint as since from ${notes} where tab = ${quoteText(name)} and key = ''`;
+  `select (seen->>0)::bigint as since from ${outboxTable} where tab = ${quoteText(name)} and key = ''`;

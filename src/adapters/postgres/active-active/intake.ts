@@ -12,13 +12,13 @@ export interface IntakeTarget {
   /** The tables that this region replicates. */
   tables(): readonly SharedTable[];
   /** Merges run sequentially, so they cannot block each other. */
-  absorb(table: SharedTable, rows: readonly SentRow[]): Promise<MergeResult>;
+  merge(table: SharedTable, rows: readonly SentRow[]): Promise<MergeResult>;
 }
 
 export class Intake {
-  readonly #taker: IntakeTarget;
+  readonly #target: IntakeTarget;
   /** Rows that stayed locked, by table. */
-  readonly #late = new Map<
+  readonly #deferred = new Map<
     string,
     { readonly history: string | undefined; readonly rows: readonly SentRow[] }
   >();
@@ -26,15 +26,15 @@ export class Intake {
   readonly #refused = new Map<string, ReadonlySet<string>>();
   #because = "";
   #refusedSince = performance.now();
-  #trying = 0;
+  #mergesInProgress = 0;
 
-  constructor(taker: IntakeTarget) {
-    this.#taker = taker;
+  constructor(target: IntakeTarget) {
+    this.#target = target;
   }
 
   /** Whether some rows were read but are not yet applied. */
-  get isLate(): boolean {
-    return this.#trying > 0 || this.#late.size > 0;
+  get hasDeferredRows(): boolean {
+    return this.#mergesInProgress > 0 || this.#deferred.size > 0;
   }
 
   /** `forMs` is how long there have been rejected rows. */
@@ -50,34 +50,36 @@ export class Intake {
 
   /** Resumes from saved progress. Deferred rows are dropped, because they are read again. */
   begin(refused: Intake["refusedKeys"]): void {
-    this.#late.clear();
+    this.#deferred.clear();
     this.#refused.clear();
     for (const [name, keys] of refused) this.#refused.set(name, new Set(keys));
   }
 
   /** Drops the deferred rows of other tables, which get a full copy later. */
   keepOnly(tables: readonly SharedTable[]): void {
-    for (const [name, { history }] of this.#late)
-      if (!tables.some((table) => table.name === name && table.history === history)) this.#late.delete(name);
+    for (const [name, { history }] of this.#deferred)
+      if (!tables.some((table) => table.name === name && table.history === history))
+        this.#deferred.delete(name);
   }
 
   /** Returns the keys of the rows that PostgreSQL rejected. */
-  async take({ name, history }: SharedTable, rows: readonly SentRow[]): Promise<ReadonlySet<string>> {
-    const table = this.#taker.tables().find((one) => one.name === name);
+  async apply({ name, history }: SharedTable, rows: readonly SentRow[]): Promise<ReadonlySet<string>> {
+    const table = this.#target.tables().find((one) => one.name === name);
     const lateRows = () => {
-      const late = this.#late.get(name);
+      const late = this.#deferred.get(name);
       return late && late.history === history ? late.rows : [];
     };
-    const due = together(table?.rule, lateRows(), rows);
+    const due = coalesceRows(table?.rule, lateRows(), rows);
     if (due.length === 0) return new Set();
     // The rows are read again from the saved progress.
     if (!table) throw new Error(`${name} is no longer replicated in this region`);
-    this.#late.delete(name);
+    this.#deferred.delete(name);
     // ABSORB-4. The table is copied in full once both regions have the same history.
     if (table.history !== history) return new Set(due.map(({ key }) => key));
-    this.#trying++;
-    const { late, refused } = await this.#taker.absorb(table, due).finally(() => this.#trying--);
-    if (late.length > 0) this.#late.set(name, { history, rows: together(table.rule, lateRows(), late) });
+    this.#mergesInProgress++;
+    const { late, refused } = await this.#target.merge(table, due).finally(() => this.#mergesInProgress--);
+    if (late.length > 0)
+      this.#deferred.set(name, { history, rows: coalesceRows(table.rule, lateRows(), late) });
     const keys = new Set(refused.map(({ sent }) => sent.key));
     if (keys.size === 0) return keys;
     const all = new Set([...(this.#refused.get(name) ?? []), ...keys]);
@@ -90,39 +92,44 @@ export class Intake {
   }
 
   /** Fetches and applies large rows one at a time. */
-  async takeLarge(there: Query, table: SharedTable, keys: readonly string[], number: number): Promise<void> {
+  async applyLarge(
+    remote: Query,
+    table: SharedTable,
+    keys: readonly string[],
+    remoteNumber: number,
+  ): Promise<void> {
     for (const key of keys)
-      await this.take(
+      await this.apply(
         table,
-        sentRows(table.rule, number, await there<FoundRow>(rowsWithKeys(table), [`[${key}]`])),
+        sentRows(table.rule, remoteNumber, await remote<FoundRow>(rowsWithKeys(table), [`[${key}]`])),
       );
   }
 
   /** Fetches the rejected rows again, and retries them. */
-  async tryRefused(there: Query, tables: readonly SharedTable[], number: number): Promise<void> {
+  async retryRefused(remote: Query, tables: readonly SharedTable[], remoteNumber: number): Promise<void> {
     for (const table of tables) {
       const keys = [...(this.#refused.get(table.name) ?? [])];
       if (keys.length === 0) continue;
-      const rows = await there<FoundRow>(rowsWithKeys(table), [`[${keys.join(",")}]`]);
-      const again = await this.take(table, sentRows(table.rule, number, rows));
-      const left = [...(this.#refused.get(table.name) ?? [])].filter(
-        (key) => again.has(key) || !keys.includes(key),
+      const rows = await remote<FoundRow>(rowsWithKeys(table), [`[${keys.join(",")}]`]);
+      const stillRefused = await this.apply(table, sentRows(table.rule, remoteNumber, rows));
+      const remaining = [...(this.#refused.get(table.name) ?? [])].filter(
+        (key) => stillRefused.has(key) || !keys.includes(key),
       );
-      if (left.length === 0) this.#refused.delete(table.name);
-      else this.#refused.set(table.name, new Set(left));
+      if (remaining.length === 0) this.#refused.delete(table.name);
+      else this.#refused.set(table.name, new Set(remaining));
     }
   }
 }
 
 /** Merges rows with the same key, because a statement can write a row only once. */
-function together(
+function coalesceRows(
   rule: TableRule | undefined,
-  some: readonly SentRow[],
-  others: readonly SentRow[],
+  earlier: readonly SentRow[],
+  later: readonly SentRow[],
 ): readonly SentRow[] {
-  if (some.length === 0 || rule === undefined) return others;
-  const all = new Map(some.map((one) => [one.key, one]));
-  for (const one of others) {
+  if (earlier.length === 0 || rule === undefined) return later;
+  const all = new Map(earlier.map((one) => [one.key, one]));
+  for (const one of later) {
     const known = all.get(one.key);
     all.set(one.key, known ? { key: one.key, row: mergeAllRows(rule, [known.row, one.row]).row } : one);
   }

@@ -28,7 +28,7 @@ interface Row {
 }
 
 const shownMax = 500;
-const answerMaxMs = 5000;
+const queryTimeoutMs = 5000;
 
 const idOf = ({ tab, key, part, version }: Row) =>
   createHash("sha256")
@@ -50,7 +50,7 @@ export class LostVersions implements LostVersionStore {
         `select number, $1 as region from ${schema}.region union select number, region from ${schema}.readers
           union select unnest(former), region from ${schema}.readers`,
         [this.#store.members[0]?.region],
-        answerMaxMs,
+        queryTimeoutMs,
       );
       const regionOf = (version: Version) =>
         numbers.find(({ number }) => number === writerOf(version))?.region ?? `region ${writerOf(version)}`;
@@ -70,45 +70,45 @@ export class LostVersions implements LostVersionStore {
     });
   }
 
-  async resolve(id: string, act: "bring-back" | "leave", by: string): Promise<string> {
+  async resolve(id: string, resolution: "bring-back" | "leave", by: string): Promise<string> {
     return this.#inSession(async (session) => {
       const row = (await rowsIn(session)).find((one) => idOf(one) === id);
       if (!row) return `this region has no stored row version ${id}`;
       const rule = this.#store.shared?.tables[row.tab];
-      const found = rule ? await surveyTable(askBy(session), row.tab, rule) : null;
-      if (act === "bring-back" && !found) return `${row.tab} is no longer replicated`;
+      const found = rule ? await surveyTable(queryOn(session), row.tab, rule) : null;
+      if (resolution === "bring-back" && !found) return `${row.tab} is no longer replicated`;
       const columns = Object.keys(row.row ?? {});
       if (
-        act === "bring-back" &&
+        resolution === "bring-back" &&
         columns.length > 0 &&
         !found?.table.columns.some(({ name }) => columns.includes(name))
       )
         return `${row.tab} no longer has the column ${columns.join(", ")}: write the value with SQL`;
-      const settled = `${act === "leave" ? "left as it is" : "brought back"} by ${by}`;
+      const settled = `${resolution === "leave" ? "left as it is" : "brought back"} by ${by}`;
       // Without parameters, both statements run in one transaction.
-      const settle = (write: string) =>
+      const markResolved = (write: string) =>
         session.query(
           `${write} update ${schema}.lost set settled = ${quoteText(settled)}, decided = clock_timestamp()
           where tab = ${quoteText(row.tab)} and key = ${quoteText(row.key)} and part = ${quoteText(row.part)} and version = ${row.version}`,
           [],
-          answerMaxMs,
+          queryTimeoutMs,
         );
-      if (act === "leave" || !found) await settle("");
-      else await this.#writeAgain(found.table, row, settle);
+      if (resolution === "leave" || !found) await markResolved("");
+      else await this.#restoreVersion(found.table, row, markResolved);
       return "";
     });
   }
 
-  async #writeAgain(
+  async #restoreVersion(
     table: SharedTable,
     row: Row,
-    settle: (write: string) => Promise<unknown>,
+    markResolved: (write: string) => Promise<unknown>,
   ): Promise<void> {
     const admin = this.#server.openSession("holdfast-versions", databaseOf(this.#store));
     const values = `${quoteText(row.key)}, ${quoteText(JSON.stringify(row.row))}`;
     try {
-      await asOwner(askBy(admin), table, writeAgain(table, row), (name) =>
-        settle(`select ${name}(${values});`),
+      await asOwner(queryOn(admin), table, restoreSql(table, row), (name) =>
+        markResolved(`select ${name}(${values});`),
       );
     } finally {
       admin.close();
@@ -135,10 +135,10 @@ export class LostVersions implements LostVersionStore {
   }
 }
 
-const askBy =
+const queryOn =
   (session: Session): Query =>
   <R extends object>(text: string, values: readonly unknown[]) =>
-    session.query<R & Record<string, unknown>>(text, values, answerMaxMs);
+    session.query<R & Record<string, unknown>>(text, values, queryTimeoutMs);
 
 /** Returns one row per losing version, even if it lost several conflicts. Returns none on a standby. */
 const rowsIn = (session: Session) =>
@@ -146,14 +146,14 @@ const rowsIn = (session: Session) =>
     `select * from (select distinct on (tab, key, part, version) * from ${schema}.lost order by tab, key, part, version, winner desc) each
       where not pg_is_in_recovery() order by version desc limit ${shownMax}`,
     [],
-    answerMaxMs,
+    queryTimeoutMs,
   );
 
 /**
  * Writes the values `$2` under the key `$1` as a user would, so they become the newest version in all
  * regions.
  */
-function writeAgain(table: SharedTable, { part, row }: Row): string {
+function restoreSql(table: SharedTable, { part, row }: Row): string {
   const [json, values] = ["$1", "$2"];
   if (row === null) return `delete from ${table.sql} r where ${hasKey(table, "r", json)}`;
   const known = table.columns.filter(({ name }) => Object.hasOwn(row, name));

@@ -36,12 +36,12 @@ import {
 const statementMaxMs = 40;
 const lockMaxMs = 10;
 /** A single-row merge may wait longer, because it holds no other locks meanwhile. */
-const aloneLockMaxMs = 100;
+const singleRowLockMaxMs = 100;
 /** Rows per statement. The number adapts to what this host can write in time. */
 const batchRows = { first: 250, least: 10, most: 1000 };
 
 /** SQLSTATEs of lock timeouts, statement timeouts and transaction conflicts. */
-const mayPass = /^(55P03|57014|40)/;
+const transientCodes = /^(55P03|57014|40)/;
 
 /** Throws `error` if the connection is lost. */
 function codeOf(error: unknown): string {
@@ -50,7 +50,7 @@ function codeOf(error: unknown): string {
   return error.code ?? "";
 }
 
-const tooSlow = "57014";
+const statementTimeout = "57014";
 
 /** Adaptive state that carries over between merges. */
 export interface MergeTuning {
@@ -62,15 +62,15 @@ export const newMergeTuning = (): MergeTuning => ({ rows: batchRows.first, areNe
 
 const optionsOf = (settings: readonly string[]) => settings.map((setting) => `-c ${setting}`).join(" ");
 
-const own = [
+const baseSettings = [
   ...Object.entries(textSettings).map(([name, value]) => `${name}=${value}`),
   "lc_monetary=C",
   // Compiling the catalog queries would take seconds.
   "jit=off",
 ];
-export const textOptions = optionsOf(own);
+export const textOptions = optionsOf(baseSettings);
 export const mergeOptions = optionsOf([
-  ...own,
+  ...baseSettings,
   "session_replication_role=replica",
   "synchronous_commit=off",
   `lock_timeout=${lockMaxMs}`,
@@ -102,38 +102,43 @@ export async function mergeRemoteRows(
   table: SharedTable,
   region: number,
   rows: readonly SentRow[],
-  pace = newMergeTuning(),
+  tuning = newMergeTuning(),
 ): Promise<MergeResult> {
   const late: SentRow[] = [];
   const refused: { sent: SentRow; because: string }[] = [];
   const waiting: (readonly SentRow[])[] = [rows.filter((sent) => !isLarge(sent))];
   const slow = rows.filter(isLarge);
   /** Rows that users were writing concurrently. */
-  const alone: SentRow[] = [];
+  const contended: SentRow[] = [];
   for (let part = waiting.pop(); part !== undefined; part = waiting.pop()) {
-    const batch = part.slice(0, pace.rows);
+    const batch = part.slice(0, tuning.rows);
     if (batch.length < part.length) waiting.push(part.slice(batch.length));
     if (batch.length === 0) continue;
     try {
-      alone.push(...(await absorbBatch(client, table, region, batch, pace)));
-      if (batch.length === pace.rows) pace.rows = Math.min(batchRows.most, Math.ceil(1.1 * pace.rows));
+      contended.push(...(await mergeBatch(client, table, region, batch, tuning)));
+      if (batch.length === tuning.rows) tuning.rows = Math.min(batchRows.most, Math.ceil(1.1 * tuning.rows));
     } catch (error) {
       const code = codeOf(error);
-      if (!mayPass.test(code) && !(await isUnchanged(client, table))) return { late: rows, refused: [] };
+      if (!transientCodes.test(code) && !(await isUnchanged(client, table)))
+        return { late: rows, refused: [] };
       const middle = Math.ceil(batch.length / 2);
-      if (code === tooSlow) pace.rows = Math.max(batchRows.least, middle);
+      if (code === statementTimeout) tuning.rows = Math.max(batchRows.least, middle);
       if (1 < batch.length) waiting.push(batch.slice(middle), batch.slice(0, middle));
-      else if (code === tooSlow) slow.push(...batch);
-      else if (mayPass.test(code)) alone.push(...batch);
+      else if (code === statementTimeout) slow.push(...batch);
+      else if (transientCodes.test(code)) contended.push(...batch);
       else refused.push(...batch.map((sent) => ({ sent, because: (error as Error).message })));
     }
   }
-  if (alone.length > fewRows && !(await isUnchanged(client, table))) return { late: rows, refused: [] };
-  for (const [at, sent] of [...alone, ...slow].entries())
+  if (contended.length > fewRows && !(await isUnchanged(client, table))) return { late: rows, refused: [] };
+  for (const [at, sent] of [...contended, ...slow].entries())
     try {
-      late.push(...(await (at < alone.length ? absorbAlone : absorbSlow)(client, table, region, [sent])));
+      late.push(
+        ...(await (at < contended.length ? mergeWithLock : mergeWithoutTimeout)(client, table, region, [
+          sent,
+        ])),
+      );
     } catch (error) {
-      if (mayPass.test(codeOf(error))) late.push(sent);
+      if (transientCodes.test(codeOf(error))) late.push(sent);
       else refused.push({ sent, because: (error as Error).message });
     }
   return { late, refused };
@@ -149,58 +154,63 @@ function isLarge({ row }: SentRow): boolean {
 
 /** ABSORB-4. */
 async function isUnchanged(client: Client, table: SharedTable): Promise<boolean> {
-  const answer = client.query<{ readonly is: boolean }>(`select ${hasKnownColumns(table)} as is`);
-  return answer.then(
+  const result = client.query<{ readonly is: boolean }>(`select ${hasKnownColumns(table)} as is`);
+  return result.then(
     ({ rows }) => rows[0]?.is === true,
-    (error) => codeOf(error) === tooSlow,
+    (error) => codeOf(error) === statementTimeout,
   );
 }
 
 /**
  * Merges without a statement timeout. The first attempt holds no lock while it reads and transfers the row.
  */
-async function absorbSlow(client: Client, table: SharedTable, region: number, rows: readonly SentRow[]) {
+async function mergeWithoutTimeout(
+  client: Client,
+  table: SharedTable,
+  region: number,
+  rows: readonly SentRow[],
+) {
   const begunAt = performance.now();
   await client.query("set statement_timeout = 0");
   try {
-    const changed = await absorbBatch(client, table, region, rows, newMergeTuning());
+    const changed = await mergeBatch(client, table, region, rows, newMergeTuning());
     const idleMaxMs = statementMaxMs + Math.ceil(2 * (performance.now() - begunAt));
-    return changed.length === 0 ? [] : await absorbAlone(client, table, region, changed, idleMaxMs);
+    return changed.length === 0 ? [] : await mergeWithLock(client, table, region, changed, idleMaxMs);
   } finally {
     await client.query("reset statement_timeout");
   }
 }
 
-async function absorbBatch(
+async function mergeBatch(
   client: Client,
   table: SharedTable,
   region: number,
   all: readonly SentRow[],
-  pace: MergeTuning,
+  tuning: MergeTuning,
 ) {
-  const rows = pace.areNew ? await absorbNew(client, table, all) : all;
+  const rows = tuning.areNew ? await insertNewRows(client, table, all) : all;
   if (rows.length === 0) return [];
-  const mine = await readMine(client, table, rows, "");
-  pace.areNew = mine.size === 0;
-  const tasks = tasksOf(table, region, rows, mine);
+  const localRows = await readLocalRows(client, table, rows, "");
+  tuning.areNew = localRows.size === 0;
+  const tasks = tasksOf(table, region, rows, localRows);
   if (tasks.length === 0) return [];
   const done = await writeTasks(client, table, tasks);
   return tasks.filter(({ sent }) => !done.has(sent.key)).map(({ sent }) => sent);
 }
 
 /** Inserts rows without reading first. Returns those that must be merged with existing ones. */
-async function absorbNew(client: Client, table: SharedTable, rows: readonly SentRow[]) {
-  const living = rows.filter(({ row }) => !row.isGone);
-  if (living.length === 0) return rows;
-  const texts = living.map(
+async function insertNewRows(client: Client, table: SharedTable, rows: readonly SentRow[]) {
+  const liveRows = rows.filter(({ row }) => !row.isGone);
+  if (liveRows.length === 0) return rows;
+  const texts = liveRows.map(
     ({ key, row }) => `[${JSON.stringify(key)},${key},${stateText(row)},${JSON.stringify(row.values)}]`,
   );
   const { rows: done } = await client.query<{ readonly count: number }>({
-    ...planned(insertStatement(table)),
+    ...prepared(insertStatement(table)),
     values: [`[${texts.join(",")}]`],
   });
   // Merging a row that was just inserted has no effect.
-  return done[0]?.count === living.length ? rows.filter(({ row }) => row.isGone) : rows;
+  return done[0]?.count === liveRows.length ? rows.filter(({ row }) => row.isGone) : rows;
 }
 
 /** Inserts the JSON array $1 of [key text, key, state, values], and counts the new rows. */
@@ -210,17 +220,17 @@ function insertStatement(table: SharedTable): string {
     ...table.key.map(({ type }, at) => `(i.row->1->>${at})::${type}`),
     ...table.columns.map((column) => valueFrom(table, column, "i.row->3")),
   ];
-  const noted = enqueueStatement(table, "select * from inserted");
+  const enqueue = enqueueStatement(table, "select * from inserted");
   return `with inserted as (
     insert into ${table.sql} as r (${names.join(", ")}, ${stateColumn}) overriding system value
     select ${values.join(", ")}, ${stored("i.row->2")} from jsonb_array_elements($1::jsonb) i (row)
       where ${hasKnownColumns(table)} and not exists (select from ${schema}.gone g where g.tab = ${quoteText(table.name)} and g.key = i.row->>0)
-    on conflict do nothing returning ${noted === "" ? "1" : `${keyOf(table, "r")}::text as key, r.${stateColumn}->'seen' as seen`}
-  )${noted === "" ? "" : `, noted as (${noted})`} select count(*)::integer as count from inserted`;
+    on conflict do nothing returning ${enqueue === "" ? "1" : `${keyOf(table, "r")}::text as key, r.${stateColumn}->'seen' as seen`}
+  )${enqueue === "" ? "" : `, noted as (${enqueue})`} select count(*)::integer as count from inserted`;
 }
 
 /** Merges a frequently written row, which it locks between the read and the write. */
-async function absorbAlone(
+async function mergeWithLock(
   client: Client,
   table: SharedTable,
   region: number,
@@ -228,10 +238,10 @@ async function absorbAlone(
   idleMaxMs = statementMaxMs,
 ) {
   await client.query(
-    `begin; set local lock_timeout = ${aloneLockMaxMs}; set local statement_timeout = 0; set local idle_in_transaction_session_timeout = ${idleMaxMs}`,
+    `begin; set local lock_timeout = ${singleRowLockMaxMs}; set local statement_timeout = 0; set local idle_in_transaction_session_timeout = ${idleMaxMs}`,
   );
   try {
-    const tasks = tasksOf(table, region, rows, await readMine(client, table, rows, "for update"));
+    const tasks = tasksOf(table, region, rows, await readLocalRows(client, table, rows, "for update"));
     const done =
       tasks.length === 0 ? new Set(rows.map(({ key }) => key)) : await writeTasks(client, table, tasks);
     await client.query("commit");
@@ -243,14 +253,14 @@ async function absorbAlone(
 }
 
 /** Names a prepared statement by its hash, so that a changed table gets a new one. */
-const planned = (text: string) => ({
+const prepared = (text: string) => ({
   name: createHash("sha256").update(text).digest("hex").slice(0, 32),
   text,
 });
 
-async function readMine(client: Client, table: SharedTable, rows: readonly SentRow[], lock: string) {
+async function readLocalRows(client: Client, table: SharedTable, rows: readonly SentRow[], lock: string) {
   const { rows: found } = await client.query<FoundRow & { readonly text: string }>({
-    ...planned(`select w.key, f.* from unnest($1::text[]) w (key) cross join lateral (
+    ...prepared(`select w.key, f.* from unnest($1::text[]) w (key) cross join lateral (
         select false as is_gone, ${stateOf(table, "r")}::text as text, ${stateOf(table, "r")} as state, ${valuesOf(table, "r")} as values
         from ${table.sql} r where ${hasKey(table, "r", "w.key::jsonb")} ${lock}
       ) f union all
@@ -265,17 +275,17 @@ function tasksOf(
   table: SharedTable,
   region: number,
   rows: readonly SentRow[],
-  mine: ReadonlyMap<string, readonly (FoundRow & { readonly text: string })[]>,
+  localRows: ReadonlyMap<string, readonly (FoundRow & { readonly text: string })[]>,
 ): readonly Task[] {
   return rows.flatMap((sent): readonly Task[] => {
-    const found = mine.get(sent.key) ?? [];
+    const found = localRows.get(sent.key) ?? [];
     const [live = null, gone = null] = [false, true].map(
       (isGone) => found.find(({ is_gone }) => is_gone === isGone)?.text ?? null,
     );
     const known = found.map((one) => withOwnShares(table.rule, rowOf(one), region));
     const { row, lost } = mergeAllRows(table.rule, [...known, sent.row]);
-    const stands = found.find(({ is_gone }) => is_gone === row.isGone);
-    const isKnown = stands !== undefined && (live === null || !row.isGone) && isSame(rowOf(stands), row);
+    const current = found.find(({ is_gone }) => is_gone === row.isGone);
+    const isKnown = current !== undefined && (live === null || !row.isGone) && isSame(rowOf(current), row);
     return isKnown && lost.length === 0 ? [] : [{ sent, live, gone, row, lost }];
   });
 }
@@ -307,7 +317,7 @@ async function writeTasks(
     lost.map((one) => ({ key: sent.key, ...one, row: one.values })),
   );
   const { rows } = await client.query<{ readonly key: string }>({
-    ...planned(writeStatement(table)),
+    ...prepared(writeStatement(table)),
     values: [
       tasks.map(({ sent }) => sent.key),
       tasks.map(({ live }) => live),
@@ -331,26 +341,26 @@ function writeStatement(table: SharedTable): string {
     value: `(i.k->>${at})::${type}`,
   }));
   const tab = quoteText(table.name);
-  const noted = enqueueStatement(
+  const enqueue = enqueueStatement(
     table,
     "select key, state->'seen' as seen from i where key in (select key from done)",
   );
   // ABSORB-1.
-  const isMine = `${hasKey(table, "r", "i.k")} and ${stateOf(table, "r")} = i.live`;
+  const isUnmodified = `${hasKey(table, "r", "i.k")} and ${stateOf(table, "r")} = i.live`;
   return `with i as materialized (
     select x.key, x.key::jsonb as k, x.live::jsonb, x.gone::jsonb, x.is_gone, x.state::jsonb, x.values::jsonb
     from unnest($1::text[], $2::text[], $3::text[], $4::boolean[], $5::text[], $6::text[]) x (key, live, gone, is_gone, state, values)
     where ${hasKnownColumns(table)}
   ), updated as (
     update ${table.sql} r set ${[...names.map((name, at) => `${name} = ${values[at]}`), `${stateColumn} = i.state`].join(", ")}
-    from i where not i.is_gone and i.live is not null and ${isMine} returning i.key
+    from i where not i.is_gone and i.live is not null and ${isUnmodified} returning i.key
   ), inserted as (
     insert into ${table.sql} as r (${[...keys.map(({ name }) => name), ...names, stateColumn].join(", ")}) overriding system value
     select ${[...keys.map(({ value }) => value), ...values, stored("i.state")].join(", ")} from i where not i.is_gone and i.live is null
       and not exists (select from ${schema}.gone g where g.tab = ${tab} and g.key = i.key and g.state is distinct from i.gone)
     on conflict do nothing returning ${keyOf(table, "r")}::text as key
   ), deleted as (
-    delete from ${table.sql} r using i where i.is_gone and i.live is not null and ${isMine} returning i.key
+    delete from ${table.sql} r using i where i.is_gone and i.live is not null and ${isUnmodified} returning i.key
   ), buries as (
     select i.* from i where i.is_gone and (i.live is null or i.key in (select key from deleted))
   ), buried as (
@@ -366,5 +376,5 @@ function writeStatement(table: SharedTable): string {
     select ${tab}, l.key, l.part, l.version, l.winner, l.row, l.instead, ${quoteText(table.rule.row)}
     from json_to_recordset($7::json) l (key text, part text, version bigint, winner bigint, row json, instead json)
     where l.key in (select key from done) on conflict do nothing
-  )${noted === "" ? "" : `, noted as (${noted})`} select key from done, (select set_config('synchronous_commit', $8, true)) durable`;
+  )${enqueue === "" ? "" : `, noted as (${enqueue})`} select key from done, (select set_config('synchronous_commit', $8, true)) durable`;
 }

@@ -51,7 +51,8 @@ export const hazardsOf = (table: string) =>
     ),
   ].join(" union all ");
 
-const elsewhere = "Enforce it in the application, or keep the table in a data store with one primary.";
+const enforceElsewhereHint =
+  "Enforce it in the application, or keep the table in a data store with one primary.";
 
 /** SQL for a jsonb array of `reason` and `hint`. `rule`: SQL for the `TableRule` as jsonb. */
 export const obstaclesOf = (table: string, rule: string) => {
@@ -78,13 +79,13 @@ export const obstaclesOf = (table: string, rule: string) => {
     obstacle(
       "two regions could each accept a row, and the two rows together would violate %s",
       "name",
-      `A unique index must contain all columns of the primary key. ${elsewhere}`,
+      `A unique index must contain all columns of the primary key. ${enforceElsewhereHint}`,
       `(${conflictingIndexes(table)}) each`,
     ),
     obstacle(
       "one region could delete a row while another one refers to it, which would violate the foreign key %I",
       "conname",
-      `Keep the column without the constraint. ${elsewhere}`,
+      `Keep the column without the constraint. ${enforceElsewhereHint}`,
       `pg_constraint where contype = 'f' and ${table} in (conrelid, confrelid)`,
     ),
     obstacle(

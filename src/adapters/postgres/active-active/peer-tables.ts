@@ -34,12 +34,12 @@ export interface LocalTables {
   changed(): void;
   /** Runs a query as the superuser. */
   admin: Query;
-  readonly maker: SchemaApplier;
+  readonly schemaApplier: SchemaApplier;
   query: Query;
 }
 
 /** A schema change normally reaches the other region within this time. */
-const apartMaxMs = 15_000;
+const mismatchGraceMs = 15_000;
 /** A constraint is checked against all rows, while users wait. */
 const repairEveryMs = 10_000;
 
@@ -59,24 +59,24 @@ interface Differing {
 }
 
 export class PeerTables {
-  readonly #own: LocalTables;
+  readonly #local: LocalTables;
   /** The remote definitions of the tables whose changes are read. */
-  #alike: readonly SharedTable[] = [];
+  #matching: readonly SharedTable[] = [];
   #followed: ReadonlySet<string> = new Set();
   /** Each table's shape at the last check. Rows of any other shape were not read. */
   readonly #shapes = new Map<string, string>();
   readonly #differing = new Map<string, Differing & { readonly since: number; readonly triedAt: number }>();
   #isSettled = true;
-  readonly #apart = new Map<string, { readonly since: number; readonly because: string }>();
+  readonly #mismatched = new Map<string, { readonly since: number; readonly because: string }>();
   /** Tables that are being copied in full. */
   readonly copies = new Map<string, ScanPosition>();
 
   constructor(own: LocalTables) {
-    this.#own = own;
+    this.#local = own;
   }
 
-  get alike(): readonly SharedTable[] {
-    return this.#alike;
+  get matching(): readonly SharedTable[] {
+    return this.#matching;
   }
 
   get followed(): readonly string[] {
@@ -94,18 +94,18 @@ export class PeerTables {
 
   get differing(): readonly Differing[] {
     return [...this.#differing.values()]
-      .filter(({ since }) => since + apartMaxMs < performance.now())
+      .filter(({ since }) => since + mismatchGraceMs < performance.now())
       .map(({ name, differences, because }) => ({ name, differences, because }));
   }
 
   /** Whether every replicated table is followed, and no full copy is in progress. */
-  get isWhole(): boolean {
-    return this.copies.size === 0 && this.#own.tables().every(({ name }) => this.#followed.has(name));
+  get isFullyCopied(): boolean {
+    return this.copies.size === 0 && this.#local.tables().every(({ name }) => this.#followed.has(name));
   }
 
-  get apart(): readonly { readonly name: string; readonly because: string }[] {
-    return [...this.#apart]
-      .filter(([, { since }]) => since + apartMaxMs < performance.now())
+  get mismatched(): readonly { readonly name: string; readonly because: string }[] {
+    return [...this.#mismatched]
+      .filter(([, { since }]) => since + mismatchGraceMs < performance.now())
       .map(([name, { because }]) => ({ name, because }));
   }
 
@@ -114,89 +114,89 @@ export class PeerTables {
     shapes: PeerTables["shapes"],
     copies: readonly (readonly [string, ScanPosition])[],
   ): void {
-    this.#alike = [];
+    this.#matching = [];
     this.#followed = new Set(followed);
     this.#shapes.clear();
     for (const [name, shape] of shapes) this.#shapes.set(name, shape);
     this.copies.clear();
-    for (const [name, mark] of copies) this.copies.set(name, mark);
+    for (const [name, position] of copies) this.copies.set(name, position);
   }
 
   /** `remote` must be a session that never runs a statement on a user's table. */
-  async look(there: Query): Promise<void> {
-    for (const [name, rule] of this.#own.missing()) await this.#create(there, name, rule);
-    await this.#applyChanges(there);
-    const alike: SharedTable[] = [];
-    const own = this.#own.tables();
+  async reconcile(remote: Query): Promise<void> {
+    for (const [name, rule] of this.#local.missing()) await this.#create(remote, name, rule);
+    await this.#applyChanges(remote);
+    const matching: SharedTable[] = [];
+    const own = this.#local.tables();
     for (const table of own) {
-      const found = await surveyTable(there, table.name, table.rule);
+      const found = await surveyTable(remote, table.name, table.rule);
       if (found?.isCaptured && columnsOf(found.table) === columnsOf(table)) {
-        alike.push(found.table);
-        this.#apart.delete(table.name);
+        matching.push(found.table);
+        this.#mismatched.delete(table.name);
       } else {
-        const { since } = this.#apart.get(table.name) ?? { since: performance.now() };
-        this.#apart.set(table.name, { since, because: whyApart(table, found) });
+        const { since } = this.#mismatched.get(table.name) ?? { since: performance.now() };
+        this.#mismatched.set(table.name, { since, because: describeMismatch(table, found) });
       }
     }
-    for (const name of this.#apart.keys())
-      if (!own.some((table) => table.name === name)) this.#apart.delete(name);
-    for (const table of alike) {
+    for (const name of this.#mismatched.keys())
+      if (!own.some((table) => table.name === name)) this.#mismatched.delete(name);
+    for (const table of matching) {
       const [name, shape] = [table.name, `${table.shape} ${table.history}`];
       const isAsBefore = this.#followed.has(name) && (this.#shapes.get(name) ?? shape) === shape;
       if (!isAsBefore) this.copies.set(name, { isGone: false, after: null });
       this.#shapes.set(name, shape);
     }
-    this.#followed = new Set(alike.map(({ name }) => name));
-    if (JSON.stringify(alike) !== JSON.stringify(this.#alike)) this.#alike = alike;
-    this.#isSettled = this.#apart.size === this.apart.length;
-    await this.#compareDefinitions(there);
+    this.#followed = new Set(matching.map(({ name }) => name));
+    if (JSON.stringify(matching) !== JSON.stringify(this.#matching)) this.#matching = matching;
+    this.#isSettled = this.#mismatched.size === this.mismatched.length;
+    await this.#compareDefinitions(remote);
   }
 
-  async #create(there: Query, name: string, rule: TableRule): Promise<void> {
-    if (!(await surveyTable(there, name, rule))?.isCaptured) return;
-    const applied = async () => (await alterationsIn(there)).filter(({ tab }) => tab === name);
+  async #create(remote: Query, name: string, rule: TableRule): Promise<void> {
+    if (!(await surveyTable(remote, name, rule))?.isCaptured) return;
+    const applied = async () => (await alterationsIn(remote)).filter(({ tab }) => tab === name);
     const before = await applied();
-    const found = await surveyTable(there, name, rule);
+    const found = await surveyTable(remote, name, rule);
     if (!found?.isCaptured) return;
-    const [row] = await there<{ readonly definition: Definition }>(
+    const [row] = await remote<{ readonly definition: Definition }>(
       `select ${definitionOf("$1::regclass")} as definition`,
       [found.table.sql],
     );
     if (!row || before.length !== (await applied()).length) return;
-    if (await this.#own.maker.makeTable(found, row.definition, before)) this.#own.changed();
+    if (await this.#local.schemaApplier.createTable(found, row.definition, before)) this.#local.changed();
   }
 
   /**
    * Applies changes in order across all tables, which may share types. A failed change blocks only its own
    * table.
    */
-  async #applyChanges(there: Query): Promise<void> {
-    const known = await this.#own.admin<{ readonly id: string }>(
+  async #applyChanges(remote: Query): Promise<void> {
+    const known = await this.#local.admin<{ readonly id: string }>(
       `select id from ${schema}.alterations where is_made`,
       [],
     );
-    const held = new Set<string>();
+    const blockedTables = new Set<string>();
     for (const alteration of await alterationsIn(
-      there,
+      remote,
       known.map(({ id }) => id),
     )) {
-      const found = this.#own.captured().find(({ table }) => table.name === alteration.tab);
-      if (!found || held.has(alteration.tab)) continue;
-      if (await this.#own.maker.alter(found.table, alteration)) this.#own.changed();
-      else held.add(alteration.tab);
+      const found = this.#local.captured().find(({ table }) => table.name === alteration.tab);
+      if (!found || blockedTables.has(alteration.tab)) continue;
+      if (await this.#local.schemaApplier.alter(found.table, alteration)) this.#local.changed();
+      else blockedTables.add(alteration.tab);
     }
   }
 
   /** Definitions differ after conflicting changes in two regions, and after changes that no guard saw. */
-  async #compareDefinitions(there: Query): Promise<void> {
-    const [theirs, ours] = [await storedIn(there), await storedIn(this.#own.admin)];
+  async #compareDefinitions(remote: Query): Promise<void> {
+    const [theirs, ours] = [await storedIn(remote), await storedIn(this.#local.admin)];
     const differing = ours.filter(({ name, digest }) =>
       theirs.some((one) => one.name === name && one.digest !== digest),
     );
     for (const name of this.#differing.keys())
       if (!differing.some((one) => one.name === name)) this.#differing.delete(name);
     for (const { name } of differing) {
-      const [[other], [own]] = [await storedIn(there, name), await storedIn(this.#own.admin, name)];
+      const [[other], [own]] = [await storedIn(remote, name), await storedIn(this.#local.admin, name)];
       if (!other || !own) continue;
       const known = this.#differing.get(name) ?? {
         since: performance.now(),
@@ -211,7 +211,7 @@ export class PeerTables {
         parts.some(({ kind }) => kind === "row security") ||
         (this.#followed.has(name) && !this.copies.has(name));
       if (parts.length > 0 && isDue && known.triedAt + repairEveryMs < performance.now()) {
-        now.because = await this.#own.maker.repair(name, own.digest, parts);
+        now.because = await this.#local.schemaApplier.repair(name, own.digest, parts);
         now.triedAt = performance.now();
       }
       if (now.differences.length === 0) this.#differing.delete(name);
@@ -224,8 +224,8 @@ export class PeerTables {
  * With `only`, returns just that table, including its definition. A region with an agent of 0.3.0 stores
  * none.
  */
-async function storedIn(ask: Query, only: string | null = null) {
-  return ask<Stored & { readonly definition: Definition }>(
+async function storedIn(query: Query, only: string | null = null) {
+  return query<Stored & { readonly definition: Definition }>(
     `select name, digest, owes_constraints, case when name = $1 then definition end as definition,
       (select string_agg(id, '' order by id collate "C") from ${schema}.alterations where tab = $1 and is_made) as changes
       from ${schema}.definitions where name = coalesce($1, name)`,
@@ -239,9 +239,9 @@ async function storedIn(ask: Query, only: string | null = null) {
 const columnsOf = ({ key, columns, history }: SharedTable) =>
   JSON.stringify([history, key, columns.toSorted((a, b) => (a.name < b.name ? -1 : 1))]);
 
-function whyApart(here: SharedTable, there: TableSurvey | null): string {
-  if (!there?.isCaptured) return "the table is not replicated in that region";
-  const [own, others] = [here, there.table].map(({ key, columns }) =>
+function describeMismatch(local: SharedTable, remote: TableSurvey | null): string {
+  if (!remote?.isCaptured) return "the table is not replicated in that region";
+  const [own, others] = [local, remote.table].map(({ key, columns }) =>
     [...key, ...columns].map(({ name, type }) => `${name} ${type}`),
   ) as [string[], string[]];
   const differing = [
@@ -249,7 +249,7 @@ function whyApart(here: SharedTable, there: TableSurvey | null): string {
     ...others.filter((one) => !own.includes(one)).map((one) => `${one} exists only in the other region`),
   ];
   if (differing.length > 0) return `its columns differ: ${differing.join(", ")}`;
-  return here.history === there.table.history
+  return local.history === remote.table.history
     ? "its keys differ"
     : "one of the two regions has not applied a schema change yet";
 }

@@ -29,11 +29,11 @@ export const grantSchema = `
   grant usage on schema ${schema} to public;
   grant select, insert, update, delete on all tables in schema ${schema} to ${activeActiveRole};`;
 
-const needed = ["select", "insert", "update", "delete"];
+const tablePrivileges = ["select", "insert", "update", "delete"];
 
 export const grantTable = ({ name, sql }: SharedTable) => `
   grant usage on schema ${quoteIdentifier(displayNameOf(name)[0])} to ${activeActiveRole};
-  grant ${needed.join(", ")} on ${sql} to ${activeActiveRole};`;
+  grant ${tablePrivileges.join(", ")} on ${sql} to ${activeActiveRole};`;
 
 /** Values are cast to the column types by name, which needs their schemas. For the superuser, after `guardOf`. */
 export const grantTypes = ({ name }: SharedTable) => `
@@ -47,7 +47,7 @@ export const grantTypes = ({ name }: SharedTable) => `
 export const ownerFunctionOptions = "security definer set search_path = public, pg_temp";
 
 /** Whether the replication role has these privileges on the table `c` of the schema `n`. */
-export const hasPrivileges = `has_schema_privilege('${activeActiveRole}', n.oid, 'usage') and ${needed.map((right) => `has_table_privilege('${activeActiveRole}', c.oid, '${right}')`).join(" and ")}`;
+export const hasPrivileges = `has_schema_privilege('${activeActiveRole}', n.oid, 'usage') and ${tablePrivileges.map((right) => `has_table_privilege('${activeActiveRole}', c.oid, '${right}')`).join(" and ")}`;
 
 export function sharingConnection(server: Server, database: string): ClientConfig {
   return {
@@ -67,20 +67,20 @@ export async function asOwner(
   run: (name: string) => Promise<unknown>,
 ): Promise<void> {
   const name = `${schema}.${quoteIdentifier(`once_${randomUUID()}`)}`;
-  const of = `${name}(jsonb, json)`;
+  const signature = `${name}(jsonb, json)`;
   await admin(
-    `create function ${of} returns void language plpgsql ${ownerFunctionOptions}
+    `create function ${signature} returns void language plpgsql ${ownerFunctionOptions}
         as ${quoteBody(`begin ${statement}; end`)};
-      revoke execute on function ${of} from public;
+      revoke execute on function ${signature} from public;
       do ${quoteBody(` begin
-        execute format('alter function ${of} owner to %I', (select pg_get_userbyid(relowner) from pg_class where oid = ${quoteText(sql)}::regclass));
+        execute format('alter function ${signature} owner to %I', (select pg_get_userbyid(relowner) from pg_class where oid = ${quoteText(sql)}::regclass));
       end `)};
-      grant execute on function ${of} to ${activeActiveRole}`,
+      grant execute on function ${signature} to ${activeActiveRole}`,
     [],
   );
   try {
     await run(name);
   } finally {
-    await admin(`drop function if exists ${of}`, []);
+    await admin(`drop function if exists ${signature}`, []);
   }
 }

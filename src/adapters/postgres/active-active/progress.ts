@@ -33,7 +33,7 @@ export interface InitialProgress {
   readonly isNew: boolean;
 }
 
-interface There {
+interface RemoteState {
   readonly number: number;
   readonly now: string;
   readonly since: string;
@@ -49,7 +49,7 @@ interface There {
  * $1 is the reading region. A snapshot from the future belongs to another server, whose dump was restored
  * there.
  */
-const lookThere = `select number, pg_current_snapshot()::text as now, pg_postmaster_start_time()::text as since,
+const remoteStateSql = `select number, pg_current_snapshot()::text as now, pg_postmaster_start_time()::text as since,
   pg_is_in_recovery() as is_standby, (
     select read::text from ${schema}.readers where region = $1
       and pg_snapshot_xmax(read) > '1'::xid8 and pg_snapshot_xmax(read) <= pg_snapshot_xmax(pg_current_snapshot())
@@ -59,12 +59,12 @@ const xminOf = (snapshot: string) => BigInt(snapshot.split(":")[0] ?? 0);
 
 /** Resumes from saved progress, or starts a full copy if that is no longer valid. */
 export async function initializeProgress(
-  here: Query,
-  there: Query,
+  local: Query,
+  remote: Query,
   own: { readonly region: RegionName; readonly number: number },
-  other: RegionName,
+  sourceRegion: RegionName,
 ): Promise<InitialProgress> {
-  const [found] = await there<There>(lookThere, [own.region]);
+  const [found] = await remote<RemoteState>(remoteStateSql, [own.region]);
   if (!found) throw new Error("replication has not started in that region yet");
   if (found.is_standby) throw new Error("the server that responds in that region is a standby");
   const { number, read, now, since } = found;
@@ -72,9 +72,9 @@ export async function initializeProgress(
     throw new Error(
       `it has the same region number, ${number}, as this region: one database was cloned from the other`,
     );
-  const [known] = await here<{ readonly progress: Progress }>(
+  const [known] = await local<{ readonly progress: Progress }>(
     `select progress from ${schema}.heard where region = $1`,
-    [other],
+    [sourceRegion],
   );
   if (!known || read === null || xminOf(known.progress.cursor.read) < xminOf(read)) {
     if (own.number === 0) throw new Error("replication has not started in this region yet");
@@ -90,15 +90,15 @@ export async function initializeProgress(
 
 /** With `isDurable`, resolves when the progress and all earlier rows are on disk. */
 export async function saveProgress(
-  here: Query,
-  other: RegionName,
+  local: Query,
+  sourceRegion: RegionName,
   progress: Progress,
   isDurable: boolean,
 ): Promise<void> {
-  await here(
+  await local(
     `insert into ${schema}.heard (region, progress) select $1, $2 from (select set_config('synchronous_commit', $3, true)) durable
       on conflict (region) do update set progress = excluded.progress, at = excluded.at`,
-    [other, JSON.stringify(progress), isDurable ? "on" : "off"],
+    [sourceRegion, JSON.stringify(progress), isDurable ? "on" : "off"],
   );
 }
 
@@ -108,19 +108,19 @@ export async function saveProgress(
  * no earlier log.
  */
 export async function confirmProgress(
-  there: Query,
+  remote: Query,
   own: { readonly region: RegionName; readonly number: number },
   read: string,
   { isWhole, isNew }: { readonly isWhole: boolean; readonly isNew: boolean },
 ): Promise<void> {
-  const told = await there(
+  const updated = await remote(
     `insert into ${schema}.readers as r (region, number, read, removals) values ($1, $2, $3, coalesce($4::pg_snapshot, '${initialSnapshot}'))
       on conflict (region) do update set number = excluded.number, read = excluded.read, removals = coalesce($4::pg_snapshot, r.removals), at = excluded.at,
         former = case when r.number = excluded.number then r.former else r.former || r.number end
       where $5::boolean or pg_snapshot_xmax(r.read) > '1'::xid8 returning 1`,
     [own.region, own.number, read, isWhole && !isNew ? read : null, isNew],
   );
-  if (told.length === 0)
+  if (updated.length === 0)
     throw new Error(
       "its change log was pruned before this region read it, so this region reads all rows again",
     );

@@ -10,21 +10,21 @@ type Query = <R extends object>(text: string, values: readonly unknown[]) => Pro
 /** The retention of losing versions. Those that await a decision are kept until it is made. */
 const lostKeptMs: SpanMs = 30 * 86_400_000;
 /** The minimum retention of tombstones. */
-const removalsKeptMs: SpanMs = 7 * 86_400_000;
+const tombstonesKeptMs: SpanMs = 7 * 86_400_000;
 /** How long the log is retained for an unreachable region, so that it cannot fill the disk. */
 const logKeptMs: SpanMs = 86_400_000;
-const forgottenAtOnce = 10_000;
+const batchRows = 10_000;
 /** Limits how long pruning delays other work. */
-const forgetWithinMs: SpanMs = 2000;
+const timeBudgetMs: SpanMs = 2000;
 
 /** `regions` lists the other regions. */
 export async function pruneHistory(query: Query, regions: readonly RegionName[]): Promise<void> {
-  const until = performance.now() + forgetWithinMs;
-  const remove = async (table: string, which: string, values: readonly unknown[]) => {
-    for (let count = forgottenAtOnce; count === forgottenAtOnce && performance.now() < until; ) {
+  const until = performance.now() + timeBudgetMs;
+  const remove = async (table: string, condition: string, values: readonly unknown[]) => {
+    for (let count = batchRows; count === batchRows && performance.now() < until; ) {
       const [done] = await query<{ readonly count: number }>(
         `with done as (
-          delete from ${schema}.${table} where ctid = any (array(select ctid from ${schema}.${table} where ${which} limit ${forgottenAtOnce})) returning 1
+          delete from ${schema}.${table} where ctid = any (array(select ctid from ${schema}.${table} where ${condition} limit ${batchRows})) returning 1
         ) select count(*)::integer as count from done`,
         values,
       );
@@ -43,7 +43,7 @@ export async function pruneHistory(query: Query, regions: readonly RegionName[])
   const removals = "case when count(*) = $2 then min(pg_snapshot_xmin(removals)) end";
   const old = `(state->'seen'->>0)::bigint < (${schema}.tick() - $3::bigint * 100) * ${perTick}`;
   await remove("gone", `xid < (select ${removals} ${readers}) and ${old}`, [
-    ...[regions, regions.length, removalsKeptMs],
+    ...[regions, regions.length, tombstonesKeptMs],
   ]);
   const isDecided = "(rule <> 'keep-both' or settled <> '')";
   await remove("lost", `at < now() - $1 * interval '1 ms' and ${isDecided}`, [lostKeptMs]);

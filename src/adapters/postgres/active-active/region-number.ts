@@ -6,9 +6,9 @@ import { Session } from "../server/session.ts";
 import { schema } from "./shared-table.ts";
 import type { Source } from "./source.ts";
 
-const answerWithinMs: SpanMs = 3000;
+const queryTimeoutMs: SpanMs = 3000;
 /** SQLSTATEs of a server that responds, but lacks the database, table or privileges so far. */
-const notBegun = /^(3D000|42P01|42501)$/;
+const notInitializedCodes = /^(3D000|42P01|42501)$/;
 
 /**
  * Avoids numbers that were used before. If a region reused its number after losing its data, new writes would
@@ -18,36 +18,38 @@ const notBegun = /^(3D000|42P01|42501)$/;
  * region is unreachable.
  */
 export async function chooseNumber(
-  place: number,
+  position: number,
   others: readonly Source[],
-  isPatient: boolean,
+  requiresAllRegions: boolean,
 ): Promise<number> {
-  const answers = await Promise.all(others.map(({ ways }) => Promise.all(ways.map(takenAt))));
-  const isBlind = answers.some((ofMembers) => ofMembers.every((rows) => rows === null));
-  if (isBlind && isPatient)
+  const results = await Promise.all(
+    others.map(({ connections }) => Promise.all(connections.map(readUsedNumbers))),
+  );
+  const hasUnreachableRegion = results.some((ofMembers) => ofMembers.every((rows) => rows === null));
+  if (hasUnreachableRegion && requiresAllRegions)
     throw new Error(
       "replication starts when the other regions have reported their region numbers, or after 30 s",
     );
   const taken = new Set(
-    answers
+    results
       .flat()
       .flatMap((rows) => rows ?? [])
       .map((row) => row.number),
   );
-  const all = numbersFor(place, 1 + others.length);
-  return all.find((one, at) => !taken.has(one) && !(isBlind && at === 0)) ?? place;
+  const all = numbersFor(position, 1 + others.length);
+  return all.find((one, at) => !taken.has(one) && !(hasUnreachableRegion && at === 0)) ?? position;
 }
 
 /** Returns null if the member does not respond. */
-function takenAt(way: ClientConfig): Promise<readonly { readonly number: number }[] | null> {
-  const session = new Session(() => [{ ...way, application_name: "holdfast-shares" }]);
-  const ask = session.query<{ readonly number: number }>(
+function readUsedNumbers(connection: ClientConfig): Promise<readonly { readonly number: number }[] | null> {
+  const session = new Session(() => [{ ...connection, application_name: "holdfast-shares" }]);
+  const query = session.query<{ readonly number: number }>(
     `select number from ${schema}.region union select number from ${schema}.readers union select unnest(former) from ${schema}.readers`,
     [],
-    answerWithinMs,
+    queryTimeoutMs,
   );
-  return ask
-    .catch((error) => (notBegun.test(String((error as { code?: unknown }).code)) ? [] : null))
+  return query
+    .catch((error) => (notInitializedCodes.test(String((error as { code?: unknown }).code)) ? [] : null))
     .finally(() => session.close());
 }
 
@@ -55,7 +57,7 @@ function takenAt(way: ClientConfig): Promise<readonly { readonly number: number 
  * Lists the numbers 1 to 31 in this region's order of preference. Because 31 is prime, regions' sequences
  * collide late.
  */
-function numbersFor(place: number, regions: number): readonly number[] {
+function numbersFor(position: number, regions: number): readonly number[] {
   const count = perTick - 1;
-  return Array.from({ length: count }, (_, at) => 1 + ((place - 1 + at * regions) % count));
+  return Array.from({ length: count }, (_, at) => 1 + ((position - 1 + at * regions) % count));
 }

@@ -58,7 +58,7 @@ export async function runSteps(admin: Query, session: Session, { table, before, 
 
 function statementsOf(table: string, { role, sql, isConstraint, isVerbatim }: Step): string {
   if (role === undefined) return `execute ${quoteText(sql)};`;
-  const [name, owner, place] = [newName(), quoteIdentifier(role), displayNameOf(table)[0]];
+  const [name, owner, schemaName] = [newName(), quoteIdentifier(role), displayNameOf(table)[0]];
   const create = `create function ${name} returns void language plpgsql ${isVerbatim ? ownerFunctionOptions : asDefiner}
     ${isVerbatim ? "" : "set check_function_bodies = off"} as ${quoteBody(`begin execute ${quoteText(sql)}; end`)}`;
   // An index needs the right to create in the table's schema, which an owner who was given the table may lack.
@@ -67,11 +67,11 @@ function statementsOf(table: string, { role, sql, isConstraint, isVerbatim }: St
     execute ${quoteText(create)};
     alter function ${name} owner to ${owner};
     is_lent := ${mayLend} and exists (
-      select from pg_namespace where nspname = ${quoteText(place)} and not has_schema_privilege(${quoteText(role)}, oid, 'create'));
-    if is_lent then grant create on schema ${quoteIdentifier(place)} to ${owner}; end if;
+      select from pg_namespace where nspname = ${quoteText(schemaName)} and not has_schema_privilege(${quoteText(role)}, oid, 'create'));
+    if is_lent then grant create on schema ${quoteIdentifier(schemaName)} to ${owner}; end if;
     perform ${name};
     set search_path = pg_catalog, pg_temp;
-    if is_lent then revoke create on schema ${quoteIdentifier(place)} from ${owner}; end if;
+    if is_lent then revoke create on schema ${quoteIdentifier(schemaName)} from ${owner}; end if;
     drop function ${name};`;
   if (!isConstraint) return run;
   return `begin ${run} exception when not_null_violation or check_violation then

@@ -9,16 +9,17 @@ import { type Change, runSteps } from "./run-steps.ts";
 import { type Query, type SharedTable, schema } from "./shared-table.ts";
 import type { TableSurvey } from "./survey.ts";
 
-const makeIt = "create the table in this region too, with a sequence whose values no other region generates";
+const createManuallyAdvice =
+  "create the table in this region too, with a sequence whose values no other region generates";
 /** A failed change is retried every few seconds, so an older error is obsolete. */
-const unmadeMs: SpanMs = 15_000;
+const errorTtlMs: SpanMs = 15_000;
 
 export class SchemaApplier {
   readonly #admin: Query;
   readonly #session: Session;
   readonly #captureOf: (table: TableSurvey) => string;
-  readonly #unmade = new Map<string, { readonly because: string; readonly at: number }>();
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #errors = new Map<string, { readonly because: string; readonly at: number }>();
+  #queue: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
   /**
@@ -32,27 +33,28 @@ export class SchemaApplier {
   }
 
   /** Returns why the table could not be created or altered, if that failed recently. */
-  whyUnmade(table: string): string | undefined {
-    const tried = this.#unmade.get(table);
-    return tried && performance.now() < tried.at + unmadeMs ? tried.because : undefined;
+  lastError(table: string): string | undefined {
+    const tried = this.#errors.get(table);
+    return tried && performance.now() < tried.at + errorTtlMs ? tried.because : undefined;
   }
 
-  forget(table: string): void {
-    this.#unmade.delete(table);
+  clearError(table: string): void {
+    this.#errors.delete(table);
   }
 
   /**
    * Creates a table from its remote definition, which includes the `applied` changes, with capture enabled.
    * Resolves with whether it exists. Never rejects.
    */
-  async makeTable(
-    there: TableSurvey,
+  async createTable(
+    remote: TableSurvey,
     { parts, owner }: Definition,
-    made: readonly Alteration[],
+    applied: readonly Alteration[],
   ): Promise<boolean> {
-    const { name, sql } = there.table;
-    const counted = there.facts.columns.find(({ sequence }) => sequence !== null);
-    if (counted) return this.#note(name, `a sequence generates ${counted.name}: ${makeIt}`);
+    const { name, sql } = remote.table;
+    const sequenceColumn = remote.facts.columns.find(({ sequence }) => sequence !== null);
+    if (sequenceColumn)
+      return this.#recordResult(name, `a sequence generates ${sequenceColumn.name}: ${createManuallyAdvice}`);
     const schemas = parts.filter(({ kind }) => kind === "schema");
     const because = await this.#run(() => ({
       table: name,
@@ -61,11 +63,11 @@ export class SchemaApplier {
         ...stepsOf(schemas),
         { sql: `create table ${sql} (); alter table ${sql} owner to ${quoteIdentifier(owner)}` },
         ...stepsOf(parts.filter((part) => !schemas.includes(part))),
-        { sql: this.#captureOf(there) },
+        { sql: this.#captureOf(remote) },
       ],
-      after: made.map(recordAlteration).join(""),
+      after: applied.map(recordAlteration).join(""),
     }));
-    return this.#note(
+    return this.#recordResult(
       name,
       because && `the table could not be created from another region's definition: ${because}`,
     );
@@ -81,7 +83,7 @@ export class SchemaApplier {
       const change = changeFor(table, row?.owner ?? "", alteration);
       return { ...change, after: `${change.after} execute ${quoteText(grantTypes(table))};` };
     });
-    return this.#note(
+    return this.#recordResult(
       table.name,
       because && `a schema change of another region could not be applied: ${because}`,
     );
@@ -104,7 +106,7 @@ export class SchemaApplier {
   }
 
   #run(change: () => Change | Promise<Change>): Promise<string> {
-    const done = this.#turn
+    const done = this.#queue
       .then(async () => {
         if (this.#isClosed) throw new Error("replication is stopping");
         await runSteps(this.#admin, this.#session, await change());
@@ -113,14 +115,14 @@ export class SchemaApplier {
         () => "",
         (error: Error) => error.message,
       );
-    this.#turn = done;
+    this.#queue = done;
     return done;
   }
 
   /** Returns true if `because` is empty, which means success. */
-  #note(table: string, because: string): boolean {
-    if (because === "") this.forget(table);
-    else this.#unmade.set(table, { because, at: performance.now() });
+  #recordResult(table: string, because: string): boolean {
+    if (because === "") this.clearError(table);
+    else this.#errors.set(table, { because, at: performance.now() });
     return because === "";
   }
 }

@@ -67,8 +67,8 @@ export function registersOf(table: SharedTable): ReadonlyMap<string, readonly Sh
 }
 
 /** The name of a function of this table: PostgreSQL cuts names at 63 bytes. */
-export const functionFor = ({ name }: SharedTable, does: string) =>
-  `${schema}.${quoteIdentifier(`${does}_${createHash("sha256").update(name).digest("hex").slice(0, 12)}`)}`;
+export const functionFor = ({ name }: SharedTable, purpose: string) =>
+  `${schema}.${quoteIdentifier(`${purpose}_${createHash("sha256").update(name).digest("hex").slice(0, 12)}`)}`;
 
 /** The key of a row as JSON, in the table `alias`. */
 export const keyOf = ({ key }: SharedTable, alias: string) =>
@@ -125,8 +125,8 @@ export function stateOf(table: SharedTable, alias: string): string {
     ({ name }) =>
       `${quoteText(name)}, (select coalesce(jsonb_object_agg(e::text, jsonb '[0]'), '{}') from unnest(${alias}.${quoteIdentifier(name)}) e where e is not null)`,
   );
-  const begun = `jsonb_build_object('seen', jsonb '[]', 'shares', jsonb_build_object(${shares.join(", ")}), 'members', jsonb_build_object(${members.join(", ")}))`;
-  return `coalesce(${own}, ${begun})`;
+  const initialState = `jsonb_build_object('seen', jsonb '[]', 'shares', jsonb_build_object(${shares.join(", ")}), 'members', jsonb_build_object(${members.join(", ")}))`;
+  return `coalesce(${own}, ${initialState})`;
 }
 
 export const hasColumnRules = ({ rule }: SharedTable) => !isWholeRow(rule);

@@ -20,8 +20,8 @@ import type { SharingView } from "./sharing.ts";
 import type { SharingOrder } from "./sharing-thread.ts";
 
 /** Time for the thread to finish its statements. */
-const endWithinMs: SpanMs = 1000;
-const againAfterMs: SpanMs = 1000;
+const stopTimeoutMs: SpanMs = 1000;
+const restartAfterMs: SpanMs = 1000;
 
 export class SharedTables {
   readonly #server: Server;
@@ -36,13 +36,13 @@ export class SharedTables {
   }
 
   /** Call this after each inspection of the member. */
-  look({ state }: MemberInspection): void {
-    if (state !== "primary") return void this.rest();
-    const order = this.#orderNow();
+  reconcile({ state }: MemberInspection): void {
+    if (state !== "primary") return void this.stop();
+    const order = this.#currentOrder();
     const text = JSON.stringify(order);
     if (this.#thread && text === this.#order) return;
-    if (performance.now() < this.#startedAt + againAfterMs) return;
-    void this.rest();
+    if (performance.now() < this.#startedAt + restartAfterMs) return;
+    void this.stop();
     this.#startedAt = performance.now();
     this.#order = text;
     const thread = new Worker(programFile("src/adapters/postgres/active-active/sharing-thread.ts"), {
@@ -62,7 +62,7 @@ export class SharedTables {
   }
 
   /** The diagnostics and metrics for the status. */
-  get told(): { readonly remarks: readonly MemberDiagnostic[]; readonly shared?: ActiveActiveReport } {
+  get report(): { readonly remarks: readonly MemberDiagnostic[]; readonly shared?: ActiveActiveReport } {
     if (this.#view === null) return { remarks: [] };
     const { tables, from } = this.#view;
     return {
@@ -77,23 +77,23 @@ export class SharedTables {
   }
 
   /** Stops the thread, whose sessions would delay a server shutdown. */
-  async rest(): Promise<void> {
+  async stop(): Promise<void> {
     const thread = this.#thread;
     this.#thread = null;
     this.#view = null;
     if (thread === null) return;
-    const over = once(thread, "exit", { signal: AbortSignal.timeout(endWithinMs) }).catch(() =>
+    const exited = once(thread, "exit", { signal: AbortSignal.timeout(stopTimeoutMs) }).catch(() =>
       thread.terminate(),
     );
     thread.postMessage("stop");
-    await over;
+    await exited;
   }
 
   get #member() {
     return this.#server.context.conf.member;
   }
 
-  #orderNow(): SharingOrder {
+  #currentOrder(): SharingOrder {
     const { conf } = this.#server.context;
     const { shared, members } = conf.store;
     const all = shared?.members ?? members;

@@ -23,7 +23,7 @@ export interface SharingOrder {
   readonly trust?: TrustTexts;
 }
 
-const tellEveryMs = 500;
+const reportEveryMs = 500;
 
 if (parentPort) {
   const { own, admin, sources, trust, ...order } = workerData as SharingOrder;
@@ -32,21 +32,21 @@ if (parentPort) {
   const ssl = credentials && { secureContext: credentials.context, checkServerIdentity: () => undefined };
   const sharing = new Sharing({
     ...order,
-    way: () => own,
+    connection: () => own,
     admin: () => admin,
     sources: sources.map(
       ({ region, ways }) =>
         new Source(
           region,
-          ways.map((way) => ({ ...way, ...(ssl && { ssl }) })),
+          ways.map((connection) => ({ ...connection, ...(ssl && { ssl }) })),
         ),
     ),
   });
   const stopping = new AbortController();
   const port = parentPort;
   port.once("message", () => stopping.abort());
-  const telling = setInterval(() => port.postMessage(sharing.view), tellEveryMs);
+  const reportTimer = setInterval(() => port.postMessage(sharing.view), reportEveryMs);
   await sharing.run(stopping.signal);
-  clearInterval(telling);
+  clearInterval(reportTimer);
   port.close();
 }

@@ -21,7 +21,7 @@ import { verifierOf } from "../server/passwords.ts";
 import { quoteBody, quoteText } from "../server/quote.ts";
 import { isOwnedBySuperuser } from "../server/schema-owner.ts";
 import { destroy, Session } from "../server/session.ts";
-import { captureOf, captureSetupSql, releaseOf } from "./capture.ts";
+import { captureSetupSql, captureSql, stopCaptureSql } from "./capture.ts";
 import type { FoundRow, SentRow } from "./changes.ts";
 import { ConflictResolver } from "./conflict-resolver.ts";
 import type { EventSender } from "./event-sender.ts";
@@ -50,7 +50,7 @@ export interface SharingOptions {
    */
   readonly place: number;
   /** The connection to the local database, as the replication role. */
-  readonly way: () => ClientConfig;
+  readonly connection: () => ClientConfig;
   /** The superuser's connection, for preparing tables. */
   readonly admin: () => ClientConfig;
   readonly tables: Readonly<Record<string, TableRule>>;
@@ -81,12 +81,12 @@ interface KnownTable {
 }
 
 const notDeclared: TableRule = { row: "last-writer", columns: {} };
-const notThere = "there is no such table yet: create it in one region";
+const missingTableMessage = "there is no such table yet: create it in one region";
 
-const lookEveryMs: SpanMs = 2000;
+const reconcileEveryMs: SpanMs = 2000;
 const countEveryMs: SpanMs = 10_000;
-const againAfterMs: SpanMs = 500;
-const answerMaxMs: SpanMs = 30_000;
+const retryAfterMs: SpanMs = 500;
+const queryTimeoutMs: SpanMs = 30_000;
 const connectWithinMs: SpanMs = 3000;
 /** Users of a table wait while it gets a trigger. */
 const changeLockMaxMs: SpanMs = 40;
@@ -95,7 +95,7 @@ const alterLockMaxMs: SpanMs = 500;
 /** Caps the count per table, so that counting stays fast. */
 const lostCountedMax = 100_000;
 /** How long a new database waits for all other regions before it chooses its number. */
-const askNumberMs: SpanMs = 30_000;
+const waitForRegionsMs: SpanMs = 30_000;
 
 function assertAsKnown(table: SharedTable): string {
   const columns = [...table.key, ...table.columns].map(({ name, type }) => quoteText(`${name} ${type}`));
@@ -104,22 +104,22 @@ function assertAsKnown(table: SharedTable): string {
   return `do ${quoteBody(`begin if not (${hasKnownColumns(table)} and ${hasColumns}) then raise exception 'its columns are being changed'; end if; end`)}`;
 }
 
-const openSession = (way: () => ClientConfig, lockMaxMs = changeLockMaxMs) =>
+const openSession = (connection: () => ClientConfig, lockMaxMs = changeLockMaxMs) =>
   new Session(() => [
     {
-      ...way(),
+      ...connection(),
       options: `${textOptions} -c session_replication_role=replica -c lock_timeout=${lockMaxMs}`,
       application_name: "holdfast-shares",
     },
   ]);
 
 export class Sharing {
-  readonly #wish: SharingOptions;
+  readonly #options: SharingOptions;
   readonly #streams: readonly Stream[];
   /** The session for everything except merges, which have a short statement timeout (ABSORB-2). */
   readonly #session: Session;
   readonly #admin: Session;
-  readonly #decider: ConflictResolver;
+  readonly #resolver: ConflictResolver;
   #client: Client | null = null;
   #tables: readonly SharedTable[] = [];
   #captured: readonly TableSurvey[] = [];
@@ -131,9 +131,9 @@ export class Sharing {
   #missing: ReadonlyMap<string, TableRule> = new Map();
   /** The tables as they were last captured. An agent of 0.3.0 needs every column that they ever had. */
   #known: ReadonlyMap<string, KnownTable> = new Map();
-  readonly #maker: SchemaApplier;
+  readonly #schemaApplier: SchemaApplier;
   #view: SharingView["tables"] = [];
-  readonly #pace = newMergeTuning();
+  readonly #tuning = newMergeTuning();
   #settled = "0";
   #countedAt = Number.NEGATIVE_INFINITY;
   /** The number of losing versions by table. */
@@ -142,21 +142,21 @@ export class Sharing {
   #number = 0;
   readonly #begunAt = performance.now();
   /** Whether the `sources` table is up to date. */
-  #isListed = false;
-  #turn: Promise<unknown> = Promise.resolve();
+  #areSourcesSaved = false;
+  #mergeQueue: Promise<unknown> = Promise.resolve();
   /** Null if no table has events. */
   #events: EventSender | null = null;
 
-  constructor(wish: SharingOptions) {
-    this.#wish = wish;
-    this.#session = openSession(wish.way);
-    this.#admin = openSession(wish.admin);
+  constructor(options: SharingOptions) {
+    this.#options = options;
+    this.#session = openSession(options.connection);
+    this.#admin = openSession(options.admin);
     const admin = <R extends object>(text: string, values: readonly unknown[]) =>
-      this.#prepareBy<R>(text, values);
-    this.#maker = new SchemaApplier(admin, openSession(wish.way, alterLockMaxMs), (table) =>
+      this.#adminQuery<R>(text, values);
+    this.#schemaApplier = new SchemaApplier(admin, openSession(options.connection, alterLockMaxMs), (table) =>
       this.#statementsFor(table),
     );
-    this.#decider = new ConflictResolver(wish.way, admin);
+    this.#resolver = new ConflictResolver(options.connection, admin);
     const receiver = {
       number: () => this.#number,
       isCurrent: () => this.#streams.every(({ isCurrent }) => isCurrent),
@@ -165,12 +165,12 @@ export class Sharing {
       captured: () => this.#captured,
       changed: () => this.#changed.abort(),
       admin,
-      maker: this.#maker,
-      absorb: (table: SharedTable, rows: readonly SentRow[]) => this.#absorb(table, rows),
+      schemaApplier: this.#schemaApplier,
+      merge: (table: SharedTable, rows: readonly SentRow[]) => this.#merge(table, rows),
       query: <R extends object>(text: string, values: readonly unknown[] = []) =>
         this.#query<R>(text, values),
     };
-    this.#streams = wish.sources.map((source) => new Stream(source, wish.region, receiver));
+    this.#streams = options.sources.map((source) => new Stream(source, options.region, receiver));
   }
 
   get view(): SharingView {
@@ -178,43 +178,43 @@ export class Sharing {
       tables: this.#view,
       from: this.#streams.map(({ view }) => view),
       events: this.#events?.because ?? "",
-      decisions: this.#decider.because,
+      decisions: this.#resolver.because,
     };
   }
 
   /** Resolves when the signal aborts, and no statement is under way any more. */
   async run(signal: AbortSignal): Promise<void> {
-    if (Object.values(this.#wish.tables).some(({ events }) => events !== undefined)) {
+    if (Object.values(this.#options.tables).some(({ events }) => events !== undefined)) {
       const { EventSender } = await import("./event-sender.ts");
-      this.#events = new EventSender(this.#wish, () => this.#tables);
+      this.#events = new EventSender(this.#options, () => this.#tables);
     }
-    const lanes = [...this.#streams, ...(this.#events ? [this.#events] : [])].map((one) => one.run(signal));
+    const tasks = [...this.#streams, ...(this.#events ? [this.#events] : [])].map((one) => one.run(signal));
     while (!signal.aborted) {
       try {
         this.#changed = new AbortController();
-        await this.#look();
+        await this.#reconcile();
         const early = AbortSignal.any([signal, this.#changed.signal]);
-        await sleep(lookEveryMs, undefined, { signal: early }).catch(() => undefined);
+        await sleep(reconcileEveryMs, undefined, { signal: early }).catch(() => undefined);
       } catch (error) {
         if (signal.aborted) break;
         const because = (error as Error).message;
-        this.#view = Object.keys(this.#wish.tables).map((name) => this.#viewOf(name, because));
-        await sleep(againAfterMs, undefined, { signal }).catch(() => undefined);
+        this.#view = Object.keys(this.#options.tables).map((name) => this.#viewOf(name, because));
+        await sleep(retryAfterMs, undefined, { signal }).catch(() => undefined);
       }
     }
-    this.#maker.close();
-    await Promise.all(lanes);
-    await this.#turn.catch(() => undefined);
+    this.#schemaApplier.close();
+    await Promise.all(tasks);
+    await this.#mergeQueue.catch(() => undefined);
     if (this.#client) destroy(this.#client);
     this.#session.close();
     this.#admin.close();
-    this.#decider.close();
+    this.#resolver.close();
   }
 
   async #connected(): Promise<Client> {
     if (this.#client) return this.#client;
     const client = privilegedClient({
-      ...this.#wish.way(),
+      ...this.#options.connection(),
       options: mergeOptions,
       application_name: "holdfast-joins",
       connectionTimeoutMillis: connectWithinMs,
@@ -231,35 +231,35 @@ export class Sharing {
   }
 
   /** Runs merges sequentially. */
-  #absorb(table: SharedTable, rows: readonly SentRow[]): Promise<MergeResult> {
-    const done = this.#turn.then(async () =>
-      mergeRemoteRows(await this.#connected(), table, this.#number, rows, this.#pace),
+  #merge(table: SharedTable, rows: readonly SentRow[]): Promise<MergeResult> {
+    const done = this.#mergeQueue.then(async () =>
+      mergeRemoteRows(await this.#connected(), table, this.#number, rows, this.#tuning),
     );
-    this.#turn = done.catch(() => undefined);
+    this.#mergeQueue = done.catch(() => undefined);
     return done;
   }
 
   #query<R extends object>(text: string, values: readonly unknown[] = []): Promise<readonly R[]> {
-    return this.#session.query<R & QueryResultRow>(text, values, answerMaxMs);
+    return this.#session.query<R & QueryResultRow>(text, values, queryTimeoutMs);
   }
 
   /**
    * Runs statements as the superuser, in one transaction. Their inputs are read in this session too, because
    * no user code runs in it.
    */
-  #prepareBy<R extends object>(statements: string, values: readonly unknown[] = []): Promise<readonly R[]> {
-    return this.#admin.query<R & QueryResultRow>(statements, values, answerMaxMs);
+  #adminQuery<R extends object>(statements: string, values: readonly unknown[] = []): Promise<readonly R[]> {
+    return this.#admin.query<R & QueryResultRow>(statements, values, queryTimeoutMs);
   }
 
   #viewOf(name: string, because: string): SharingView["tables"][number] {
     const since = this.#stalled.get(name) ?? performance.now();
-    if (because === "" || because === notThere) this.#stalled.delete(name);
+    if (because === "" || because === missingTableMessage) this.#stalled.delete(name);
     else this.#stalled.set(name, since);
     return { name, because, stalledMs: this.#stalled.has(name) ? performance.now() - since : 0, lost: 0 };
   }
 
-  async #look(): Promise<void> {
-    const { tables } = this.#wish;
+  async #reconcile(): Promise<void> {
+    const { tables } = this.#options;
     this.#known = await this.#prepare();
     const shared: SharedTable[] = [];
     const captured: TableSurvey[] = [];
@@ -267,7 +267,7 @@ export class Sharing {
     const view: SharingView["tables"][number][] = [];
     for (const [name, rule] of Object.entries(tables)) {
       // One table's failure, such as a lock timeout, must not delay the others.
-      const { table, found, because } = await this.#takeChanges(name, rule).catch((error: Error) => ({
+      const { table, found, because } = await this.#ensureCapture(name, rule).catch((error: Error) => ({
         table: this.#tables.find((one) => one.name === name) ?? null,
         found: this.#captured.find((one) => one.table.name === name),
         because: `the table could not be prepared for replication: ${error.message}`,
@@ -284,14 +284,14 @@ export class Sharing {
     const [running] = await this.#query<{ readonly oldest: string }>(
       "select pg_snapshot_xmin(pg_current_snapshot())::text as oldest",
     );
-    for (const table of shared) await this.#settle(table, this.#settled);
+    for (const table of shared) await this.#mergeRacingTombstones(table, this.#settled);
     this.#settled = running?.oldest ?? this.#settled;
-    await this.#decider.step(shared);
+    await this.#resolver.step(shared);
     if (this.#countedAt + countEveryMs < performance.now()) {
       this.#countedAt = performance.now();
       await pruneHistory(
         (text, values) => this.#query(text, values),
-        this.#wish.sources.map(({ region }) => region),
+        this.#options.sources.map(({ region }) => region),
       );
       const lost = await this.#query<{ readonly tab: string; readonly count: string }>(
         `select tab, (select count(*) from (
@@ -308,70 +308,70 @@ export class Sharing {
    * `table` is null if the table cannot be replicated, and undefined if it does not exist. `found` is set if
    * its changes are captured.
    */
-  async #takeChanges(name: string, rule: TableRule) {
-    const found = await surveyTable((text, values) => this.#prepareBy(text, values), name, rule);
-    if (found && this.#missing.has(name)) this.#maker.forget(name);
-    const unmade = this.#maker.whyUnmade(name);
-    if (!found) return { table: undefined, found: undefined, because: unmade ?? notThere };
+  async #ensureCapture(name: string, rule: TableRule) {
+    const found = await surveyTable((text, values) => this.#adminQuery(text, values), name, rule);
+    if (found && this.#missing.has(name)) this.#schemaApplier.clearError(name);
+    const schemaError = this.#schemaApplier.lastError(name);
+    if (!found) return { table: undefined, found: undefined, because: schemaError ?? missingTableMessage };
     const refusals = checkEligibility(name, rule, found.facts, !found.isCaptured && !this.#known.has(name));
     const [why] = refusals.map(({ because, instead }) => `${because}: ${instead}`);
-    const capture = captureOf(found.table, this.#number, this.#wish.region);
-    const isTakeable = why === undefined || (found.isCaptured && refusals.every((one) => one.isTakeable));
+    const capture = captureSql(found.table, this.#number, this.#options.region);
+    const canCapture = why === undefined || (found.isCaptured && refusals.every((one) => one.canCapture));
     // Otherwise the triggers stay as they are: a row that is deleted without them would come back.
     const isKeyless = found.isCaptured && found.facts.key.length === 0;
-    if (isKeyless) await this.#prepareBy(releaseOf(found.table));
+    if (isKeyless) await this.#adminQuery(stopCaptureSql(found.table));
     else if (
-      isTakeable &&
+      canCapture &&
       !(found.isCaptured && found.isAlwaysCaptured && this.#known.get(name)?.capture === capture)
     )
       // A user may have changed it since the survey.
-      await this.#prepareBy(
+      await this.#adminQuery(
         `set local lock_timeout = ${found.isCaptured ? alterLockMaxMs : changeLockMaxMs};
           lock ${found.table.sql}; ${assertAsKnown(found.table)}; ${this.#statementsFor(found)}`,
       );
     return {
       table: why === undefined ? found.table : null,
-      found: !isKeyless && (isTakeable || found.isCaptured) ? found : undefined,
-      because: why ?? unmade ?? "",
+      found: !isKeyless && (canCapture || found.isCaptured) ? found : undefined,
+      because: why ?? schemaError ?? "",
     };
   }
 
   /** Sets up the schema, and returns the capture SQL that is installed for each table. */
   async #prepare(): Promise<ReadonlyMap<string, KnownTable>> {
-    const [is] = await this.#prepareBy<{ readonly there: string | null }>(
+    const [setup] = await this.#adminQuery<{ readonly there: string | null }>(
       `select to_regclass('${schema}.tables') as there where ${isOwnedBySuperuser(schema)}`,
     );
     const isCurrent =
-      is?.there &&
+      setup?.there &&
       (
-        await this.#prepareBy(
+        await this.#adminQuery(
           `select from ${schema}.tables where name = '' and capture = ${quoteText(captureSetupSql)}`,
         )
       ).length > 0;
     if (!isCurrent)
-      await this.#prepareBy(`${makeRole(await verifierOf(String(this.#wish.way().password)))} ${captureSetupSql};
+      await this.#adminQuery(`${makeRole(await verifierOf(String(this.#options.connection().password)))} ${captureSetupSql};
         insert into ${schema}.tables (name, capture, columns) values ('', ${quoteText(captureSetupSql)}, '[]')
           on conflict (name) do update set capture = excluded.capture`);
-    const [own] = await this.#prepareBy<{ readonly number: number }>(`select number from ${schema}.region`);
-    this.#number = own?.number ?? (await this.#takeNumber());
-    if (!this.#isListed) {
-      const regions = [this.#wish.sources.map(({ region }) => region)];
+    const [own] = await this.#adminQuery<{ readonly number: number }>(`select number from ${schema}.region`);
+    this.#number = own?.number ?? (await this.#assignNumber());
+    if (!this.#areSourcesSaved) {
+      const regions = [this.#options.sources.map(({ region }) => region)];
       await this.#query(
         `insert into ${schema}.sources (region) select unnest($1::text[]) on conflict do nothing`,
         regions,
       );
       await this.#query(`delete from ${schema}.sources where region <> all ($1)`, regions);
-      this.#isListed = true;
+      this.#areSourcesSaved = true;
     }
-    const rows = await this.#prepareBy<KnownTable & { readonly name: string }>(
+    const rows = await this.#adminQuery<KnownTable & { readonly name: string }>(
       `select * from ${schema}.tables where name <> ''`,
     );
     return new Map(rows.map((row) => [row.name, row]));
   }
 
-  async #takeNumber(): Promise<number> {
-    const { place, sources } = this.#wish;
-    const number = await chooseNumber(place, sources, performance.now() < this.#begunAt + askNumberMs);
+  async #assignNumber(): Promise<number> {
+    const { place, sources } = this.#options;
+    const number = await chooseNumber(place, sources, performance.now() < this.#begunAt + waitForRegionsMs);
     await this.#query(`insert into ${schema}.region (number) values (${number}) on conflict do nothing`);
     return number;
   }
@@ -379,7 +379,7 @@ export class Sharing {
   /** Returns the SQL that starts capturing a table. */
   #statementsFor({ table, facts }: TableSurvey): string {
     const { name } = table;
-    const capture = captureOf(table, this.#number, this.#wish.region);
+    const capture = captureSql(table, this.#number, this.#options.region);
     const columns = new Set([
       ...(this.#known.get(name)?.columns ?? []),
       ...facts.columns.map((one) => one.name),
@@ -392,8 +392,8 @@ export class Sharing {
 
   /** Stops capturing a table that was removed from the topology. */
   async #release(name: string): Promise<void> {
-    const found = await surveyTable((text, values) => this.#prepareBy(text, values), name, notDeclared);
-    if (found) await this.#prepareBy(releaseOf(found.table));
+    const found = await surveyTable((text, values) => this.#adminQuery(text, values), name, notDeclared);
+    if (found) await this.#adminQuery(stopCaptureSql(found.table));
     await this.#query(`delete from ${schema}.events where tab = $1`, [name]);
     await this.#query(`delete from ${schema}.tables where name = $1`, [name]);
   }
@@ -402,14 +402,14 @@ export class Sharing {
    * Resolves rows that were inserted while their tombstone arrived. Neither transaction could see the other,
    * so new tombstones are checked once all concurrent transactions have finished.
    */
-  async #settle(table: SharedTable, since: string): Promise<void> {
+  async #mergeRacingTombstones(table: SharedTable, since: string): Promise<void> {
     const rows = await this.#query<FoundRow>(
       `select true as is_gone, g.key, g.state, g.row as values from ${schema}.gone g join ${table.sql} r on ${hasKey(table, "r", "g.key::jsonb")}
         where g.tab = $1 and g.xid >= $2::text::xid8 and (${stateOf(table, "r")}->'seen'->>0)::bigint < (g.state->'seen'->>0)::bigint limit 1000`,
       [table.name, since],
     );
     if (rows.length > 0)
-      await this.#absorb(
+      await this.#merge(
         table,
         rows.map(({ key, state, values }) => ({
           key,

@@ -5,21 +5,21 @@ import type { RegionName } from "../../../core/model/id.ts";
 export class Source {
   readonly region: RegionName;
   /** The connection settings of each member. There is at least one. */
-  readonly ways: readonly ClientConfig[];
-  #at = 0;
+  readonly connections: readonly ClientConfig[];
+  #index = 0;
 
-  constructor(region: RegionName, ways: readonly ClientConfig[]) {
+  constructor(region: RegionName, connections: readonly ClientConfig[]) {
     this.region = region;
-    this.ways = ways;
+    this.connections = connections;
   }
 
   /** The last known primary, or the member to try next. */
-  get way(): ClientConfig {
-    return this.ways[this.#at] as ClientConfig;
+  get connection(): ClientConfig {
+    return this.connections[this.#index] as ClientConfig;
   }
 
   /** Moves on after the current member failed to respond, or turned out to be a standby. */
   tryNext(): void {
-    this.#at = (this.#at + 1) % this.ways.length;
+    this.#index = (this.#index + 1) % this.connections.length;
   }
 }

@@ -14,18 +14,18 @@ export const recordRelease = (name: string) =>
 
 /** Before `rows` of another region are written: records those from before the release of which this region has no trace. */
 export async function recordReturning(
-  here: Query,
+  local: Query,
   table: SharedTable,
   rows: readonly ListedRow[],
 ): Promise<void> {
-  const [last] = await here<{ readonly tick: string }>(`select tick from ${released} where tab = $1`, [
+  const [last] = await local<{ readonly tick: string }>(`select tick from ${released} where tab = $1`, [
     table.name,
   ]);
   if (!last) return;
   const old = rows
     .filter(({ is_gone, state }) => !is_gone && (state.seen[0] ?? 0) < Number(last.tick) * perTick)
     .map(({ key, state, values }) => ({ key, version: state.seen[0] ?? 0, instead: values ?? {} }));
-  await here(
+  await local(
     `insert into ${schema}.lost (tab, key, part, version, winner, row, instead, rule, settled)
       select $1, o.key, '', o.version, o.version, null, o.instead, $2, 'deleted while the table was not replicated'
       from json_to_recordset($3) o (key text, version bigint, instead json)

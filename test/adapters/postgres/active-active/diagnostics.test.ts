@@ -24,7 +24,9 @@ test("a region or table from which no rows come is urgent", () => {
   assert.deepEqual(alerts({}), []);
   assert.deepEqual(alerts({ because: "silent", behindMs: 14_000 }), []);
   assert.deepEqual(alerts({ because: "silent", behindMs: 16_000 }), ["from east: page"]);
-  assert.deepEqual(alerts({ apart: [{ name: "notes", because: "columns" }] }), ["apart east notes: page"]);
+  assert.deepEqual(alerts({ mismatched: [{ name: "notes", because: "columns" }] }), [
+    "apart east notes: page",
+  ]);
   const table = { name: "notes", because: "unique", lost: 0 };
   assert.deepEqual(alerts({}, [{ ...table, stalledMs: 0 }]), ["shared notes: look"]);
   assert.deepEqual(alerts({}, [{ ...table, stalledMs: 16_000 }]), ["shared notes: page"]);

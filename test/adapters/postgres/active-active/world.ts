@@ -1,6 +1,6 @@
 /** Several regions as databases of one PostgreSQL, and clocks that a test sets. */
 import { Client } from "pg";
-import { captureOf, captureSetupSql } from "../../../../src/adapters/postgres/active-active/capture.ts";
+import { captureSetupSql, captureSql } from "../../../../src/adapters/postgres/active-active/capture.ts";
 import {
   type ChangedRow,
   type Cursor,
@@ -71,7 +71,7 @@ export class Region {
 
   async share(table: SharedTable, create: string): Promise<void> {
     await this.user.query(create);
-    await this.user.query(captureOf(table, this.number, `region-${this.number - 1}`));
+    await this.user.query(captureSql(table, this.number, `region-${this.number - 1}`));
   }
 
   /** What has changed since this was asked last. */
