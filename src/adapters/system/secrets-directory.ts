@@ -6,78 +6,52 @@
  * `witness-restriction.ts` decides what a witness may hold.
  */
 import { createHash, createHmac } from "node:crypto";
-import { existsSync, statSync } from "node:fs";
-import { chown, mkdir, stat } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { statSync } from "node:fs";
+import { join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import {
-  firstRotation,
-  type Rotation,
-  type SecretGenerators,
-  type SecretMetadata,
-  type SecretName,
-  type SecretsContents,
-  type SecretsRecord,
-  type SignedTrust,
-  type TrustedCredentials,
+import type {
+  SecretMetadata,
+  SecretName,
+  SecretsContents,
+  SecretsRecord,
+  SignedTrust,
+  TrustedCredentials,
 } from "../../core/model/secrets.ts";
-import { replaceFileAsync } from "../../host/files/atomic-file.ts";
-import { parseJson } from "../../host/files/json.ts";
 import { readTextIfAny } from "../../host/files/text-file.ts";
-import { loadOrMakeToken, makeToken } from "../../host/token.ts";
-import { certificatesIn } from "../../host/trust/credentials.ts";
 import { revokedIn } from "../../host/trust/revocations.ts";
-import {
-  adminPublicFile,
-  giveUpKeysFile,
-  hasPasswordsKey,
-  isWithheld,
-  passwordsFile,
-  passwordsKeyFile,
-  renewalKeyFile,
-  rolesFile,
-  sealedPasswordsFile,
-  withheldPasswords,
-} from "../../host/witness-secrets.ts";
+import { hasPasswordsKey, passwordsFile, passwordsKeyFile } from "../../host/witness-secrets.ts";
 import type { AdminSigner, NextSecrets, Secrets, SecretsChange } from "../../ports/secrets.ts";
-import { acmeAccountFile, loadOrMakeAcmeAccount } from "./acme-account.ts";
-import { adminKeyIn } from "./admin-key.ts";
 import { type Authority, makeAuthority } from "./certificate-authority.ts";
-import {
-  isSignedWith,
-  loadOrMakeSigningKey,
-  makeSigningKey,
-  publicKeysOf,
-  type SigningKey,
-  signingKeyIn,
-} from "./keys.ts";
-import {
-  pendingKeyFile,
-  restrictedPurpose,
-  sealRestricted,
-  signedTextOf,
-  unsealRestricted,
-} from "./restricted-change.ts";
+import { isSignedWith, publicKeysOf, type SigningKey, signingKeyIn } from "./keys.ts";
+import { signedTextOf, unsealRestricted } from "./restricted-change.ts";
 import { readRolePasswords } from "./role-passwords.ts";
-import { type Files, hidePasswords, revealPasswords, seal, unseal } from "./sealed-files.ts";
-import { loadOrMakePasswords, makePassword, type Passwords, passwordsIn } from "./secrets.ts";
-import { isTlsRequired, readTrust, trustDirectoryOf } from "./trust-directory.ts";
+import type { Files } from "./sealed-files.ts";
+import { type Passwords, passwordsIn } from "./secrets.ts";
+import { decryptChange, encryptChange, generators } from "./secrets-change.ts";
 import {
-  authorityIn,
-  revokedTexts,
-  storedRevocations,
-  trustAuthoritiesFile,
-  trustKeyFile,
-  trustRevokedFile,
-  trustTexts,
-} from "./trust-texts.ts";
+  keyFile,
+  readSecrets,
+  readStamps,
+  readStampsSync,
+  replaceSecretFile,
+  rotationFile,
+  type StoredSecrets,
+  toJsonFile,
+  tokenFile,
+  writeSecrets,
+} from "./secrets-storage.ts";
+import { readTrust, trustDirectoryOf } from "./trust-directory.ts";
+import { authorityIn, trustAuthoritiesFile, trustKeyFile } from "./trust-texts.ts";
+import {
+  filesForHost,
+  hasAllPasswords,
+  loadAdminKey,
+  prepareAdminKey,
+  witnessHasSurplusKeys,
+} from "./witness-restriction.ts";
 
 const code = "HOLDFAST_SECRET_INVALID";
 
-const tokenFile = "token";
-const keyFile = "holdfast.key";
-const publicKeyFile = "holdfast.pub";
-const rotationFile = "rotation.json";
 const shareKeyForMs = 3_600_000;
 
 export class SecretsDirectory implements Secrets {
@@ -98,7 +72,7 @@ export class SecretsDirectory implements Secrets {
   readonly admin: AdminSigner = {
     sign: (text) =>
       this.isRestricted && hasPasswordsKey(this.directory)
-        ? { adminSignature: this.#adminKey().sign(text) }
+        ? { adminSignature: loadAdminKey(this.directory, this.#stored).sign(text) }
         : {},
     verify: (text, signature = "") => {
       const { adminPublicKey } = this.#stored;
@@ -111,9 +85,7 @@ export class SecretsDirectory implements Secrets {
     this.directory = directory;
     this.#wall = wall;
     this.#stored = readSecrets(directory);
-    this.#fileStamps = watchedFiles
-      .map((name) => stampOf(statSync(join(directory, name), { throwIfNoEntry: false })))
-      .join();
+    this.#fileStamps = readStampsSync(directory);
   }
 
   get token(): string {
@@ -130,7 +102,7 @@ export class SecretsDirectory implements Secrets {
 
   /** False on a witness that has at most the replication password (`witness-secrets.ts`). */
   get hasPasswords(): boolean {
-    return !isWithheld(this.#stored.texts[passwordsFile]);
+    return hasAllPasswords(this.#stored);
   }
 
   get isRestricted(): boolean {
@@ -138,10 +110,7 @@ export class SecretsDirectory implements Secrets {
   }
 
   get hasSurplusKeys(): boolean {
-    if (!this.isRestricted || !this.isWitness()) return false;
-    const has = (name: string) => existsSync(join(this.directory, name));
-    if (has(passwordsKeyFile)) return has(giveUpKeysFile);
-    return !has(renewalKeyFile) || [trustKeyFile, "etcd-ca.key"].some(has);
+    return this.isRestricted && this.isWitness() && witnessHasSurplusKeys(this.directory);
   }
 
   /** Installations from before 0.4.0 get `passwords.key` when they become restricted. */
@@ -155,15 +124,6 @@ export class SecretsDirectory implements Secrets {
 
   isAuthentic(record: SecretsRecord): boolean {
     return this.admin.verify(signedTextOf(record), record.adminSignature);
-  }
-
-  #adminKey(): SigningKey {
-    const key = adminKeyIn(this.directory);
-    if (key.publicKey === this.#stored.adminPublicKey) return key;
-    throw new HoldfastError(
-      code,
-      `${passwordsKeyFile} in ${this.directory} does not match ${adminPublicFile}: copy both from another database host`,
-    );
   }
 
   /** Tokens that are accepted, including the one in use. */
@@ -255,30 +215,27 @@ export class SecretsDirectory implements Secrets {
   }
 
   async reload(): Promise<void> {
-    const stamps = await Promise.all(
-      watchedFiles.map((name) => stat(join(this.directory, name)).then(stampOf, () => "none")),
-    );
-    if (stamps.join() === this.#fileStamps) return;
+    const stamps = await readStamps(this.directory);
+    if (stamps === this.#fileStamps) return;
     this.#stored = readSecrets(this.directory);
-    this.#fileStamps = stamps.join();
+    this.#fileStamps = stamps;
   }
 
   async apply(record: SecretsRecord): Promise<void> {
     if (record.number <= this.number) return;
     if (!this.isAuthentic(record))
       throw new HoldfastError(code, `"${record.did}" is not signed by a database host`);
-    const { signingKey, rotation } = this.#stored;
-    const { "signing-key": next } = rotation.next;
-    // If an earlier attempt was interrupted, the next key may already have replaced this host's own.
-    const keys = [signingKey, ...(next === undefined ? [] : [signingKeyIn(next, rotationFile)])];
-    const shared = decryptChange(record, keys, this.directory);
-    const files = record.adminSignature ? this.#restrictedPartOf(shared, record) : this.#ownPartOf(shared);
+    const shared = decryptChange(this.directory, this.#stored, record);
+    const files = record.adminSignature
+      ? this.#restrictedPartOf(shared, record)
+      : filesForHost(this.directory, this.#stored, shared, this.isWitness());
     // Checks the passwords before anything is written.
     passwordsIn(
       files[passwordsFile] ?? this.#stored.texts[passwordsFile],
       `${passwordsFile} of ${record.did}`,
     );
-    await this.#write(files);
+    await writeSecrets(this.directory, files);
+    this.#stored = readSecrets(this.directory);
     this.#pendingAuthority = null;
   }
 
@@ -293,37 +250,6 @@ export class SecretsDirectory implements Secrets {
     );
   }
 
-  #ownPartOf(files: Files): Files {
-    const passwords = files[passwordsFile] ?? "";
-    const isHidden = isWithheld(passwords);
-    // A witness with the key keeps the passwords: it is either the first host, which distributes them, or
-    // about to get a member.
-    const givesUp = isHidden && this.isWitness() && !hasPasswordsKey(this.directory);
-    if (this.hasPasswords && !givesUp) return isHidden ? revealPasswords(files, this.directory) : files;
-    const { [rolesFile]: _roles, ...others } = files;
-    const hadRoles = readTextIfAny(join(this.directory, rolesFile)) !== null;
-    return {
-      ...others,
-      [passwordsFile]: withheldPasswords(passwords),
-      ...(hadRoles && { [rolesFile]: "{}\n" }),
-    };
-  }
-
-  /** The password files for a change. A witness passes on what it has. */
-  #passwordFiles({ postgres, roles }: SecretsContents, isRestricted: boolean): Files {
-    const text = this.#stored.texts[passwordsFile];
-    if (!this.hasPasswords) {
-      const sealed = readTextIfAny(join(this.directory, sealedPasswordsFile));
-      return { [passwordsFile]: text, ...(sealed !== null && { [sealedPasswordsFile]: sealed }) };
-    }
-    const files = {
-      // Keeps fields that a later version has written.
-      [passwordsFile]: toJsonFile({ ...(JSON.parse(text) as object), ...postgres }),
-      ...(Object.keys(roles).length > 0 && { [rolesFile]: toJsonFile(roles) }),
-    };
-    return isRestricted ? files : hidePasswords(files, this.directory);
-  }
-
   async prepareChange(
     next: NextSecrets,
     metadata: Parameters<Secrets["prepareChange"]>[1],
@@ -332,7 +258,7 @@ export class SecretsDirectory implements Secrets {
     const { postgres, token, rotation, texts } = this.#stored;
     const at = this.#wall();
     const isRestricted = this.isRestricted || metadata.did === "restrict authority";
-    if (isRestricted) this.#prepareAdminKey();
+    if (isRestricted) prepareAdminKey(this.directory, this.#stored, this.isWitness());
     const sharing = isRestricted &&
       !hasPasswordsKey(this.directory) && { sharesKeyUntil: at + shareKeyForMs };
     // The files are rewritten, so the age of the unchanged secrets has to be noted first.
@@ -357,41 +283,15 @@ export class SecretsDirectory implements Secrets {
         "a witness cannot change passwords: ask the agent of a region with a database",
       );
     // Checks that the directory is writable, before other files change.
-    await this.#replace(rotationFile, texts[rotationFile] ?? toJsonFile(rotation));
-    const { signingKey } = changed.contents;
-    const files = {
-      ...this.#passwordFiles(changed.contents, isRestricted),
-      [acmeAccountFile]: loadOrMakeAcmeAccount(this.directory, this.signingKey),
-      [tokenFile]: `${changed.contents.token}\n`,
-      [keyFile]: signingKey,
-      [publicKeyFile]: generators.publicKeyOf(signingKey),
-      ...trustTexts(changed.contents),
-      ...(/^(rotate|retire|revoke) authority$/.test(metadata.did)
-        ? await revokedTexts(contents, changed.contents, this.directory, at)
-        : storedRevocations(this.directory)),
-      [rotationFile]: toJsonFile(changed.contents.rotation),
-    };
-    // Encrypted with the key that all hosts have by the time that it is used (ROTATE-3).
-    const key = signingKeyIn(signingKey, keyFile);
+    await replaceSecretFile(this.directory, rotationFile, texts[rotationFile] ?? toJsonFile(rotation));
     const header = { schema: 1, ...metadata, at } as const;
-    const record = isRestricted
-      ? sealRestricted(header, files, key, this.directory)
-      : { ...header, sealed: seal(files, key.derive("secrets"), metadata.number) };
+    const record = await encryptChange(this.directory, this.#stored, {
+      header,
+      before: contents,
+      after: changed.contents,
+      isRestricted,
+    });
     return { kind: "changed", record };
-  }
-
-  /** Throws unless this host can sign a restricted change. */
-  #prepareAdminKey(): void {
-    const hasKey = hasPasswordsKey(this.directory);
-    if (!hasKey && (this.isRestricted || this.isWitness() || !this.hasPasswords))
-      throw new HoldfastError("HOLDFAST_REQUEST_NO_KEY", `this host has no ${passwordsKeyFile}`);
-    if (this.isRestricted) this.#adminKey();
-    else if (!isTlsRequired(trustDirectoryOf(this.directory)))
-      throw new HoldfastError(
-        code,
-        'this needs TLS, because certificates identify the hosts: run "holdfast security tls upgrade" first',
-      );
-    if (!hasKey) loadOrMakeToken(join(this.directory, pendingKeyFile));
   }
 
   /** Rejects if an external CA issues the certificates. */
@@ -407,122 +307,4 @@ export class SecretsDirectory implements Secrets {
     const { key, certificate } = await this.#pendingAuthority;
     return key + certificate;
   }
-
-  /** Keeps the permissions of the file, also when root runs the command. */
-  async #replace(name: string, text: string): Promise<void> {
-    const path = join(this.directory, name);
-    const before = await stat(path).catch(() => null);
-    await this.#makeFolder(dirname(path));
-    await replaceFileAsync(path, text, before ? before.mode & 0o777 : 0o600);
-    const { uid, gid } = before ?? (await stat(this.directory));
-    if (process.getuid?.() === 0) await chown(path, uid, gid);
-  }
-
-  async #makeFolder(path: string): Promise<void> {
-    if (path === this.directory || (await mkdir(path, { recursive: true, mode: 0o700 })) === undefined)
-      return;
-    const { uid, gid } = await stat(this.directory);
-    if (process.getuid?.() === 0) await chown(path, uid, gid);
-  }
-
-  /** The number is written last, so that an interrupted change is repeated as a whole. */
-  async #write(files: Files): Promise<void> {
-    for (const name of writeOrder) {
-      const text = files[name];
-      const isNew = text !== undefined && text !== readTextIfAny(join(this.directory, name));
-      if (isNew) await this.#replace(name, text);
-    }
-    this.#stored = readSecrets(this.directory);
-  }
-}
-
-interface StoredSecrets {
-  readonly adminPublicKey: string | null;
-  readonly token: string;
-  readonly signingKey: SigningKey;
-  readonly postgres: Passwords;
-  readonly rotation: Rotation;
-  readonly texts: {
-    readonly [passwordsFile]: string;
-    readonly [keyFile]: string;
-    readonly [rotationFile]: string | null;
-  };
-}
-
-const generators: Omit<SecretGenerators, "authority"> = {
-  password: makePassword,
-  token: makeToken,
-  signingKey: makeSigningKey,
-  publicKeyOf: (pem) => signingKeyIn(pem, keyFile).publicKey,
-  certificateOf: (authority) => certificatesIn(authority).join(""),
-};
-
-const watchedFiles = [passwordsFile, tokenFile, keyFile, adminPublicFile, rotationFile] as const;
-/** The files that a change may replace, in this order. */
-const writeOrder = [
-  ...[passwordsFile, rolesFile, sealedPasswordsFile, acmeAccountFile, tokenFile, keyFile, publicKeyFile],
-  // Write the key first, because a CA without one looks external. Then the CRLs, because OpenSSL trusts no CA
-  // that lacks one.
-  ...[trustKeyFile, trustRevokedFile, trustAuthoritiesFile, adminPublicFile, rotationFile],
-] as const;
-
-function readSecrets(directory: string): StoredSecrets {
-  const signingKey = loadOrMakeSigningKey(directory);
-  loadOrMakeAcmeAccount(directory, signingKey);
-  const token = loadOrMakeToken(join(directory, "token"));
-  const postgres = loadOrMakePasswords(directory);
-  const [passwords, key, rotation] = [passwordsFile, keyFile, rotationFile].map((name) =>
-    readTextIfAny(join(directory, name)),
-  );
-  return {
-    adminPublicKey: readTextIfAny(join(directory, adminPublicFile)),
-    token,
-    signingKey,
-    postgres,
-    rotation: rotation ? parseRotation(rotation, join(directory, rotationFile)) : firstRotation,
-    texts: {
-      [passwordsFile]: passwords ?? toJsonFile(postgres),
-      [keyFile]: key ?? "",
-      [rotationFile]: rotation ?? null,
-    },
-  };
-}
-
-function stampOf(found: { readonly mtimeMs: number; readonly ino: number } | undefined): string {
-  return found ? `${found.ino} ${found.mtimeMs}` : "none";
-}
-
-function toJsonFile(value: object): string {
-  return `${JSON.stringify(value, null, 2)}\n`;
-}
-
-/** Only commands write this file. After a manual edit, invalid parts are ignored. */
-function parseRotation(text: string, path: string): Rotation {
-  const parsed = parseJson(text, path, code) as Partial<Rotation> | null;
-  return {
-    ...firstRotation,
-    ...parsed,
-    number: Number.isSafeInteger(parsed?.number) ? (parsed?.number as number) : 0,
-    login: parsed?.login === "app_b" ? "app_b" : "app",
-    logins: parsed?.logins ?? {},
-    alsoBefore: Array.isArray(parsed?.alsoBefore) ? parsed.alsoBefore : [],
-    next: parsed?.next ?? {},
-    before: parsed?.before ?? {},
-    revoked: Array.isArray(parsed?.revoked) ? parsed.revoked : [],
-  };
-}
-
-function decryptChange(
-  { sealed, number, did, adminSignature }: SecretsRecord,
-  keys: readonly SigningKey[],
-  directory: string,
-): Files {
-  for (const key of keys) {
-    const files = unseal(sealed, key.derive(adminSignature ? restrictedPurpose : "secrets"), number);
-    if (files !== null) return files;
-  }
-  throw new HoldfastError(
-    code,
-    `"${did}" cannot be read with ${keyFile} in ${directory}, which differs from the key of the region that made the change: copy the whole directory from that region`,
-  );
 }
