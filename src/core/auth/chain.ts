@@ -126,7 +126,7 @@ function findShortCopies(copies: readonly Copy[]) {
 }
 
 /**
- * AUDIT-3. Reports the first entry at which each region differs from the majority. A tie reports both sides.
+ * AUDIT-3: reports the first entry at which each region differs from the majority. A tie reports both sides.
  */
 function findDivergences(
   copies: readonly { readonly region: RegionName; readonly lines: ReadonlyMap<number, string> }[],

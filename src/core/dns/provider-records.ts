@@ -109,7 +109,7 @@ export function* syncRecords(
 }
 
 /**
- * UPDATE-4. Selects the changes that fit into one request. Address changes come before TTL changes, because
+ * UPDATE-4: selects the changes that fit into one request. Address changes come before TTL changes, because
  *   clients wait for them.
  */
 function nextBatch(api: ProviderApi, changes: readonly SetChange[]): readonly SetChange[] {
