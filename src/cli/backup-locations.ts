@@ -1,4 +1,4 @@
-/** Finds the backup folders of the data stores that a command names. */
+/** Finds the backup directories of the data stores that a command names. */
 import { basename, dirname, join, resolve } from "node:path";
 import type { BackupPolicy, DataStore, Topology } from "../core/model/topology.ts";
 import { exit, fail } from "./exit.ts";
@@ -13,13 +13,13 @@ export interface LocationOptions {
 export interface BackupLocation {
   readonly topology: Topology;
   readonly store: DataStore;
-  /** Folder of this data store's backups. */
+  /** Directory of this data store's backups. */
   readonly folder: string;
-  /** null: the topology has no backup policy. */
+  /** Null if the topology has no backup policy. */
   readonly policy: BackupPolicy | null;
 }
 
-/** The backup folders of every data store that has a policy, or of the named one. */
+/** The backup directories of every data store that has a policy, or of the named one. */
 export function backupsOf(
   options: LocationOptions,
   topology: Topology,
@@ -43,7 +43,7 @@ export function backupsOf(
   );
 }
 
-/** The backup folder of the named data store, or of the only one. */
+/** The backup directory of the named data store, or of the only one. */
 export function onlyBackupsOf(options: LocationOptions): BackupLocation {
   const { topology } = topologyForCommand(options.topology);
   const places = backupsOf(options, topology);
@@ -55,7 +55,7 @@ export function onlyBackupsOf(options: LocationOptions): BackupLocation {
   );
 }
 
-/** Folder and name of a backup that was given as a path, which needs no topology; null for a plain name. */
+/** Directory and name of a backup that was given as a path, which needs no topology; null for a plain name. */
 export function splitPath(backup: string): { readonly folder: string; readonly name: string } | null {
   if (!backup.includes("/")) return null;
   const path = resolve(backup);

@@ -19,18 +19,20 @@ import { defaultFile } from "./topology/topology-file.ts";
 export interface ConnectOptions {
   readonly topology?: string;
   readonly tokenFile?: string;
-  /** The command line names the token file, and not the environment. */
+  /** Whether the token file came from the command line, not the environment. */
   readonly isTokenNamed?: boolean;
   readonly state?: string;
   readonly agent?: string;
   readonly json?: boolean;
-  /** The demo or lab that is meant, or why it cannot be read. Absent: the agents of a topology are meant. */
+  /**
+   * The target demo or lab, or the error from reading its state. Omitted when the target is a topology's
+   * agents.
+   */
   readonly demo?: LabState | Error;
 }
 
-/** On a host of agents: their shared token. */
+/** The shared token on an agent's host. */
 const sharedTokenFile = "/etc/holdfast/secrets/token";
-/** Where the agent of this host keeps addresses of names. */
 const agentNames = join("/var/lib/holdfast", dnsCacheFile);
 
 /** Default state file of `holdfast demo`. */
@@ -61,19 +63,22 @@ export function agentCommand(parent: Command, name: string, options?: CommandOpt
     });
 }
 
-/** Goes on in the enclosure of the demo or lab, if it has one. Only then is anything of the lab loaded. */
+/**
+ * Finds the target demo or lab, and enters its namespace if it has one. Loads lab code only if a state file
+ * exists.
+ */
 async function findDemo({ state, topology }: ConnectOptions): Promise<ConnectOptions["demo"]> {
   const file = state ?? (topology === undefined && existsSync(demoStateFile) ? demoStateFile : undefined);
   if (file === undefined) return undefined;
   const { readState, runningDemoOf } = await import("../lab/net/state-file.ts");
-  // One that was killed has left its file, and the agents of the topology are meant.
+  // Ignore the state file that a killed demo left behind.
   if (state === undefined && runningDemoOf(file) === null) return undefined;
   try {
     const found = readState(file);
     (await import("../lab/net/user-namespace.ts")).enter(found);
     return found;
   } catch (error) {
-    // Said by who asks agents: to compare two files, none is needed.
+    // Defer the error until an agent is called. Some commands, such as comparing two files, need none.
     return new Error(
       `cannot read the demo's state file ${file}: ${(error as Error).message}; start one with "holdfast demo --no-load --state ${file}"`,
     );
@@ -82,11 +87,11 @@ async function findDemo({ state, topology }: ConnectOptions): Promise<ConnectOpt
 
 export interface Connection {
   /**
-   * Asks the agents in turn until one answers, and asks that one first from then on. A refusal is an answer.
-   * If an agent may have accepted the request, the next one gets it too, so `question` must be safe to send twice.
+   * Tries the agents in order until one responds, and prefers that one afterwards. A refusal counts as a
+   * response. A request with an unknown outcome also goes to the next agent, so `call` must be idempotent.
    */
   ask<T>(question: (client: AgentClient) => Promise<T>): Promise<T>;
-  /** Asks all agents at once; `because` says why one did not answer. */
+  /** Calls all agents concurrently. `because` explains each missing response. */
   askEach<T>(question: (client: AgentClient) => Promise<T>): Promise<readonly AgentResponse<T>[]>;
   readonly state: LabState | null;
   /** Where the next commands look for a login: see `login-file.ts`. */
@@ -101,8 +106,8 @@ export interface AgentResponse<T> {
 }
 
 /**
- * With whose token. `person`: the one that is named, else that of the login, else that of the host. `host`: not that of the login. `nobody`:
- * none, for what an agent tells everybody.
+ * Which token to send. `person` tries the explicit file, the saved login and the host's token, in that order.
+ * `host` skips the saved login. `nobody` sends none, for public routes.
  */
 type Sender = "person" | "host" | "nobody";
 
@@ -114,7 +119,7 @@ export function connect(options: ConnectOptions, as: Sender = "person"): Connect
       name,
       address: { host: new URL(agent).hostname, port: Number(new URL(agent).port) },
     }));
-    // The demo removes its folder, and the login with it.
+    // The demo removes its directory, and the login with it.
     const login = join(dirname(state.tokenFile), "login.token");
     const named = options.isTokenNamed ? options.tokenFile : undefined;
     return connectionTo(addresses, options, tokenOf(as, named, login, state.tokenFile), { state, login });
@@ -183,7 +188,7 @@ function connectionTo(
       `no agent in a region ${options.agent}; known regions: ${regions.map((region) => region.name).join(", ")}`,
       exit.invalid,
     );
-  // A host that is lost costs seconds, and this one is not.
+  // Try the local host first, because a lost host costs seconds.
   const inTurn = chosen.toSorted((a, b) => Number(b.name === here) - Number(a.name === here));
   const connector = operatorConnector([
     ...(options.tokenFile === undefined ? [] : [options.tokenFile]),
@@ -234,7 +239,7 @@ function connectionTo(
   };
 }
 
-/** For polling a request that was accepted: null while no agent answers, or none has read it yet. */
+/** For polling a request that was accepted: null while no agent responds, or none has read it yet. */
 export async function orNotYet<T>(answer: Promise<T>): Promise<T | null> {
   try {
     return await answer;

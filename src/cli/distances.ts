@@ -1,4 +1,4 @@
-/** How far it is from here to every region, for the `near` rules of a domain. */
+/** Measures the round-trip time to every region, for a domain's `near` rules. */
 import { probeListener } from "../adapters/adapters.ts";
 import type { RegionName } from "../core/model/id.ts";
 import type { SpanMs } from "../core/model/time.ts";
@@ -7,11 +7,11 @@ import { listenerAddresses } from "./listener-addresses.ts";
 
 export interface Distance {
   readonly region: RegionName;
-  /** null: no edge of the region answers. */
+  /** Null if no edge of the region responds. */
   readonly roundTripMs: SpanMs | null;
 }
 
-/** The quickest counts: the others had to wait somewhere on their way. */
+/** The fastest of these connections counts, because the others include queueing. */
 const connections = 5;
 
 /** The nearest region first. A connection takes one round trip, whatever the edge has to do. */
@@ -32,7 +32,7 @@ export async function measureDistances(topology: Topology, timeoutMs: SpanMs): P
   return sortDistances([...regions].map(([region, roundTripMs]) => ({ region, roundTripMs })));
 }
 
-/** Infinity: it does not answer. */
+/** Returns Infinity if the address does not respond. */
 async function quickestOf(at: Address, timeoutMs: SpanMs): Promise<SpanMs> {
   let quickest = Number.POSITIVE_INFINITY;
   for (let count = 0; count < connections; count++) {
@@ -48,7 +48,7 @@ export function sortDistances(distances: readonly Distance[]): readonly Distance
   return [...distances].sort((one, other) => orderOf(one) - orderOf(other));
 }
 
-/** As it stands in the topology; regions that did not answer are left out, and come last by themselves. */
+/** Formats the rule for the topology. Unresponsive regions are omitted, which ranks them last. */
 export function nearRule(network: string, distances: readonly Distance[]): string {
   const regions = distances.filter(({ roundTripMs }) => roundTripMs !== null).map(({ region }) => region);
   return `near:\n  - { network: ${JSON.stringify(network)}, regions: [${regions.join(", ")}] }`;

@@ -1,4 +1,6 @@
-/** What `drain`, `undrain` and `maintenance` share: an order for a region, followed until the data planes have it. */
+/**
+ * Sends a drain order and waits for the data planes to apply it, for `drain`, `undrain` and `maintenance`.
+ */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { describeSpan, formatDuration } from "../core/model/primitives/describe.ts";
@@ -19,13 +21,13 @@ export function order(
 }
 
 export interface Routed {
-  /** null: no agent knows a table that follows the order. */
+  /** Null if no agent has a routing table that includes the order. */
   readonly view: StatusView | null;
-  /** Regions whose edges or routers do not follow it yet, as far as their agents are heard. */
+  /** Regions whose agents report that their edges or routers have not applied it yet. */
   readonly late: readonly string[];
 }
 
-/** Waits until all data planes follow the order, for a while. */
+/** Waits, up to a timeout, until all data planes have applied the order. */
 export async function untilRouted(
   connection: Connection,
   record: Pick<DrainRecord, "region" | "service"> & {
@@ -44,7 +46,7 @@ export async function untilRouted(
   return routed;
 }
 
-/** Empty: all follow. */
+/** Returns "" if all data planes have applied the order. */
 export function describeLagging({ view, late }: Routed): string {
   if (view === null) return 'no routing table includes the change yet: see "holdfast status"';
   if (late.length === 0) return "";
@@ -66,7 +68,7 @@ export function describeDrain(drain: DrainView): string {
   return `${what} by ${by} ${until}: ${why}${describeRemaining(staying)}`;
 }
 
-/** Empty: all services have left. */
+/** Returns "" if all services have left the region. */
 export function describeRemaining(staying: readonly string[]): string {
   if (staying.length === 0) return "";
   const [verb, them] = staying.length === 1 ? ["stays", "it"] : ["stay", "them"];

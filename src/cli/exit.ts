@@ -8,7 +8,7 @@ export const exit = {
   usage: 2,
   /** A file cannot be read or is not valid. */
   invalid: 3,
-  /** An agent, a store or an edge did not answer. */
+  /** An agent, a store or an edge did not respond. */
   unreachable: 4,
   /** A rule, a changed epoch or a missing permission forbids it; nothing was changed. */
   refused: 5,
@@ -16,7 +16,7 @@ export const exit = {
   unknown: 6,
   /** It worked, but an objective (RTO, RPO, capacity, ...) is missed. */
   objectivesNotMet: 7,
-  /** A backup cannot be restored completely, or somebody changed the audit. */
+  /** A backup cannot be restored completely, or the audit log was modified. */
   damaged: 8,
   /** SIGINT ended the command: 128 + 2, as in shells. */
   interrupted: 130,
@@ -47,7 +47,7 @@ export class CommandFailure extends Error {
   exitCode: ExitCode = exit.failed;
 }
 
-/** Stops the command from any depth; `cli.ts` then complains. */
+/** Stops the command from any depth; `cli.ts` then reports the error. */
 export function fail(text: string, exitCode: ExitCode): never {
   throw Object.assign(new CommandFailure(text), { exitCode });
 }

@@ -1,4 +1,7 @@
-/** Turns an error into text for a person: code, what failed, and what to do next. A bug keeps its stack trace. */
+/**
+ * Turns an error into a message for the user: code, what failed, and what to do next. A bug keeps its stack
+ * trace.
+ */
 import { type ErrorCode, errorCodes } from "../core/model/error-code.ts";
 import { CommandFailure, type ExitCode, exit, reportError } from "./exit.ts";
 
@@ -29,11 +32,11 @@ const exitCodes: Partial<Record<ErrorCode, ExitCode>> = {
   HOLDFAST_REQUEST_OUTCOME_UNKNOWN: exit.unknown,
 };
 
-/** What any agent would answer: which one did, and at which path, tells a person nothing. */
+/** Every agent would give these refusals, so the message omits the agent's URL. */
 const isRefusal =
   /^HOLDFAST_(DRAIN_REFUSED|DRILL_REFUSED|MESSAGE_NOT_TAKEN|REQUEST_(CONFLICT|FORBIDDEN|INVALID|NEEDS_SECOND|UNKNOWN))$/;
 
-/** System errors of files and folders, by Node's code: what is wrong, and what to do. */
+/** System errors of files and directories, by Node's code: what is wrong, and what to do. */
 const systemWords: Readonly<Record<string, readonly [is: string, help: string]>> = {
   EACCES: ["permission denied", "check its owner and mode, and those of the directories above it"],
   EPERM: ["not permitted", "check its owner and mode, and those of the directories above it"],
@@ -54,7 +57,7 @@ export function describeFailure(error: unknown): Failure | null {
   if (Object.hasOwn(errorCodes, code)) {
     const known = code as ErrorCode;
     const { advice } = errorCodes[known];
-    // What an agent refuses ends with its advice, and several may have refused.
+    // Remove duplicate advice: each agent's refusal already ends with it.
     const whole = error.message.replaceAll(`. ${advice}`, "");
     const message = isRefusal.test(code) ? whole.replace(/^(GET|POST|PUT) https?:\S+: /, "") : whole;
     return { text: `${code}: ${message}\n  = help: ${advice}`, code: exitCodes[known] ?? exit.failed };

@@ -1,11 +1,11 @@
-/** What the agents say of a topology, for commands that work without them too. */
+/** Fetches the status on a best-effort basis, for commands that also work without agents. */
 import { AgentClient, operatorConnector } from "../adapters/client.ts";
 import { hostsOf } from "../core/model/hosts.ts";
 import type { RegionView, StatusView } from "../core/model/status.ts";
 import type { Address, Topology } from "../core/model/topology.ts";
 import { readToken } from "../host/token.ts";
 
-/** Of the first agent that answers; null: none does, or there is no token. */
+/** Returns the first responding agent's status, or null without a response or a token. */
 export async function statusOf(topology: Topology, tokenFile: string): Promise<StatusView | null> {
   for (const { agent } of hostsOf(topology)) {
     const view = await statusAt(agent, tokenFile, 1000);
@@ -14,7 +14,10 @@ export async function statusOf(topology: Topology, tokenFile: string): Promise<S
   return null;
 }
 
-/** The same, but only agents that answer now are alive: the last heartbeat of a host that has just left is still fresh. */
+/**
+ * Like `statusOf`, but marks unresponsive agents as dead, because a host that just stopped still has a fresh
+ * heartbeat.
+ */
 export async function statusOfAll(topology: Topology, tokenFile: string): Promise<StatusView | null> {
   const voters = hostsOf(topology);
   const views = await Promise.all(voters.map(({ agent }) => statusAt(agent, tokenFile, 3000)));
@@ -40,7 +43,7 @@ export async function statusAt(
     const connector = operatorConnector([tokenFile]);
     return await AgentClient.ask({ address, token, timeoutMs, connector }, (client) => client.status());
   } catch {
-    // No answer; or the token is another user's, or there is none yet.
+    // The agent did not respond, or the token is missing or unreadable.
     return null;
   }
 }

@@ -1,4 +1,4 @@
-/** Options that all commands which run a process of a region share: folders and the region's name. */
+/** Options that all commands which run a process of a region share: directories and the region's name. */
 
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
@@ -6,12 +6,11 @@ import { listsHosts } from "../core/model/hosts.ts";
 import type { DataStore, Topology } from "../core/model/topology.ts";
 import { exit, fail } from "./exit.ts";
 
-/** Resolves a path option against the current folder. */
+/** Resolves a path option against the current directory. */
 export function absolutePath(path: string): string {
   return resolve(path);
 }
 
-/** Of a host. `about`: what the command finds there. */
 export const secretsDir = (about: string) =>
   new Option("--secrets-dir <dir>", about).argParser(absolutePath).default("/etc/holdfast/secrets");
 export const stateDir = (about: string) =>

@@ -1,4 +1,7 @@
-/** Where people may reach what listens in a region, from wherever this runs: also from outside, where only public addresses lead in. */
+/**
+ * Lists the addresses at which clients may reach a region's listeners, from inside or outside its private
+ * network.
+ */
 import type { probeListener } from "../adapters/adapters.ts";
 import { isLocal } from "../core/config/decoding/units.ts";
 import { type ListeningHost, reachableAddress } from "../core/config/reachable-address.ts";
@@ -23,12 +26,15 @@ export function isPrivate(host: string): boolean {
   return privateNetworks.some((network) => inNetwork(network, host));
 }
 
-/** Finds out whether this place is within the private network of a topology: some private address has answered. */
+/**
+ * Detects whether this host is inside the topology's private network, by whether any private address
+ * responds.
+ */
 export class NetworkLocation {
   readonly #answers: Promise<boolean>[] = [];
   #isInside = false;
 
-  /** The same look, whose answers count here. */
+  /** Wraps a probe so that its results are recorded. */
   listen(look: Look): Look {
     return (at) => {
       const sample = look(at);
@@ -37,7 +43,7 @@ export class NetworkLocation {
     };
   }
 
-  /** Waits for the looks that have begun. Once inside stays inside: later silence is a fault. */
+  /** Waits for the started probes. A positive result is permanent, so that later failures count as faults. */
   async isInside(): Promise<boolean> {
     const answers = await Promise.all(this.#answers.splice(0));
     this.#isInside ||= answers.includes(true);
@@ -45,7 +51,7 @@ export class NetworkLocation {
   }
 }
 
-/** Its own address, and those at which people enter its region. */
+/** Returns the listener's own address and its region's published addresses. */
 export function listenerAddresses(topology: Topology, host: ListeningHost, at: Address): readonly Address[] {
   const own = reachableAddress(topology, host, at);
   const entered = (topology.dnsZones ?? []).flatMap(({ regions }) => regions[host.region] ?? []);
@@ -53,7 +59,7 @@ export function listenerAddresses(topology: Topology, host: ListeningHost, at: A
   return places.length === 0 ? [at] : [...new Set(places)].map((each) => ({ host: each, port: at.port }));
 }
 
-/** Of a name server: where resolvers ask it, and where it listens. */
+/** Returns a DNS server's listen address and its published addresses. */
 export function dnsServerAddresses(
   topology: Topology,
   host: ListeningHost,
@@ -72,7 +78,7 @@ export function probeAddresses(places: readonly Address[], look: Look): Promise<
   return firstGood(places.map(look));
 }
 
-/** If there is none: what the first one said. */
+/** Returns the first successful sample, or else the first probe's failure. */
 export async function firstGood(looks: readonly Promise<Sample>[]): Promise<Sample> {
   const good = looks.map((each) => each.then((sample) => (sample.ok ? sample : Promise.reject(sample))));
   return Promise.any(good).catch(() => looks[0] as Promise<Sample>);

@@ -1,4 +1,4 @@
-/** Which hosts of a topology are this machine: a command can know only their folders and programs. */
+/** Which hosts of a topology are this machine: a command can know only their directories and programs. */
 import { dirname } from "node:path";
 import { addressesOf, ownAddresses } from "../agent/process/addresses.ts";
 import { isLocal } from "../core/config/decoding/units.ts";
@@ -7,7 +7,7 @@ import type { RegionName } from "../core/model/id.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { regionOf } from "./setup/host.ts";
 
-/** null: it cannot be told, as behind a translation of addresses. */
+/** Null if it cannot be determined, as behind NAT. */
 export type LocalRegions = ReadonlySet<RegionName> | null;
 
 /** The region that this host was set up for, else those whose processes have an address of it. */

@@ -13,7 +13,7 @@ export function addManual(commands: readonly Command[], above = ""): void {
   }
 }
 
-/** Read when somebody asks for help. */
+/** Reads the file only when help is requested. */
 function sectionOf(path: string): string {
   const sections = readFileSync(new URL("manual.txt", import.meta.url), "utf8").split(/^## /m);
   const section = sections.find((each) => each.startsWith(`${path}\n`));

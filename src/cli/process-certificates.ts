@@ -1,4 +1,4 @@
-/** Which processes of a topology show certificates, and what is said of each. */
+/** Lists a topology's TLS endpoints, and describes the state of their certificates. */
 
 import type { ProcessCertificate } from "../adapters/adapters.ts";
 import { hostsOf } from "../core/model/hosts.ts";

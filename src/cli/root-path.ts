@@ -1,8 +1,11 @@
-/** Where root's programs are: `su` keeps the PATH of a person, which on Debian lacks the folders of useradd and of dpkg's helpers. */
+/**
+ * Adds the sbin directories to PATH. `su` keeps the user's PATH, which on Debian lacks useradd and dpkg's
+ * helpers.
+ */
 
 const folders = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
-/** The same, with what it lacks at its end. */
+/** Appends the missing directories. */
 export function withRootPrograms(path: string): string {
   const given = path.split(":").filter((folder) => folder !== "");
   return [...given, ...folders.filter((folder) => !given.includes(folder))].join(":");

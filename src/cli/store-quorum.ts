@@ -31,7 +31,10 @@ export async function checkStoreQuorum(
   );
 }
 
-/** Empty: it survives, or has no member in the scope. Members on other hosts in maintenance count as switched off. */
+/**
+ * Returns "" if the store keeps its quorum, or has no member in the scope. Members on other hosts in
+ * maintenance count as switched off.
+ */
 export async function storeQuorumProblem(
   topology: Topology,
   view: StatusView,

@@ -1,4 +1,4 @@
-/** Commands that work for hours: they end at Ctrl-C and after a time limit. */
+/** Cancels long-running commands on Ctrl-C or after a time limit. */
 
 import { type ErrorCode, HoldfastError } from "../core/model/error-code.ts";
 import { formatDuration } from "../core/model/primitives/describe.ts";
@@ -7,7 +7,7 @@ import { orReportError } from "./failure.ts";
 
 const ends = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
-/** Ends `act` at Ctrl-C and after `withinMs`, so that it can clean up. */
+/** Aborts the signal that `action` receives, so that it can clean up. */
 export async function withTimeLimit(
   withinMs: number,
   what: string,

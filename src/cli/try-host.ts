@@ -1,4 +1,6 @@
-/** `holdfast join --try`: judges a host before it joins, by what its region will need of it. Changes nothing. */
+/**
+ * `holdfast join --try`: checks a host against its region's requirements before it joins. Changes nothing.
+ */
 
 import { statfsSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -26,7 +28,7 @@ import { surveyHost } from "./setup/survey.ts";
 import { readToken, wrongToken } from "./setup/token.ts";
 import { requireValid } from "./topology/topology-file.ts";
 
-/** As long as two looks at a clock need. */
+/** Long enough for two clock measurements. */
 const measureForMs = 5000;
 
 export async function tryHost(text: string, given: HostArguments): Promise<void> {
@@ -45,7 +47,7 @@ export async function tryHost(text: string, given: HostArguments): Promise<void>
   const isOurEtcd = seen.hasOwnEtcd !== false;
   const member = isOurEtcd ? localEtcdMember(topology, region) : null;
   const { obstacles, lacks } = await surveyHost(topology, region, member, withUser(given), false, seen);
-  // A new host has neither PostgreSQL nor etcd, and fits all the same.
+  // A new host may still lack PostgreSQL and etcd, which the join installs.
   const isInstalledLater = lacks !== "";
   const usedBefore = previousInstallationProblem(given, topology, region, member);
   const loop = watchLoop(topology);
@@ -69,7 +71,7 @@ export async function tryHost(text: string, given: HostArguments): Promise<void>
       .map(({ text, advice }): Diagnostic => ({ ...problemLine(text), severity: "warning", advice })),
     ...links.flat(),
     loop(),
-    // It would disturb the links.
+    // Measure bandwidth last, because it would distort the latency measurements.
     ...(needs ? needLines(needs, await timeInviter(token, guest), given.stateDir) : []),
     ...(await diskLines(topology, here, guest)),
     ...(isInstalledLater ? [] : await featureLines(topology, here)),
@@ -99,7 +101,7 @@ function laterLine(lacks: string): Diagnostic {
   };
 }
 
-/** `perSecond`: bytes that arrived from the host that invited. */
+/** `perSecond` is the measured download rate from the inviting host, in bytes. */
 function needLines({ perSecond: wal, bytes, cores: theirs }: HostNeeds, perSecond: number, stateDir: string) {
   const { bavail, bsize } = statfsSync(nearestDirectory(stateDir) ?? "/");
   const [free, cores] = [bavail * bsize, availableParallelism()];

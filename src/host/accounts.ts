@@ -17,7 +17,7 @@ export function userName(): string {
   }
 }
 
-/** Empty: there is no such file. */
+/** Returns an empty list if /etc/passwd cannot be read. */
 export function readAccounts(): readonly Account[] {
   return rowsOf("/etc/passwd").flatMap(([name, , uid, gid]) =>
     name ? [{ name, uid: Number(uid), gid: Number(gid) }] : [],

@@ -1,15 +1,18 @@
-/** A certificate and its key as people put them into files: in any order, from any editor, with what is wrong and its mend. */
+/**
+ * Parses an operator's certificate and key files in any order and encoding, and explains how to fix their
+ * errors.
+ */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { rootCertificates } from "node:tls";
 
 export interface CertificatePair {
-  /** The one that the key belongs to. */
+  /** The leaf certificate, which matches the key. */
   readonly certificate: X509Certificate;
-  /** PEM: it, and each that signed the one before it. */
+  /** The chain in PEM, leaf first. */
   readonly cert: string;
   /** PEM. */
   readonly key: string;
-  /** What clients will have against it; empty: nothing that can be seen from here. */
+  /** Returns the locally detectable reasons why clients would reject the certificate. */
   warningsAt(nowMs: number): readonly CertificateWarning[];
 }
 
@@ -18,7 +21,7 @@ export interface CertificateWarning {
   readonly hint: string;
 }
 
-/** Throws with cause and mend where the two cannot be shown to anybody. No message repeats what stands in them. */
+/** Throws with the cause and fix if the pair is unusable. Messages never quote the files. */
 export function pairOf(certFile: Uint8Array, keyFile: Uint8Array): CertificatePair {
   const all = certificatesIn(certFile);
   const { key, pem } = keyIn(keyFile);
@@ -33,7 +36,7 @@ export function pairOf(certFile: Uint8Array, keyFile: Uint8Array): CertificatePa
   return { certificate, cert, key: pem, warningsAt: (nowMs) => doubtsOf(certificate, all, nowMs) };
 }
 
-/** For who may not read the key. Throws where there is no certificate. */
+/** For callers that may not read the key. Throws if the file has no certificate. */
 export function warningsWithoutKey(certFile: Uint8Array, nowMs: number): readonly CertificateWarning[] {
   const all = certificatesIn(certFile);
   return doubtsOf(all.find(({ ca }) => !ca) ?? (all[0] as X509Certificate), all, nowMs);
@@ -98,7 +101,7 @@ function keyIn(file: Uint8Array): { readonly key: KeyObject; readonly pem: strin
   return { key: createPrivateKey(pem), pem };
 }
 
-/** PEM is ASCII: marks and the zeros of UTF-16 fall away. */
+/** PEM is ASCII, so byte-order marks and the zero bytes of UTF-16 can be ignored. */
 function blocksIn(file: Uint8Array, label: RegExp): readonly string[] {
   const text = Buffer.from(file).toString("latin1").replaceAll("\0", "");
   return [...text.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----[\s\S]+?-----END \1-----/g)]
@@ -106,7 +109,10 @@ function blocksIn(file: Uint8Array, label: RegExp): readonly string[] {
     .map(([block]) => `${block.replace(/^[ \t]+/gm, "")}\n`);
 }
 
-/** TLS wants each signed by the next; files have them in any order. What belongs to no other comes last. */
+/**
+ * Orders the chain as TLS requires, with each certificate before its issuer. Unrelated certificates come
+ * last.
+ */
 function chainFrom(first: X509Certificate, all: readonly X509Certificate[]): readonly X509Certificate[] {
   const chain = [first];
   const rest = new Map(all.map((each) => [each.fingerprint256, each]));
@@ -143,7 +149,7 @@ function doubtsOfTrust(
       hint: "have a new one issued with the names of the service: browsers check only subjectAltName",
     });
   const isKnown = rootCertificates.some((root) => certificate.checkIssued(new X509Certificate(root)));
-  // The authority at the top need not be shown: a client that trusts it has it.
+  // The root CA need not be sent, because a client that trusts it already has it.
   if (isKnown || all.some((each) => certificate.checkIssued(each))) return found;
   const message = `the certificate of "${commonNameOf(certificate.issuer)}", which signed it, is not in the file`;
   const hint =

@@ -9,13 +9,16 @@ export const execve: Execve | null = (process as { readonly execve?: Execve }).e
 /** Flags of Node. Without them, any process of the same account can open this one's debugger with SIGUSR1. */
 export const noInspector: readonly string[] = execve ? ["--disable-sigusr1"] : [];
 
-/** `args`: of Node: flags, the program's file, and its own arguments. Resolves only where Node cannot replace a process. */
+/**
+ * `args` are Node's flags, the program's file and its arguments. Resolves only if Node cannot replace the
+ * process.
+ */
 export async function execNode(args: readonly string[]): Promise<void> {
   execve?.(process.execPath, [process.execPath, ...noInspector, ...args], process.env);
-  // Then the program is loaded beside what is here already, which costs memory and nothing else.
+  // Fall back to loading the program into this process, which only costs memory.
   const [program = "", ...rest] = args.slice(args.findIndex((arg) => !arg.startsWith("-")));
   process.argv.splice(1, Number.POSITIVE_INFINITY, program, ...rest);
-  // A command ends when nobody reads it any more; a server goes on.
+  // A command exits when its output is closed, but a server must keep running.
   process.stdout.removeAllListeners("error");
   await import(pathToFileURL(program).href);
 }

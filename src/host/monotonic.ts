@@ -8,8 +8,8 @@ export function monotonicNow(): number {
 const originMs = findOrigin();
 
 /**
- * The instant at which `performance.now()` was 0. A process that is interrupted between the two readings would be off by that
- * long for its whole life, and deadlines of other processes with it: of several pairs the closest one counts.
+ * Finds the instant at which `performance.now()` was 0. Preemption between the two readings would skew every
+ * deadline that this process shares, so the closest of several pairs is used.
  */
 function findOrigin(): number {
   let closestMs = Number.POSITIVE_INFINITY;

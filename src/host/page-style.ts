@@ -1,6 +1,9 @@
 /** The style of a report: light, dark, on paper, and for readers who cannot tell red from green. */
 
-/** The colours of members follow Okabe and Ito and suit all kinds of colour vision. Names stand beside them. */
+/**
+ * The colours of members follow Okabe and Ito and suit all kinds of colour vision. They are always labelled
+ * too.
+ */
 export const style = `
 :root {
   color-scheme: light dark;

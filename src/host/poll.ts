@@ -1,7 +1,7 @@
 /** Waits for a condition, in a command or in the lab. Agents use `runtime/waiting.ts`. */
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** The first truthy result of `look`; null: there was none within the time. */
+/** Returns the first truthy result of `check`, or null on a timeout. */
 export async function poll<T>(everyMs: number, withinMs: number, look: () => T | Promise<T>) {
   for (const until = performance.now() + withinMs; ; await sleep(everyMs)) {
     const found = await look();

@@ -45,7 +45,10 @@ export interface Message {
 
 /** Splits a stream into whole messages. */
 export class MessageReader {
-  /** Of an incomplete message. They are joined only when it can be whole, so that a long one is copied once. */
+  /**
+   * The chunks of an incomplete message. They are concatenated only at its end, so that a long one is copied
+   * once.
+   */
   #parts: Buffer[] = [];
   #missingBytes = 0;
 
@@ -93,7 +96,7 @@ export function calledFunction(id: number, ...values: readonly string[]): Buffer
   return message("F", int32(id), 0, values.length, ...values.map(sized), 0);
 }
 
-/** Of a FunctionCallResponse. */
+/** Returns the value of a FunctionCallResponse. */
 export function valueIn(body: Buffer): string | null {
   return body.readInt32BE(0) < 0 ? null : body.toString("latin1", 4);
 }

@@ -1,4 +1,7 @@
-/** Raises the priority of processes that must answer, or end a member, within milliseconds, even on a busy machine. */
+/**
+ * Raises the priority of processes that must respond, or kill a member, within milliseconds, even on a busy
+ * machine.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 

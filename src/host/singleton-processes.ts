@@ -15,7 +15,7 @@ export interface SingletonProcess {
   readonly singleton: string;
   /** It has the marker and leads a session, and its parent is no part of the singleton: the shell that the agent started. */
   readonly isLeader: boolean;
-  /** By SIGSTOP. */
+  /** Whether the process was stopped by SIGSTOP. */
   readonly isStopped: boolean;
 }
 
@@ -84,7 +84,7 @@ export async function killSingletons(dataDir: string, signal: AbortSignal, only?
 /** Bounds the search if a process that cannot be stopped keeps forking. */
 const scannedMax = 10_000;
 
-/** False: this user may not signal it. A process that is gone counts as signalled. */
+/** Returns false if permission is denied. A process that is gone counts as signalled. */
 export function signalProcess(pid: number, signal: NodeJS.Signals): boolean {
   try {
     return process.kill(pid, signal);
@@ -101,7 +101,10 @@ function markerOf(pid: number): string {
   }
 }
 
-/** null: the process is gone or a zombie. proc(5): after the name in parentheses come state, ppid, pgrp and session. */
+/**
+ * Returns null if the process is gone or a zombie. proc(5): after the name in parentheses come state, ppid,
+ * pgrp and session.
+ */
 function readStat(pid: number) {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, "utf8");

@@ -16,7 +16,7 @@ export function makeToken(): string {
   return randomBytes(32).toString("base64url");
 }
 
-/** For commands that only read the token. null: there is no such file. */
+/** Reads the token without creating it. Returns null if the file is missing. */
 export function readToken(path: string): string | null {
   const text = readTextIfAny(path);
   return text === null ? null : tokenIn(text, path);

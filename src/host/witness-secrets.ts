@@ -85,7 +85,7 @@ export function isWithheld(text: string): boolean {
   return (jsonIfAny(text) as { readonly isWitness?: unknown } | null | undefined)?.isWitness === true;
 }
 
-/** Why the folder cannot serve a task that needs the passwords; empty: it can. */
+/** Returns an error message if the directory lacks the passwords, and otherwise "". */
 export function whyNoPasswords(folder: string): string {
   return isWithheld(readTextIfAny(join(folder, passwordsFile)) ?? "")
     ? `${folder} belongs to a witness, and has no database passwords`

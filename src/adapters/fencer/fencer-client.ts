@@ -10,8 +10,8 @@ import type { FencerReply, FencerRequest } from "./wire.ts";
 export interface FencerClientOptions {
   readonly socketPath: string;
   /**
-   * How long a request waits for its answer. 0.1 ms is usual; arming waits for one fsync.
-   * Longer: a slow disk does not prevent a claim. Shorter: a dead fencer is noticed sooner. Default: 500 ms.
+   * The request timeout, by default 500 ms. A response usually takes 0.1 ms, but arming waits for an fsync. A
+   * longer timeout tolerates a slow disk, and a shorter one detects a dead fencer sooner.
    */
   readonly timeoutMs?: SpanMs;
 }
@@ -22,8 +22,9 @@ const waitingMax = 256;
 type QuestionBody = FencerRequest extends infer Q ? (Q extends unknown ? Omit<Q, "id"> : never) : never;
 
 /**
- * `keepAlive` and `disarm` resolve with the fencer's answer. Without an answer they reject with HOLDFAST_FENCER_UNREACHABLE
- * (retryable), and the outcome is unknown. The client reconnects with the next request.
+ * `keepAlive` and `disarm` resolve with the fencer's response. Without one they reject with
+ * HOLDFAST_FENCER_UNREACHABLE (retryable), and the outcome is unknown. The client reconnects with the next
+ * request.
  */
 export class FencerClient implements Fencer {
   readonly #path: string;

@@ -1,6 +1,7 @@
 /**
- * The protocol between agent and fencer: one JSON object per line over a unix socket, with answers matched by `id`. It keeps
- * the words of version 0.1.0: `pet` is a keepalive, and `burntEpoch` the highest epoch in which the fencer fired.
+ * The protocol between agent and fencer: one JSON object per line over a unix socket, with responses matched
+ * by `id`. It keeps the words of version 0.1.0: `pet` is a keepalive, and `burntEpoch` the highest epoch in
+ * which the fencer fired.
  */
 
 export type FencerRequest =
@@ -10,7 +11,7 @@ export type FencerRequest =
   | { readonly id: number; readonly ask: "guards"; readonly epoch: number; readonly name: string }
   | { readonly id: number; readonly ask: "state" };
 
-/** A request that only a newer version knows; the fencer answers with a refusal and keeps the connection. */
+/** A request that only a newer version knows; the fencer responds with a refusal and keeps the connection. */
 export interface UnknownRequest {
   readonly id: number;
   readonly ask: "unknown";
@@ -20,17 +21,17 @@ export interface FencerReply {
   readonly id: number;
   /** For `pet` and `disarm`: whether the request took effect. */
   readonly done: boolean;
-  /** Reason of a refusal, for people; else empty. */
+  /** The reason for a refusal, or "". */
   readonly because: string;
-  /** Version of Holdfast. Absent: 0.1.0. */
+  /** Version of Holdfast. 0.1.0 omits it. */
   readonly version?: string;
-  /** Its capabilities (`core/model/formats.ts`). Absent: before 0.4.0. */
+  /** Its capabilities (`core/model/formats.ts`). Omitted before 0.4.0. */
   readonly reads?: readonly string[];
   /** State of the fencer after the request. */
   readonly state: {
     readonly armed: boolean;
     readonly epoch: number;
-    /** null: never (JSON has no infinity). */
+    /** Null means no deadline, because JSON has no infinity. */
     readonly deadline: number | null;
     readonly burntEpoch: number;
     readonly fired: number;

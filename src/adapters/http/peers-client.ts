@@ -1,4 +1,4 @@
-/** Asks the agents of other regions directly. Connections stay open, so that a question costs one round trip. */
+/** Calls other regions' agents directly. Connections stay open, so that a request costs one round trip. */
 import { urlOf } from "../../core/model/address.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { RegionName } from "../../core/model/id.ts";
@@ -14,11 +14,11 @@ export interface PeersClientOptions {
   /** The addresses of the regions' agents. */
   readonly agents: Readonly<Record<RegionName, Address>>;
   readonly token: string;
-  /** Opens connections over TLS. Absent: plain text. */
+  /** Opens connections over TLS. Without it, they use plain text. */
   readonly connector?: Connector;
 }
 
-/** Longer than the pause between an agent's questions, and shorter than the other side keeps a connection open. */
+/** Longer than the interval between an agent's requests, and shorter than the server's idle timeout. */
 const keptMs = 60_000;
 
 /**
@@ -27,7 +27,7 @@ const keptMs = 60_000;
  */
 const nearWithinMs = 2000;
 
-/** An answer has some 100 bytes. */
+/** A response is about 100 bytes. */
 const bodyBytesMax = 16 * 1024;
 /** A piece of WAL has 4 MiB, written as base64. */
 const walBytesMax = 8 * 1024 * 1024;
@@ -152,7 +152,7 @@ export class PeersClient implements Peers {
     if (address === undefined) return;
     const answer = await request(`${urlOf(address)}${path}`, {
       method,
-      // Only to keep a connection open nobody needs to be known.
+      // A keepalive request needs no authentication.
       ...(body !== null && {
         headers: { "content-type": "application/json", authorization: `Bearer ${this.#options.token}` },
       }),
@@ -168,7 +168,7 @@ export class PeersClient implements Peers {
   }
 }
 
-/** Only an answer with exactly "promised" counts as a promise. */
+/** Only a response with exactly "promised" counts as a promise. */
 function parseAnswer(text: string): PeerResponse | null {
   let value: { readonly kind?: unknown; readonly because?: unknown } | null;
   try {

@@ -1,4 +1,4 @@
-/** Asks processes which certificate they show, without a certificate of our own: the handshake tells. */
+/** Reads the certificates that processes present in a TLS handshake. It needs no client certificate. */
 
 import { connect } from "node:tls";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
@@ -8,16 +8,16 @@ import { identityIn, uriOf } from "../../host/trust/identity.ts";
 
 export interface ProcessCertificate {
   readonly name: string;
-  /** `plain`: it answers, and speaks no TLS. */
+  /** `plain` means that the process accepts connections without TLS. */
   readonly state: "tls" | "plain" | "silent";
   readonly because: string;
-  /** null: none. */
+  /** The presented certificate, if any. */
   readonly shows: { readonly identity: string; readonly endsAt: WallMs; readonly serial: string } | null;
 }
 
 const withinMs: SpanMs = 3000;
 
-/** Never rejects. In the order of the places. */
+/** Returns the results in the order of `endpoints`. Never rejects. */
 export function checkCertificates(
   places: readonly { readonly name: string; readonly address: Address }[],
 ): Promise<readonly ProcessCertificate[]> {
@@ -32,7 +32,7 @@ function check({
   readonly address: Address;
 }): Promise<ProcessCertificate> {
   return new Promise((resolve) => {
-    // Looked at, not believed: nothing is said over this connection.
+    // Verification is unnecessary, because no data is sent.
     const socket = connect({ ...address, rejectUnauthorized: false });
     let isThere = false;
     const end = (found: Omit<ProcessCertificate, "name">) => {

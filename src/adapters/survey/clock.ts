@@ -1,8 +1,8 @@
 /**
- * Measures the difference between another host's clock and this one, from the `Date` header of its agent's answers.
+ * Measures another host's clock offset from the `Date` header of its agent's responses.
  *
- * The header has only whole seconds. So the agent is asked until the second changes. The change happened between two answers,
- * and the middle between them is wrong by half of their distance at most.
+ * The header has whole seconds, so the agent is polled until the second changes. The midpoint of the two
+ * surrounding requests is then accurate to half the time between them.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -23,7 +23,7 @@ export interface ClockMeasurement {
 export interface AgentProbe {
   /** Round trips. */
   readonly ms: readonly SpanMs[];
-  /** Why there was no answer; empty: there was one. */
+  /** The error message, or "" if the agent responded. */
   readonly because: string;
   readonly clock: ClockMeasurement | null;
 }
@@ -35,7 +35,10 @@ const failuresMax = 2;
 const atLeastMs = 1200;
 const atMostMs = 3000;
 
-/** Asks `url` (an agent's `/livez`, which needs no token) for a little over a second, or until it sees a change. */
+/**
+ * Polls `url` (an agent's `/livez`, which needs no token) for a little over a second, or until it sees a
+ * change.
+ */
 export async function probeAgent(url: string, timeoutMs: SpanMs): Promise<AgentProbe> {
   const ms: SpanMs[] = [];
   let before: { readonly second: number; readonly at: number } | null = null;

@@ -1,4 +1,4 @@
-/** Sends single questions to name servers and resolvers, and shows their answers as readable text. */
+/** Sends single queries to DNS servers and resolvers, and formats the returned records as text. */
 import { createHash, randomInt } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { type QueryOptions, writeQuestion } from "../../core/dns/message.ts";
@@ -24,7 +24,7 @@ export interface DnsRecord {
 export type DnsResult =
   | {
       readonly kind: "answer";
-      /** 0: success, 3: no such name, 5: refused. */
+      /** The RCODE, such as 0 (NOERROR), 3 (NXDOMAIN) or 5 (REFUSED). */
       readonly code: number;
       readonly isAuthoritative: boolean;
       readonly answers: readonly DnsRecord[];
@@ -42,13 +42,13 @@ export interface QueriedServer {
   readonly overTcp?: boolean;
 }
 
-/** The time limit. A datagram may get lost, so the question is repeated after a third of it. */
+/** The time limit. A datagram may get lost, so the query is retried after a third of it. */
 const withinMs = 3000;
 
-/** Of a parent zone: one of them has an address, or the resolver has a fault. */
+/** How many of the parent zone's servers to resolve. If none has an address, the resolver is faulty. */
 const serversTried = 4;
 
-/** Never rejects. Repeats the question over TCP if the answer is too long for UDP. */
+/** Never rejects. Retries over TCP if the response is truncated. */
 export async function queryDnsServer({
   server,
   name,
@@ -73,7 +73,7 @@ export async function queryDnsServer({
   }
 }
 
-/** A name server of the zone above a domain, as a resolver finds it; null: it finds none. */
+/** Finds a DNS server of the domain's parent zone through a resolver. Returns null if there is none. */
 export async function findParentServer(resolver: Address, domain: string): Promise<Address | null> {
   const ask = async (name: string, type: "NS" | "A" | "AAAA"): Promise<readonly string[]> => {
     const told = await queryDnsServer({ server: resolver, name, type, wish: { recursionDesired: true } });
@@ -99,10 +99,10 @@ export interface ZoneKey {
   readonly signs: boolean;
 }
 
-/** Where the tag of the key stands in what an RRSIG record carries (RFC 4034 section 3.1). */
+/** The offset of the key tag in RRSIG RDATA (RFC 4034 section 3.1). */
 const tagAt = 16;
 
-/** The keys that a zone publishes; empty: it is not signed, or the server does not answer. */
+/** Returns a zone's DNSKEYs. The list is empty if the zone is unsigned, or the server does not respond. */
 export async function queryZoneKeys(server: Address, domain: string): Promise<readonly ZoneKey[]> {
   const wish = { dnssecOk: true };
   const told = await queryDnsServer({ server, name: domain, type: "DNSKEY", wish });
@@ -124,7 +124,7 @@ function dsOfKey(domain: string, key: string): string {
   return formatData(types.DS, delegationData(origin, key, digest));
 }
 
-/** The routing table by which edges have written names on a server of others; null: none has. */
+/** Reads the version marker from an external server. It is null if no edge has written there. */
 export async function queryTableMark(
   server: Address,
   domain: string,

@@ -15,14 +15,14 @@ import type { SpanMs } from "../../core/model/time.ts";
 
 export interface DiskMeasurement {
   readonly ms: readonly SpanMs[];
-  /** Why the measurement is incomplete; empty: it is complete. */
+  /** Why the measurement is incomplete, or "" if it is complete. */
   readonly because: string;
 }
 
 /** The size of PostgreSQL's pages, which a small commit writes. */
 const block = Buffer.alloc(8192, 1);
 
-/** The folder itself, or its nearest existing parent; null: only the root exists on this host. */
+/** The directory itself, or its nearest existing parent. Null if that is the root. */
 export function nearestDirectory(path: string): string | null {
   let folder = path;
   while (!existsSync(folder) && folder !== dirname(folder)) folder = dirname(folder);

@@ -1,4 +1,4 @@
-/** Checks that an entrance accepts clients, without logging in: TCP, TLS with its certificate, PostgreSQL. */
+/** Checks that a listener accepts clients, without logging in: TCP, TLS with its certificate, PostgreSQL. */
 
 import { connect } from "node:net";
 import { checkServerIdentity, connect as connectByTls, type PeerCertificate, TLSSocket } from "node:tls";
@@ -7,19 +7,16 @@ import { describeNetworkError } from "../../host/network/failure.ts";
 import type { Sample } from "../../ports/prober.ts";
 
 export interface ProbeResult extends Sample {
-  /** Of the system, if that refused the connection, such as `ECONNREFUSED`. */
+  /** The system's error code, such as `ECONNREFUSED`. */
   readonly code?: string;
 }
 
 export type ProbeKind = "tcp" | "tls" | "postgres";
 
-/**
- * Asks whether the server supports TLS. Every PostgreSQL server and every gate answers with one letter (protocol 3,
- * SSLRequest).
- */
+/** The SSLRequest message, to which every PostgreSQL server and gate responds with one byte. */
 const sslRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]);
 
-/** `name`: the name that the TLS certificate must have, from any authority. Never rejects. */
+/** `name` must match the TLS certificate, whose CA is not checked. Never rejects. */
 export function probeListener(
   at: Address,
   how: ProbeKind,
@@ -51,7 +48,10 @@ export function probeListener(
   });
 }
 
-/** Empty: none. A clock that is slow finds no fault: that a certificate is not valid yet is not looked at. */
+/**
+ * Returns "" if the certificate is acceptable. Ignores its start date, so that a slow clock causes no false
+ * alert.
+ */
 function certificateProblem(certificate: PeerCertificate, name: string | undefined): string {
   const endsAt = Date.parse(certificate.valid_to);
   if (endsAt <= Date.now())

@@ -1,4 +1,4 @@
-/** What edges would change at a DNS provider. Only reads there. */
+/** Reports what edges would change at a DNS provider, without writing to it. */
 import { diffRecords, providerApi } from "../../core/dns/provider-records.ts";
 import { compileZone, plainView, serviceNamesOf, type ZonePlan } from "../../core/dns/service-zone.ts";
 import type { TableVersionMarker } from "../../core/dns/update.ts";
@@ -9,9 +9,9 @@ import { runExchange } from "../../host/network/dns-provider.ts";
 export type ProviderSurvey = { readonly title: string } & (
   | {
       readonly kind: "found";
-      /** The table that the names come from; null: no edge has written there yet. */
+      /** The routing table behind the current records, or null if no edge has written any. */
       readonly writtenBy: TableVersionMarker | null;
-      /** One sentence a name and family. */
+      /** One line per name and address family. */
       readonly changes: readonly string[];
     }
   | { readonly kind: "failed"; readonly because: string }

@@ -1,4 +1,7 @@
-/** Measures how fast a control store answers: linearizable reads, and commits to a scratch key that is removed afterwards. */
+/**
+ * Measures how fast a control store responds: linearizable reads, and commits to a scratch key that is
+ * removed afterwards.
+ */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Revision } from "../../core/model/id.ts";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -6,9 +9,9 @@ import type { Store } from "../../ports/store.ts";
 
 export interface Timings {
   readonly ms: readonly SpanMs[];
-  /** How many calls had no answer in time. */
+  /** How many calls failed or timed out. */
   readonly failed: number;
-  /** Why the last of them failed; empty: none did. */
+  /** The last error, or "". */
   readonly because: string;
 }
 

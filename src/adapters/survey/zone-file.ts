@@ -1,4 +1,6 @@
-/** A zone file on this machine: what edges would refuse, and what in it has no effect or keeps copies away. */
+/**
+ * Lints a local zone file for errors that edges or secondaries would refuse, and for records without effect.
+ */
 import { existsSync } from "node:fs";
 import { ancestorsOf, formatName, parseName, type WireName } from "../../core/dns/name.ts";
 import { typeName, types } from "../../core/dns/record.ts";
@@ -15,9 +17,12 @@ export type ZoneFileSurvey =
   | { readonly kind: "alias-of-domain" }
   /** A CNAME beside other records, with which other name servers refuse the whole zone. */
   | { readonly kind: "alias-beside-others"; readonly name: string }
-  /** A name that ends with the domain twice, since its last dot is missing: `name` itself, or where its record of `type` leads. */
+  /**
+   * The domain appears twice because a trailing dot is missing, in `name` or in the target of its `type`
+   * record.
+   */
   | { readonly kind: "dot-missing"; readonly name: string; readonly type: string | null }
-  /** A CNAME that leads to a URL, as for the redirect of a registrar. */
+  /** A CNAME that points to a URL, as in a registrar's redirect. */
   | { readonly kind: "alias-to-url"; readonly name: string }
   /** A name with letters beyond ASCII, which clients never ask for in this form. */
   | { readonly kind: "not-ascii"; readonly name: string }
@@ -25,9 +30,9 @@ export type ZoneFileSurvey =
   | { readonly kind: "other-server"; readonly name: string }
   /** Several DNAME records for one name, with which other name servers refuse the whole zone. */
   | { readonly kind: "several-redirects"; readonly name: string }
-  /** A DNAME record above a name that edges answer for, which they leave out. */
+  /** A DNAME above a name that edges manage. Edges drop it. */
   | { readonly kind: "redirect-above-ours"; readonly name: string; readonly below: string }
-  /** What nobody sees, since a DNAME record stands above it. */
+  /** A name that a DNAME above it occludes. */
   | { readonly kind: "below-redirect"; readonly name: string; readonly above: string };
 
 /** More mistakes of a file are only counted. */
@@ -35,7 +40,7 @@ const shownMax = 3;
 
 type Zone = Pick<DnsZone, "domain" | "names" | "servers" | "file"> & Partial<Pick<DnsZone, "secondaries">>;
 
-/** null: there is none, it is on other machines, or this account may not read it. */
+/** Returns null if the zone has no file, or this account cannot find or read it. */
 export function surveyZoneFile(zone: Zone): ZoneFileSurvey | null {
   const { file } = zone;
   if (file === undefined || !existsSync(file)) return null;
@@ -128,7 +133,7 @@ function judgeRedirects(
   return null;
 }
 
-/** Names that edges answer for themselves. */
+/** The names whose records edges generate. */
 function namesOf({ names, servers }: Zone, origin: WireName): readonly WireName[] {
   const labels = [...Object.keys(names), ...servers.map(({ name }) => name)];
   return labels.flatMap((label) => parseName(label, origin) ?? []);

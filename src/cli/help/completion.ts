@@ -1,8 +1,8 @@
 /**
- * Scripts with which bash, zsh and fish complete the command line, made from the commands.
+ * Generates completion scripts for bash, zsh and fish from the command definitions.
  *
- * They start no Node: an answer at once matters more than one that knows everything. Names of regions and data stores come from the
- * topology of the host, as people usually write it.
+ * The scripts do not start Node, because speed matters more than completeness. They extract region and data
+ * store names from the host's topology, assuming its usual formatting.
  */
 import type { Argument, Command, Option } from "commander";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
@@ -16,12 +16,12 @@ export function completionFor(shell: Shell, program: Command): string {
   return { bash: forBash, zsh: forZsh, fish: forFish }[shell](levels);
 }
 
-/** Where a word can stand: after `holdfast drill run`, for instance. */
+/** A position in the command tree, such as after `holdfast drill run`. */
 interface Level {
   readonly path: string;
   readonly commands: readonly Word[];
   readonly options: readonly Flag[];
-  /** Of its arguments. */
+  /** Completions for the positional arguments. */
   readonly values: readonly string[];
 }
 
@@ -31,11 +31,11 @@ interface Word {
 }
 
 interface Flag extends Word {
-  /** null: it takes none. */
+  /** Null if the option takes no value. */
   readonly values: readonly string[] | null;
 }
 
-/** A kind of document whose names are values. */
+/** Maps an argument's name to the kind of topology document whose names complete it. */
 const named: Readonly<Record<string, string>> = {
   region: "Region",
   here: "Region",
@@ -44,7 +44,7 @@ const named: Readonly<Record<string, string>> = {
   service: "Service",
 };
 
-/** Stands for the regions that are no witness. */
+/** A pseudo-kind for regions that are not witnesses. */
 const leading = "Leading";
 
 /** Every command under its own name, and under the spelling that `--help` shows. */
@@ -100,7 +100,7 @@ function levelsOf(command: Command, path: readonly string[]): readonly Level[] {
 
 /** `@Region`: names of that kind in the topology. */
 function valuesOf(one: Argument | Option): readonly string[] {
-  // `--to` takes a region that can lead, a moment or a version.
+  // `--to` can take a region for the primary, a time or a version.
   if ("flags" in one && one.flags === "--to <region>") return [`@${leading}`];
   const kind = named[one.name()] ?? named[/<(.+)>/.exec("flags" in one ? one.flags : "")?.[1] ?? ""];
   return one.argChoices ?? (kind === undefined ? [] : [`@${kind}`]);
@@ -120,7 +120,7 @@ function shellWords(values: readonly string[]): string {
   return values.map((one) => (one.startsWith("@") ? `$(${namesOf(one.slice(1))})` : one)).join(" ");
 }
 
-/** The deepest level that the words so far lead to; bash and zsh have the same words for it. */
+/** Shell code, for both bash and zsh, that finds the deepest level matching the words so far. */
 function findLevel(levels: readonly Level[], count: string): string {
   const paths = levels.filter(({ path }) => path !== "").map(({ path }) => `"${path}"`);
   return `  local at="" word

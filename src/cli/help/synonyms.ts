@@ -1,4 +1,4 @@
-/** Commands under the names that other systems give them, for people who have no time to read a list. */
+/** Suggests a command when the user types another tool's name for it. */
 
 const otherWords: Readonly<Record<string, readonly string[]>> = {
   status: ["state", "health", "list", "ls", "ps", "show", "info", "leader", "primary"],
@@ -19,7 +19,7 @@ const otherWords: Readonly<Record<string, readonly string[]>> = {
   people: ["users", "user", "roles", "tokens", "token"],
 };
 
-/** null: the word is no name for anything here. */
+/** Returns null if the word is not a known synonym. */
 export function suggestedCommand(word: string): string | null {
   return Object.entries(otherWords).find(([, words]) => words.includes(word))?.[0] ?? null;
 }

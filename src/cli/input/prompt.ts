@@ -1,4 +1,4 @@
-/** One question to the person at the terminal. */
+/** Prompts the user at the terminal. */
 import { createInterface } from "node:readline/promises";
 
 interface Terminal {
@@ -6,7 +6,7 @@ interface Terminal {
   readonly output: NodeJS.WritableStream;
 }
 
-/** The answer without spaces around it; null: the person has ended the command with Ctrl-C or Ctrl-D. */
+/** Returns the trimmed input, or null after Ctrl-C or Ctrl-D. */
 export async function promptUser(
   question: string,
   { input, output }: Terminal = { input: process.stdin, output: process.stderr },

@@ -1,4 +1,4 @@
-/** Says who somebody is and what they may do, in a sentence. */
+/** Describes a user's identity and permissions. */
 import type { CurrentUser, Grant } from "../../core/model/access/users.ts";
 
 export function describeIdentity({ name, how, until, may, ...grant }: CurrentUser): string {
@@ -9,7 +9,7 @@ export function describeIdentity({ name, how, until, may, ...grant }: CurrentUse
     "break-glass": "with an emergency access",
   } as const;
   const end = until === null ? "" : ` until ${new Date(until).toISOString()}`;
-  // What the shared token allows is in the record of people, and not in a role.
+  // The shared token's permissions come from the users record, not from a role.
   const who = how === "shared-token" ? "no account" : `${name}: ${describeGrant(grant)}`;
   return `${who}, ${ways[how] ?? how}${end}\nmay: ${may.join(", ")}`;
 }

@@ -11,7 +11,7 @@ interface Emergency {
   readonly until: number;
 }
 
-/** `topology`: its name. */
+/** Returns the login file for the topology with this name. */
 export function loginFile(topology: string): string {
   const folder = process.env.XDG_CONFIG_HOME || join(homeDirectory(), ".config");
   return join(folder, "holdfast", `${topology}.token`);
@@ -21,7 +21,7 @@ export function loginFiles(topology: string): readonly string[] {
   return [loginFile(topology), emergencyOf(loginFile(topology))];
 }
 
-/** An emergency access goes first until it ends. null: nobody has logged in. */
+/** An unexpired break-glass token takes precedence. Returns null if the user has not logged in. */
 export function savedLogin(file: string): string | null {
   const text = readFileIfAny(emergencyOf(file));
   if (text === null) return readToken(file);

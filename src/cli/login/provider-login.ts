@@ -1,4 +1,4 @@
-/** Logs a person in at an identity provider (OpenID Connect): with a code that is typed in any browser, or in one of this machine. */
+/** CLI login with OpenID Connect, through the device flow or a local browser. */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import * as oidc from "openid-client";
@@ -6,17 +6,20 @@ import type { PublicProvider } from "../../core/model/access/users.ts";
 import { discoverProvider, type LoginSecrets } from "../../features/auth/browser-login.ts";
 
 export interface ProviderLogin extends PublicProvider {
-  /** `code`: for terminals without a browser. `browser`: it has to run on this machine. null: what the provider offers, in this order. */
+  /**
+   * `code` is the device flow, for terminals without a browser. `browser` needs one on this machine. Null
+   * picks the first that the provider supports.
+   */
   readonly how: "code" | "browser" | null;
   readonly say: (text: string) => void;
 }
 
-/** What an agent takes for a session. */
+/** The credentials that an agent exchanges for a session. */
 export type ProviderTokens =
   | { readonly idToken: string; readonly accessToken: string }
   | ({ readonly answer: string; readonly back: string } & LoginSecrets);
 
-/** A person finds the phone, and types a password and a second factor. */
+/** Leaves time to enter a password and a second factor. */
 const browserMs = 300_000;
 
 /** Rejects with the provider's reason. */

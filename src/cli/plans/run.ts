@@ -1,4 +1,7 @@
-/** Starts plans, follows them, and brings the answers of people. Agents carry a plan on, whether this command lives or not. */
+/**
+ * Starts and follows plans, and submits operators' responses. Agents continue a plan even if this command
+ * exits.
+ */
 
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -41,7 +44,7 @@ export async function startPlan(plan: string, options: RunOptions): Promise<void
   await follow(connection, run, options.json === true);
 }
 
-/** Until it is over, or waits for a person who is not here. */
+/** Follows the run until it finishes, or needs input that cannot be prompted for. */
 async function follow(connection: Connection, first: RunView, isJson: boolean): Promise<void> {
   const told = new Map<string, string>();
   for (let run = first; ; await sleep(lookEveryMs)) {
@@ -70,7 +73,7 @@ async function follow(connection: Connection, first: RunView, isJson: boolean): 
   }
 }
 
-/** False: the person has left. */
+/** Returns false if the user cancelled the prompt. */
 async function askFor(connection: Connection, run: RunView, step: RunStepView): Promise<boolean> {
   if (step.command !== "") process.stderr.write(`  by hand: ${step.command}\n`);
   const said = await promptUser(`  ${step.answers.join(", ")}? `);

@@ -1,4 +1,4 @@
-/** Prints a plan: of an agent, or of this host's disk when nobody answers. */
+/** Prints a plan from an agent, or from this host's disk if no agent responds. */
 import { join } from "node:path";
 import { plansDirectory, readStoredPlans } from "../../agent/process/stored-plans.ts";
 import type { PlanCase, PlansView } from "../../core/model/plan.ts";
@@ -15,7 +15,7 @@ export interface ShowOptions extends ConnectOptions {
   readonly markdown?: boolean;
 }
 
-/** Where the agent of this host keeps them. */
+/** The local agent's saved plans. */
 export const localPlansDirectory = join("/var/lib/holdfast", plansDirectory);
 
 export const iso = (at: number) => `${new Date(at).toISOString().slice(0, 19)}Z`;

@@ -68,7 +68,7 @@ function parseRisks(text: string, before: readonly string[] = []): readonly stri
   throw new InvalidArgumentError(`must be among ${upgradeRisks.join(", ")}`);
 }
 
-/** null: only follow the current run. */
+/** Returns null if the command only follows the current run. */
 function actionOf(options: Options): UpgradeBody["action"] | null {
   if (options.to !== undefined) return options.check ? "check" : options.rehearse ? "rehearse" : "upgrade";
   if (options.cancel) return "cancel";

@@ -1,8 +1,9 @@
 /**
- * The order of an upgrade: versions of all processes in, the host that is next out, and whether it may be restarted now.
+ * Chooses the next host of a rolling upgrade from all processes' versions, and whether it may restart now.
  *
- * - UPGRADE-1. A host that is half upgraded comes first, then those that lead nothing, in the order of the topology, and the leading one last.
- * - UPGRADE-2. A host is restarted only while the others have every copy and every vote that they need.
+ * - UPGRADE-1. A partly upgraded host comes first, then hosts without a primary in topology order, and hosts
+ *   with a primary last.
+ * - UPGRADE-2. A host is restarted only while the others have all the standbys and votes that they need.
  */
 
 import { hostScope, type Scope } from "../../core/model/scope.ts";
@@ -14,7 +15,7 @@ import type { AgentResponse } from "../connect.ts";
 import type { RegionVersions } from "./versions.ts";
 
 export interface UpgradeRow extends RegionVersions {
-  /** Of a listed host, whose name is in `region`: what `holdfast maintenance` takes. */
+  /** The argument for `holdfast maintenance`, if `region` names a host within a region. */
   readonly scope?: Scope;
   readonly state: "upgraded" | "half" | "outdated" | "unknown";
   /** Data stores whose primary is there. */
@@ -23,18 +24,20 @@ export interface UpgradeRow extends RegionVersions {
 }
 
 export interface UpgradePlan {
-  /** The version that all are brought to. */
+  /** The target version. */
   readonly to: string;
   readonly regions: readonly UpgradeRow[];
-  /** null: all known processes have the version. */
+  /** Null if all known processes have the target version. */
   readonly next: string | null;
-  /** Why the next region has to wait; empty: it may be upgraded now. */
+  /** Why the next region has to wait. Empty if it may be upgraded now. */
   readonly waitsFor: readonly string[];
-  /** What the others lack meanwhile, however long one waits. */
+  /** What the other hosts lack during the restart, which waiting does not fix. */
   readonly lacks: readonly string[];
 }
 
-/** `view`: of any agent. `answers`: each agent knows its own version, but one of 0.1.0 knows no other's. */
+/**
+ * `view` may come from any agent. `responses` are needed because a 0.1.0 agent knows only its own version.
+ */
 export function planUpgrade(
   view: StatusView,
   answers: readonly AgentResponse<StatusView>[],
@@ -50,7 +53,7 @@ export function planUpgrade(
     const leads = primariesIn(view, scope).map((store) => store.name);
     return { ...versions, ...(scope !== name && { scope }), state, leads, isSilent: !agentAlive };
   });
-  // No other one can be spared while people work on it.
+  // A host in maintenance goes first, because no second host can be spared meanwhile.
   const worked = hostViews(view)
     .filter(isInMaintenance)
     .map(({ name }) => name);

@@ -2,7 +2,7 @@
 
 export interface RegionVersions {
   readonly region: string;
-  /** null: the agent never wrote its record. */
+  /** Null if the agent never wrote its record. */
   readonly agent: string | null;
   /** Versions of the region's edges and fencers, by name. */
   readonly beside: Readonly<Record<string, string>>;

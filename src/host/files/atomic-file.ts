@@ -17,7 +17,7 @@ import { makeId } from "../random.ts";
 import { readTextIfAny } from "./text-file.ts";
 
 /**
- * Temporary file, fsync, rename, fsync of the folder. In a test, a file that had only been renamed held zeros after a power
+ * Temporary file, fsync, rename, fsync of the directory. In a test, a file that had only been renamed held zeros after a power
  * cut. Throws HOLDFAST_FILE_UNWRITABLE if it fails, and the old text is then unchanged.
  */
 export function replaceFile(path: string, text: string | Uint8Array, mode = 0o600): void {
@@ -100,12 +100,15 @@ function unwritable(path: string, error: unknown): HoldfastError {
   );
 }
 
-/** null: there is no file. Any other error is thrown, because an unreadable file is not a missing one. */
+/**
+ * Returns null if the file is missing. Any other error is thrown, because an unreadable file is not a missing
+ * one.
+ */
 export function readFileIfAny(path: string): string | null {
   return readBytesIfAny(path)?.toString() ?? null;
 }
 
-/** Without blocking; null: there is none. */
+/** The asynchronous form of `readFileIfAny`. */
 export async function loadFileIfAny(path: string): Promise<string | null> {
   try {
     return await readFile(path, "utf8");
@@ -115,7 +118,7 @@ export async function loadFileIfAny(path: string): Promise<string | null> {
   }
 }
 
-/** The same for a file that may hold something else than text. */
+/** The binary form of `readFileIfAny`. */
 export function readBytesIfAny(path: string): Buffer | null {
   try {
     return readFileSync(path);

@@ -1,8 +1,11 @@
-/** Reads files that people name, up to a limit: a dump, a log or a device that is named by mistake must not fill the memory. */
+/**
+ * Reads user-specified files up to a limit, so that naming a dump, log or device by mistake cannot exhaust
+ * memory.
+ */
 import { closeSync, fstatSync, openSync, readSync } from "node:fs";
 import { open } from "node:fs/promises";
 
-/** Far above real ones: the largest lists of revoked certificates have some 30 MB. */
+/** Well above real inputs. The largest CRLs are about 30 MB. */
 const bytesMax = 64 * 2 ** 20;
 const chunkBytes = 64 * 1024;
 
@@ -51,7 +54,7 @@ class Chunks {
   }
 
   add(chunk: Buffer): void {
-    // A pipe gives a line at a time: each must not keep a whole buffer.
+    // Copy the bytes, so that each short read from a pipe does not retain a whole buffer.
     this.#all.push(Buffer.from(chunk));
     this.#bytes += chunk.length;
     this.#judge(this.#bytes);

@@ -1,7 +1,10 @@
-/** Parses JSON that people write. An error names its place, and never quotes the text. */
+/** Parses hand-written JSON. Errors give the line and column, and never quote the text. */
 import { type ErrorCode, HoldfastError } from "../../core/model/error-code.ts";
 
-/** Errors of `JSON.parse` quote the text around a fault, which may be a password. This one names only the place. */
+/**
+ * Errors of `JSON.parse` quote the text around a fault, which may be a password. This one names only the
+ * position.
+ */
 export function parseJson(text: string, path: string, code: ErrorCode = "HOLDFAST_FILE_UNREADABLE"): unknown {
   try {
     return JSON.parse(text);
@@ -47,7 +50,7 @@ class Scan {
     return this.#at;
   }
 
-  /** null: the value is valid, and the scan has passed it. */
+  /** Scans one value. Returns its first error, or null if it is valid. */
   value(depth: number): JsonFault | null {
     const at = this.skipSpace();
     if (depthMax < depth) return { at, wrong: "it is nested too deeply" };
@@ -122,7 +125,7 @@ class Scan {
   }
 }
 
-/** null: the text is no JSON. */
+/** Returns null for invalid JSON. */
 export function jsonIfAny(text: string): unknown {
   try {
     return JSON.parse(text);

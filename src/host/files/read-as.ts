@@ -1,6 +1,6 @@
-/** Reads what another process has written. */
+/** Parses and validates JSON that another process wrote. */
 
-/** null: it is damaged, or of a version with another form. `form`: a schema that throws. */
+/** Returns null if the text is corrupt, or has another version's format. */
 export function readAs<T>(form: { parse(value: unknown): unknown }, text: string): T | null {
   try {
     return form.parse(JSON.parse(text)) as T;

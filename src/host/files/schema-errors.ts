@@ -1,6 +1,8 @@
-/** Says what a file or a request should have had, in place of zod's own words, which are for programmers. */
+/** Replaces zod's validation messages with ones that tell an operator what was expected. */
 
-/** Those fields of zod's issues that count here: this room knows no packages. */
+/**
+ * The fields of a zod issue that are used here. They are redeclared so that this module does not import zod.
+ */
 interface Issue {
   readonly code?: string | undefined;
   readonly input?: unknown;
@@ -25,7 +27,10 @@ const kinds: Readonly<Record<string, string>> = {
 };
 const lengths: Readonly<Record<string, string>> = { string: " characters", array: " elements" };
 
-/** For `safeParse(value, { error: describeIssue })`: a message that a schema has of its own comes first. undefined: zod's words. */
+/**
+ * For `safeParse(value, { error: describeIssue })`. A schema's own message takes precedence. Returns
+ * undefined to keep zod's default.
+ */
 export function describeIssue(issue: Issue): string | undefined {
   if (issue.code === "unrecognized_keys")
     return `has no field ${(issue.keys ?? []).map((key) => JSON.stringify(key)).join(", ")}`;

@@ -1,10 +1,10 @@
-/** Reads text files that people write, in the encodings that editors and shells save them in. */
+/** Reads text files that operators write, in the encodings that editors and shells save them in. */
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { loadBounded, readBounded } from "./bounded-file.ts";
 
 export type DecodedText =
   | { readonly kind: "text"; readonly text: string }
-  /** `because` names a place and never quotes the file, which may hold a secret. */
+  /** `because` names a position and never quotes the file, which may hold a secret. */
   | { readonly kind: "undecodable"; readonly because: string };
 
 /**
@@ -34,7 +34,10 @@ export function readTextFile(path: string): string {
   return text;
 }
 
-/** null: there is no file. Any other error is thrown, because an unreadable file is not a missing one. */
+/**
+ * Returns null if the file is missing. Any other error is thrown, because an unreadable file is not a missing
+ * one.
+ */
 export function readTextIfAny(path: string): string | null {
   try {
     return textIn(path, readBounded(path));

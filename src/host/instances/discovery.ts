@@ -18,23 +18,26 @@ import type { RelayClient } from "./relay-client.ts";
 /** In the state directory of an edge. */
 export const instancesFile = "instances.json";
 
-/** Whatever the TTL: resolvers apply it themselves. Shorter: more queries; longer: a stopping instance must wait longer. */
+/**
+ * Independent of the TTL, which resolvers apply themselves. A shorter interval costs more queries; a longer
+ * one makes a stopping instance wait longer.
+ */
 const refreshEveryMs: SpanMs = 2000;
 
 export interface DiscoveryOptions {
   readonly ownRegion: string;
-  /** null: private instances of other regions are out of reach. */
+  /** If null, other regions' private instances are unreachable. */
   readonly relay: RelayClient | null;
-  /** DISCOVER-3. Absent: nothing is stored. */
+  /** The cache file, if any (DISCOVER-3). */
   readonly file?: string;
   /** The instances of a group have changed, or the problem with finding them. */
   readonly onChange?: (group: RegionalGroup, found: DiscoveryResult) => void;
 }
 
 export interface DiscoveryResult {
-  /** null: not known yet. */
+  /** Null until the instances are known. */
   readonly instances: readonly Instance[] | null;
-  /** Why they may be outdated or missing; empty: they are current. */
+  /** Why they may be outdated or missing, or "" if they are current. */
   readonly problem: string;
   /** The edges of the region respond, and their routing table does not have the group yet. */
   readonly isUnlisted?: boolean;

@@ -1,15 +1,19 @@
 /**
- * Looks up the instances of one DNS name, again and again.
+ * Repeatedly resolves one DNS name to service instances.
  *
- * - DISCOVER-1. A DNS server that fails or is silent changes nothing: each question keeps its last response.
- * - DISCOVER-2. A name without records keeps them for `emptyForMs`. DNS servers that start, or that lose their own source, say so too.
+ * - DISCOVER-1. A failed or unresponsive DNS server changes nothing: each query keeps its last response.
+ * - DISCOVER-2. After an empty response, a name keeps its records for `emptyForMs`. DNS servers also send
+ *   such responses while they start, or after losing their data source.
  */
 import { lookup, Resolver } from "node:dns/promises";
 import { urlOf } from "../../core/model/address.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { type Instance, type InstanceSource, serverNameOf } from "../../core/model/traffic/instances.ts";
 
-/** Longer: requests may reach whatever has taken over an address. Shorter: a restart of a DNS server empties a region. */
+/**
+ * With a longer time, requests may reach a reassigned address. With a shorter one, a DNS server's restart
+ * empties a region.
+ */
 const emptyForMs: SpanMs = 30_000;
 const askWithinMs: SpanMs = 1000;
 /** Further records are ignored. Each instance costs a health check per second. */
@@ -32,16 +36,16 @@ interface Known {
 
 export class DnsRecords {
   readonly #source: InstanceSource;
-  /** By question. */
+  /** The last response to each query. */
   #known = new Map<string, Known>();
-  /** Why the last lookup was incomplete; empty: it was complete. */
+  /** Why the last lookup was incomplete, or "" if it was complete. */
   problem = "";
 
   constructor(source: InstanceSource) {
     this.#source = source;
   }
 
-  /** One call at a time. null: nothing is known yet, because the DNS servers have failed. Never rejects. */
+  /** Returns null if DNS has failed and nothing is cached. Never rejects. Calls must not overlap. */
   async instances(now: InstantMs): Promise<readonly Instance[] | null> {
     const { discover, nameservers, healthPath, weight } = this.#source;
     const url = new URL(this.#source.url);
@@ -83,13 +87,13 @@ export class DnsRecords {
   }
 }
 
-/** The questions of one lookup. */
+/** The queries of one lookup. */
 class Round {
   readonly #before: ReadonlyMap<string, Known>;
   readonly #now: InstantMs;
   readonly next = new Map<string, Known>();
   problem = "";
-  /** A question has failed that never had a response. */
+  /** Whether a query failed without a cached response. */
   isUnknown = false;
 
   constructor(before: ReadonlyMap<string, Known>, now: InstantMs) {

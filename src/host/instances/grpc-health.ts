@@ -6,13 +6,18 @@ const serving = 1;
 const statusNames = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
 const unimplemented = "12";
 
-/** `service`: at most 127 ASCII characters, so that its length takes one byte; empty: the server as a whole. */
+/**
+ * `service` has at most 127 ASCII characters, so that its length fits one byte. "" checks the whole server.
+ */
 export function healthRequest(service: string): Buffer {
   const message = service === "" ? [] : [0x0a, service.length, ...Buffer.from(service, "latin1")];
   return Buffer.from([0, 0, 0, 0, message.length, ...message]);
 }
 
-/** Empty: it serves. A server without the health service counts as healthy, as for gRPC's own clients, unless a service is named. */
+/**
+ * Returns "" if the server is serving. A server without the health service counts as healthy, as for gRPC's
+ * own clients, unless a service is named.
+ */
 export function whyNotServing(service: string, grpcStatus: string | undefined, body: Buffer): string {
   if (grpcStatus === unimplemented && service === "") return "";
   if (grpcStatus !== "0") return `grpc-status ${grpcStatus ?? "is missing"}`;

@@ -7,7 +7,7 @@ export interface InstanceAddress {
   readonly url: string;
   /** See `Instance`. */
   readonly serverName?: string | undefined;
-  /** Absent: the instance is reached directly. */
+  /** Omitted if the instance is reached directly. */
   readonly tunnel?: (() => Promise<Socket>) | undefined;
 }
 

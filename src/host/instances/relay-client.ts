@@ -54,7 +54,10 @@ export class RelayClient {
     this.#servers = new KnownServers(trust, retiredForMs);
   }
 
-  /** null: the routing table of the edge does not have this group, as during the rollout of a topology. */
+  /**
+   * Returns null if the routing table of the edge does not have this group, as during the rollout of a
+   * topology.
+   */
   instances(group: RegionalGroup): Promise<readonly Instance[] | null> {
     return this.#atAnyEdge(group, async (socket) => {
       const { response } = await exchange(socket, "GET", relayPathOf(group));

@@ -16,11 +16,11 @@ export interface AwsRequest {
 export interface AwsKey {
   readonly id: string;
   readonly secret: string;
-  /** Of keys that are valid for some hours; empty: none. */
+  /** The session token of temporary credentials, or "". */
   readonly sessionToken: string;
 }
 
-/** The request's headers with the signature. They hold for some minutes. */
+/** Returns the request's headers with a signature, which is valid for a few minutes. */
 export function signForAws(request: AwsRequest, key: AwsKey): Readonly<Record<string, string>> {
   const { method, url, payload, region, service } = request;
   const at = request.at.toISOString().replace(/[-:]|\.\d+/g, "");
@@ -57,7 +57,10 @@ function encode(text: string): string {
   );
 }
 
-/** As the AWS command line keeps them: the profile `default`, else the first. `file`: named in the error. */
+/**
+ * Reads the `default` profile of an AWS credentials file, or else the first. `file` is used in error
+ * messages.
+ */
 export function awsKeyIn(text: string, file: string): AwsKey {
   const profiles = text.split(/^\s*\[/m);
   const profile =

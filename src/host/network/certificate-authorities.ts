@@ -3,7 +3,7 @@ import { existsSync, readFileSync, statSync } from "node:fs";
 import { createSecureContext, rootCertificates, type SecureContext } from "node:tls";
 import { describeNetworkError } from "./failure.ts";
 
-/** Where Debian, Red Hat and SUSE gather what their administrators have added. */
+/** The CA bundles of Debian, Red Hat and SUSE. */
 const gathered = [
   "/etc/ssl/certs/ca-certificates.crt",
   "/etc/pki/tls/certs/ca-bundle.crt",
@@ -12,7 +12,7 @@ const gathered = [
 
 let known: { readonly stamp: string; readonly context: SecureContext } | null = null;
 
-/** For connections to services of others. Read again when a file has changed: some hundred certificates take 20 ms. */
+/** The trust store for external services. It is cached until a file changes, because loading takes 20 ms. */
 export function systemTrustStore(): SecureContext {
   const { NODE_EXTRA_CA_CERTS: added, SSL_CERT_FILE: system = gathered.find(existsSync) } = process.env;
   const files = [added, system].filter((file) => file !== undefined && file !== "" && existsSync(file));
@@ -24,14 +24,14 @@ export function systemTrustStore(): SecureContext {
   return known.context;
 }
 
-/** Options of a request to `url`. A process that speaks no TLS reads no certificates. */
+/** Returns the TLS options for `url`. A process that uses no HTTPS never loads the certificates. */
 export const trustFor = (url: string) =>
   url.startsWith("https:") ? { secureContext: systemTrustStore() } : {};
 
-/** As OpenSSL names it. */
+/** OpenSSL's error codes. */
 const unknownAuthority =
   /^(SELF_SIGNED_CERT_IN_CHAIN|DEPTH_ZERO_SELF_SIGNED_CERT|UNABLE_TO_GET_ISSUER_CERT|UNABLE_TO_VERIFY_LEAF)/;
-/** For libraries that replace the code, as that for mail does. */
+/** For libraries that replace the error code, such as the mail client. */
 const unknownAuthorityInWords =
   /self.signed certificate|unable to (get (local )?issuer|verify the first) certificate/;
 
@@ -39,14 +39,17 @@ export function isUnknownCaError({ code, message }: NodeJS.ErrnoException): bool
   return unknownAuthority.test(code ?? "") || unknownAuthorityInWords.test(message);
 }
 
-/** Why a service of others was not reached. For an unknown authority Node advises an option of its own, which changes nothing here. */
+/**
+ * Explains a failure to reach an external service. Replaces Node's advice for an unknown CA, whose option has
+ * no effect here.
+ */
 export function whyNotReached(error: Error): string {
   return isUnknownCaError(error)
     ? "its certificate lacks its chain, or this host does not trust its CA (add it with update-ca-certificates, or in NODE_EXTRA_CA_CERTS)"
     : error.message;
 }
 
-/** As `describeNetworkError`, for a service that the authorities of this host vouch for. */
+/** Like `describeNetworkError`, for a service that is verified with this host's CAs. */
 export function describeServiceError(error: unknown, timeoutMs: number): string {
   return error instanceof Error && isUnknownCaError(error)
     ? whyNotReached(error)

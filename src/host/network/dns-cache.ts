@@ -1,13 +1,14 @@
 /**
- * A DNS cache that keeps answering while name servers are down.
+ * A DNS cache that keeps resolving names while DNS servers are down.
  *
- * - NAMES-1. A known name is answered at once, and refreshed in the background, so no connection of a failover waits for a name
- *     server. If a host has moved, connections to it fail until the next refresh, a minute at most.
- * - NAMES-2. Each name is looked up once at a time, and two names at most. A lookup that hangs occupies one of libuv's four
- *     threads, which also write files.
- * - NAMES-3. The cache is stored on disk, for a process that starts while name servers are down.
+ * - NAMES-1. A cached name resolves immediately and is refreshed in the background, so no connection of a
+ *   failover waits for DNS. If a host has moved, connections to it fail until the next refresh, for at most a
+ *   minute.
+ * - NAMES-2. At most two lookups run concurrently, and only one per name. A hung lookup occupies one of
+ *   libuv's four threads, which also write files.
+ * - NAMES-3. The cache is stored on disk, for a process that starts during a DNS outage.
  *
- * It replaces `dns.lookup`, which Node uses for all connections, so that no client can be forgotten.
+ * It replaces `dns.lookup`, which Node uses for all connections, so it covers every client.
  */
 import dns, { type LookupAddress, type LookupAllOptions, type LookupOptions } from "node:dns";
 import { isIP } from "node:net";
@@ -22,10 +23,10 @@ export type Resolve = (
 
 type Callback = (error: Error | null, address: string | LookupAddress[], family?: number) => void;
 
-/** The cache file, in the folder for a process's state. */
+/** The cache file, in the directory for a process's state. */
 export const dnsCacheFile = "names.json";
 
-/** NAMES-1. The pause before a name is refreshed, which is long enough for any name server. */
+/** NAMES-1. The pause before a name is refreshed, which is long enough for any DNS server. */
 const learnedEveryMs: SpanMs = 60_000;
 /** NAMES-2 */
 const questionsMax = 2;
@@ -36,19 +37,19 @@ export class DnsCache {
   readonly #resolve: Resolve;
   readonly #file: string | null;
   readonly #known: Map<string, readonly LookupAddress[]>;
-  /** Name that is being looked up -> callers that wait for the answer. */
+  /** The callers that wait for each lookup in progress. */
   readonly #questions = new Map<string, Waiting[]>();
   readonly #next: (() => void)[] = [];
   #asking = 0;
 
-  /** `file`: NAMES-3; null: nothing is stored on disk. An unreadable file counts as missing. */
+  /** Persists to `file` (NAMES-3), unless it is null. An unreadable file counts as missing. */
   constructor(file: string | null, resolve: Resolve) {
     this.#resolve = resolve;
     this.#file = file;
     this.#known = new Map(Object.entries(file === null ? {} : readKept(file)));
   }
 
-  /** Looks the names up now, because a name that was never resolved could not be answered in an outage. */
+  /** Resolves the names now, so that they are cached before an outage. */
   learn(hosts: Iterable<string>): void {
     for (const host of hosts) if (isIP(host) === 0) this.#ask(host, () => undefined);
   }
@@ -93,7 +94,7 @@ export class DnsCache {
   }
 
   #remember(host: string, addresses: readonly LookupAddress[]): void {
-    // Name servers change the order of addresses with each answer.
+    // DNS servers rotate the order of addresses.
     const setOf = (all: readonly LookupAddress[] = []) =>
       all
         .map(({ address }) => address)
@@ -120,10 +121,10 @@ export function installDnsCache(file: string | null, hosts: Iterable<string>): v
   dns.lookup = names.lookup as typeof dns.lookup;
 }
 
-/** A command gives up after a few seconds, and a silent name server needs longer. */
+/** A command times out sooner than a lookup at an unresponsive DNS server. */
 const recallAfterMs: SpanMs = 500;
 
-/** For commands: while name servers are silent, takes the addresses that the agent of this host keeps in `file`. */
+/** For commands: falls back to the local agent's cache file if DNS fails or is slow. */
 export function loadDnsCache(file: string): void {
   const own = dns.lookup;
   const kept = readKept(file);

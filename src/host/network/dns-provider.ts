@@ -9,7 +9,7 @@ import { awsKeyIn, sha256, signForAws } from "./aws-signature.ts";
 export interface ProviderConfig {
   readonly kind: "route53" | "cloudflare";
   readonly credentialsFile: string;
-  /** Absent: the provider's own address. */
+  /** Overrides the provider's API URL. */
   readonly url?: string | undefined;
 }
 
@@ -29,7 +29,10 @@ const urls = { route53: "https://route53.amazonaws.com", cloudflare: "https://ap
 const route53Region = "us-east-1";
 const answerWithinMs = 10_000;
 
-/** Sends what the talk yields, and gives it the answers. Rejects if the provider does not answer. */
+/**
+ * Sends each request that `exchange` yields, and resumes it with the response. Rejects if the provider does
+ * not respond.
+ */
 export async function runExchange<T>(place: ProviderConfig, talk: Generator<Request, T, Answer>): Promise<T> {
   let step = talk.next();
   while (!step.done) step = talk.next(await send(place, step.value));
@@ -40,7 +43,7 @@ async function send(place: ProviderConfig, { method, path, body }: Request): Pro
   const url = new URL(path, place.url ?? urls[place.kind]);
   const headers = headersFor(place, { method, url, body });
   const signal = AbortSignal.timeout(answerWithinMs);
-  // Loaded only by edges that write names: it brings a client of HTTP.
+  // Loaded lazily, because only edges that update records need this HTTP client.
   const { externalFetch } = await import("./external-fetch.ts");
   try {
     // A redirect would take the credentials elsewhere.

@@ -1,7 +1,7 @@
-/** One question of DNS over TCP, its length before it, and one answer (RFC 7766). */
+/** Sends one length-prefixed DNS query over TCP, and reads its response (RFC 7766). */
 import { connect } from "node:net";
 
-/** Texts of one character a byte. Rejects with what happened; the connection is closed either way. */
+/** Messages are strings with one character per byte. Always closes the connection. */
 export async function queryOverTcp(
   { host, port }: { readonly host: string; readonly port: number },
   question: string,

@@ -1,6 +1,7 @@
 /**
- * `fetch` for services of others (`outbound-proxy.ts`), for libraries that take one. All of undici comes with this file, so an agent or edge loads it
- * before it needs it: in an outage a disk may hang, and an upgrade may have replaced the files of a process that runs.
+ * A `fetch` for external services (`outbound.ts`), for libraries that accept one. It loads all of undici, so
+ * agents and edges import it in advance: a disk may hang during an outage, and an upgrade may replace a
+ * running process's files.
  */
 import { fetch as requestPage } from "undici";
 import { whyNotReached } from "./certificate-authorities.ts";

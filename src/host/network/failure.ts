@@ -1,4 +1,4 @@
-/** Explains in plain words why a question got no answer. */
+/** Describes network errors in plain words. */
 
 const words: Readonly<Record<string, string>> = {
   ECONNREFUSED: "no process listens there",

@@ -1,7 +1,7 @@
 /**
- * The one way to services of others: chats, pagers, certificate authorities, DNS and identity providers, collectors. It leads through
- * the proxy that the environment names, trusts whom this host trusts, and logs in with `https://user:password@host`. Our own
- * processes never speak to one another through a proxy.
+ * Routes all requests to external services: chat, pagers, CAs, DNS and identity providers, and collectors. It
+ * honours the environment's proxy, the host's CAs, and credentials in `https://user:password@host`.
+ * Holdfast's own processes never connect to each other through a proxy.
  */
 import { createSecureContext, type SecureContext } from "node:tls";
 import type { Dispatcher } from "undici";
@@ -12,20 +12,23 @@ import { Agent, ProxyAgent } from "./undici.ts";
 export interface OutboundRoute {
   /** Without user and password. */
   readonly url: string;
-  /** Empty, or the login. */
+  /** The Authorization header, if the URL had credentials. */
   readonly headers: Readonly<Record<string, string>>;
   readonly dispatcher: Dispatcher;
-  /** Behind the name of the service in a message: ` through the proxy HOST`; empty: the way is direct. */
+  /** A suffix for messages, ` through the proxy HOST`. Empty for a direct connection. */
   readonly by: string;
 }
 
 interface Limits {
-  /** PEM: the only authority that counts. Absent: those of this host. */
+  /** The only CA to trust, in PEM. Defaults to the host's CAs. */
   readonly root?: string | undefined;
   readonly maxResponseSize?: number;
 }
 
-/** `limits`: the dispatcher is the caller's own, to be destroyed. Absent: it is shared. */
+/**
+ * With `limits`, returns a dedicated dispatcher that the caller must destroy. Otherwise the dispatcher is
+ * shared.
+ */
 export function outboundRouteTo(target: string | URL, limits?: Limits): OutboundRoute {
   const url = new URL(target);
   const login = `${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`;

@@ -1,4 +1,4 @@
-/** Posts JSON to a service elsewhere, and says in a sentence what went wrong. */
+/** Posts JSON to an external service, and describes any failure in one sentence. */
 import { whyNotReached } from "./certificate-authorities.ts";
 import { outboundRouteTo } from "./outbound.ts";
 import { retryAfterMsIn } from "./retry-after.ts";
@@ -55,7 +55,7 @@ export async function post(
   }
 }
 
-/** The rest of an address is often a secret. */
+/** Messages name only the host, because the rest of a URL is often secret. */
 function hostOf(url: string): string {
   return URL.canParse(url) ? new URL(url).host : "the address is not a URL";
 }

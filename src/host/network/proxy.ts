@@ -1,12 +1,12 @@
 /**
- * Which proxy the environment names for an address, as curl and other programs of the host read it: `HTTPS_PROXY`, `HTTP_PROXY`,
- * `ALL_PROXY` and `NO_PROXY`, in small letters too.
+ * Selects a URL's proxy as curl does, from `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY`, `NO_PROXY` and their
+ * lower-case forms.
  */
 import { inNetwork, parseNetwork } from "../../core/model/traffic/network.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** null: the way is direct, as it always is to this host. */
+/** Returns null for a direct connection, which is always used for this host. */
 export function proxyFor(url: string | URL, env: Environment = process.env): string | null {
   const { protocol, hostname, port } = new URL(url);
   const field = (name: string) => env[name.toLowerCase()] ?? env[name] ?? "";
@@ -21,12 +21,15 @@ export function proxyFor(url: string | URL, env: Environment = process.env): str
   return isDirect ? null : named.includes("://") ? named : `http://${named}`;
 }
 
-/** So is each name below `localhost` (RFC 6761, section 6.3). Of other loopback addresses `NO_PROXY` decides, as for curl. */
+/**
+ * Includes names below `localhost` (RFC 6761, section 6.3). Other loopback addresses follow `NO_PROXY`, as in
+ * curl.
+ */
 function isThisHost(host: string): boolean {
   return /^(127\.0\.0\.1|::1|(.*\.)?localhost\.?)$/.test(host);
 }
 
-/** `entry`: `*`, a domain with all below it, an address or a network; a port may follow. */
+/** An entry is `*`, a domain with its subdomains, an address or a network, with an optional port. */
 function isMeant(entry: string, host: string, port: string): boolean {
   const whole = parseNetwork(entry);
   const [, name = "", only = port] = whole ? [entry, entry] : (/^(.*?)(?::(\d+))?$/.exec(entry) ?? []);

@@ -1,7 +1,10 @@
-/** Text of an answer of others, which may have no end: a process that renews leases must not take it all in. */
+/**
+ * Reads an external service's response up to a limit, so that an endless body cannot exhaust an agent's
+ * memory.
+ */
 const bytesMax = 1_000_000;
 
-/** Cut off there. */
+/** Truncates the body at `bytesMax`. */
 export async function readResponseText({ body }: Pick<Response, "body">): Promise<string> {
   const parts: Uint8Array[] = [];
   let size = 0;

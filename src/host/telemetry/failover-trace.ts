@@ -11,7 +11,7 @@ export interface FailoverIds {
   readonly spanId: string;
 }
 
-/** `parts`: what the span is about within the change; none: the change itself. */
+/** `parts` identify a span within the change. Without them, the IDs are those of the root span. */
 export function failoverIds(
   topology: string,
   dataStore: string,
@@ -23,7 +23,8 @@ export function failoverIds(
 }
 
 /**
- * Fields of a log line about it. The names of the ids are those of OpenTelemetry for logs in other formats, the others those of our spans.
+ * Returns log fields for the change. The IDs use OpenTelemetry's names for non-OTLP logs, and the rest match
+ * span attributes.
  */
 export function failoverFields(
   topology: string,

@@ -19,7 +19,7 @@ export interface Lines {
 
 /** The most lines that may wait. */
 const waitingMax = 1_000;
-/** A full pipe of 64 KiB is tried again after this time: 3 MB of log in a second, and 50 attempts if nobody reads. */
+/** The retry delay for a full pipe. With a 64 KiB pipe, it allows 3 MB of log per second. */
 const tryAgainMs = 20;
 
 export function linesTo(send: Send): Lines {
@@ -75,7 +75,7 @@ function sendTo(fd: number, stream: () => object): Send {
       if (error?.code === "EAGAIN") return void setTimeout(next, tryAgainMs);
       first.rest = first.rest.subarray(written);
       if (error === null && first.rest.length > 0) return next();
-      // It may send the next one, which waits behind this one still.
+      // `done` may enqueue the next chunk, so call it while this one is still in the queue.
       first.done();
       queue.shift();
       next();
@@ -87,7 +87,7 @@ function sendTo(fd: number, stream: () => object): Send {
   };
 }
 
-/** What Node has below its standard streams, if they are pipes, sockets or terminals. */
+/** The internal handle of Node's standard streams, for pipes, sockets and terminals. */
 interface Blockable {
   setBlocking?(isBlocking: boolean): void;
 }

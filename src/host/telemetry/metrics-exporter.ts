@@ -51,7 +51,7 @@ export class MetricsExporter {
       };
       await postTo(this.#options, "/v1/metrics", JSON.stringify(body));
     } catch {
-      // The process that counts may be ending.
+      // The process that supplies the metrics may be shutting down.
     }
   }
 }
@@ -118,7 +118,7 @@ function labelsIn(text: string): Labels {
   return labels;
 }
 
-/** Buckets count up in Prometheus, and each for itself in OTLP. */
+/** Buckets are cumulative in Prometheus, but not in OTLP. */
 function histograms(rows: Family["rows"], times: object): readonly object[] {
   const points = new Map<string, { labels: Labels; bounds: number[]; totals: number[]; sum: number }>();
   for (const { name, labels: all, value } of rows) {

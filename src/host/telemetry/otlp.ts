@@ -5,14 +5,14 @@ import { Agent as PlainAgent, request as requestPlain } from "../network/http.ts
 import { proxyFor } from "../network/proxy.ts";
 
 export interface Collector {
-  /** `http://collector:4318`. A path is where `/v1/traces` and `/v1/metrics` lie; one that ends with them is as good. */
+  /** The base URL, such as `http://collector:4318`. A trailing `/v1/traces` or `/v1/metrics` is ignored. */
   readonly url: string;
-  /** `service.name`, `service.version`, and what else all that is sent shares. */
+  /** Resource attributes, such as `service.name` and `service.version`. */
   readonly resource: Readonly<Record<string, string>>;
 }
 
 const timeoutMs = 5_000;
-/** One connection for each: a message a second must not cost a handshake a second. */
+/** Keep connections open, so that an export every second needs no new handshake. */
 const plain = new PlainAgent({ keepAlive: true });
 let tls: TlsAgent | undefined;
 

@@ -9,7 +9,7 @@ export interface Span {
   readonly traceId: string;
   /** 16 hexadecimal digits. */
   readonly spanId: string;
-  /** Empty: it is the first of its trace. */
+  /** Empty for a root span. */
   readonly parentId: string;
   readonly name: string;
   readonly kind: "internal" | "server" | "client";
@@ -17,7 +17,7 @@ export interface Span {
   readonly beganAt: number;
   readonly endedAt: number;
   readonly attributes: Readonly<Record<string, string | number>>;
-  /** Why it failed; absent: it did not. */
+  /** The error message of a failed span. */
   readonly error?: string;
 }
 

@@ -1,11 +1,11 @@
-/** The server's side of connections between processes: both show their certificates, and the caller judges the other one (`peerOf`). */
+/** The server side of mutual TLS between processes. The caller checks the peer's identity (`peerOf`). */
 import { randomBytes, type X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 import type { Credentials } from "./credentials.ts";
 import { type Revalidator, revalidatorFor } from "./revalidation.ts";
 
-/** Who was believed may come back without a new judgement for so long, as long as whom we believe does not change. */
+/** How long a verified client may resume its session, unless the trusted CAs or CRLs change. */
 const resumedWithinS = 24 * 3600;
 const handshakeMs = 10_000;
 
@@ -13,12 +13,15 @@ export class TlsAcceptor {
   readonly #server: Server;
   #credentials: Credentials;
   #ticketKeys = randomBytes(48);
-  /** With what we have shown there. */
+  /** Open connections, with the certificate that this side presented. */
   readonly #open = new Map<TLSSocket, X509Certificate>();
-  /** Of changes that a handshake may have begun before. */
+  /** Checks for recent trust changes, which a handshake in progress may predate. */
   readonly #judges = new Set<Revalidator>();
 
-  /** `onSecure`: also for who is not to be believed, so that it can be told why. `onFailure`: there is no connection. */
+  /**
+   * `onSecure` is also called for untrusted clients, so that they can be told the reason. `onFailure` reports
+   * a failed handshake.
+   */
   constructor(
     credentials: Credentials,
     onSecure: (socket: TLSSocket) => void,
@@ -41,14 +44,14 @@ export class TlsAcceptor {
       })
       .on("tlsClientError", (error, socket) => {
         onFailure(error, socket);
-        // Node leaves it open if the other side has only ended its half.
+        // Node leaves the socket open if the peer has only half-closed it.
         socket.destroy();
       });
   }
 
   /**
-   * For new connections. Those that are open stay, unless the certificate of the other side was revoked. Returns those that were made with a
-   * certificate, of either side, whose authority is retired now: they are to end soon.
+   * Uses new credentials for new connections, and closes those of revoked peers. Returns the connections on
+   * which either certificate is from a retired CA; the caller must close them soon.
    */
   replace(credentials: Credentials): readonly TLSSocket[] {
     const before = this.#credentials.texts;
@@ -68,13 +71,13 @@ export class TlsAcceptor {
     });
   }
 
-  /** Its certificate counts no more since its handshake began. */
+  /** Whether the peer's certificate became untrusted during the handshake. */
   #isOut(socket: TLSSocket): boolean {
     const shown = this.#judges.size > 0 ? socket.getPeerX509Certificate() : undefined;
     return shown !== undefined && [...this.#judges].some((judge) => judge(shown) !== null);
   }
 
-  /** `first`: what was read already. The socket must not be used any more. */
+  /** Takes over the socket. `first` holds any bytes that were already read from it. */
   accept(socket: Socket, first: Buffer | null = null): void {
     if (first !== null) socket.unshift(first);
     this.#server.emit("connection", socket);

@@ -1,4 +1,6 @@
-/** Connections for an HTTP client that was made for plain text: it asks for a socket and does not care what is below. */
+/**
+ * Adapts the TLS dialer to an HTTP client, which requests a socket without knowing whether it is encrypted.
+ */
 import type { Socket } from "node:net";
 import { Dialer } from "./dial.ts";
 import type { ClientTrust } from "./known-servers.ts";
@@ -11,10 +13,10 @@ interface Wanted {
 
 type OnSocket = (...outcome: [error: Error, socket: null] | [error: null, socket: Socket]) => void;
 
-/** As undici calls it. */
+/** undici's connector signature. */
 export type Connector = (wanted: Wanted, onSocket: OnSocket) => void;
 
-/** `expectedAt`: who is to be at an address. */
+/** `expectedAt` returns the identity that the peer at an address must have. */
 export function connectorTo(
   trust: ClientTrust,
   timeoutMs: number,

@@ -1,7 +1,7 @@
 /**
- * What a process shows of itself over TLS, and whom it believes. It may be replaced while connections are open: they stay.
+ * A process's TLS certificate, key, trusted CAs and CRLs. Replacing them does not close open connections.
  *
- * - A certificate and its key are taken together, and only if they match.
+ * A certificate and its key are loaded together, and only if they match.
  */
 import type { X509Certificate } from "node:crypto";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
@@ -9,16 +9,16 @@ import { pairOf } from "../certificate-pair.ts";
 import { type Identity, identityIn } from "./identity.ts";
 import { listsIn, readLists } from "./revocations.ts";
 
-/** Certificates are renewed ten days before their end: with less time left, something keeps them from it. */
+/** Certificates are renewed ten days before they expire. With less than this left, renewal is failing. */
 export const lateMs = 8 * 24 * 3_600_000;
 
 /** PEM texts. */
 export interface TrustTexts {
-  /** The private key, the certificate of the process, and each that signed the one before it. */
+  /** The process's private key and certificate chain. */
   readonly leaf: string;
-  /** Every authority that is believed; two while one takes the place of the other. */
+  /** All trusted CAs. There are two during a rotation. */
   readonly authorities: string;
-  /** Lists of certificates that were revoked (`revocations.ts`), one an authority; empty: none was. */
+  /** One CRL per CA (`revocations.ts`), or "" if nothing is revoked. */
   readonly revoked: string;
 }
 
@@ -31,9 +31,9 @@ export class Credentials {
   readonly context: SecureContext;
   readonly texts: TrustTexts;
 
-  /** Throws if a text is unusable, or the certificate names no process of ours. */
+  /** Throws if a text is unusable, or the certificate has no Holdfast identity. */
   constructor(texts: TrustTexts) {
-    // Without any authority a process would refuse everybody.
+    // Without a CA, the process would refuse every peer.
     if (certificatesIn(texts.authorities).length === 0)
       throw new Error("the CA file (authority.pem) contains no certificate");
     const bytes = Buffer.from(texts.leaf);
@@ -50,7 +50,7 @@ export class Credentials {
       cert,
       key,
       ca: texts.authorities,
-      // Of several in one text Node reads the first one.
+      // Node reads only the first CRL of each string.
       ...(texts.revoked !== "" && { crl: [...listsIn(texts.revoked)] }),
       minVersion: "TLSv1.3",
     };

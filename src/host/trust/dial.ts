@@ -1,8 +1,8 @@
 /**
- * The client's side of connections between processes.
+ * The client side of connections between processes.
  *
- * - Nothing is said before the other side has shown that it is the one that is wanted.
- * - Plain text is spoken only to who speaks no TLS, and only until every process does (`isRequired`).
+ * - No data is sent before the peer has proven the expected identity.
+ * - Plain text is used only with a peer that has no TLS, and only until TLS is required (`isRequired`).
  */
 import { connect as connectPlain, type Socket } from "node:net";
 import { type ClientTrust, KnownServers } from "./known-servers.ts";
@@ -13,9 +13,9 @@ export interface DialTarget {
   readonly port: number;
 }
 
-/** Longer, and a host that was moved to TLS is spoken to in plain text for longer. */
+/** How long a peer is remembered as plain-text. A longer time delays its switch to TLS. */
 const plainForMs = 10_000;
-/** What a server that speaks no TLS makes of a handshake. */
+/** The errors that a handshake with a plain-text server produces. */
 const noTls = /WRONG_VERSION|PACKET_LENGTH|ECONNRESET|UNEXPECTED_EOF|HTTP_REQUEST/;
 
 export class Dialer {
@@ -28,7 +28,7 @@ export class Dialer {
     this.#servers = new KnownServers(trust);
   }
 
-  /** Calls back once, with a connection or the reason. Returns what ends the attempt. */
+  /** Calls back once, with a connection or an error. */
   dial(
     place: DialTarget,
     expected: ExpectedPeer,

@@ -1,4 +1,7 @@
-/** Lets an HTTP server answer in TLS and in plain text at one address: the first byte of a connection tells them apart. */
+/**
+ * Lets an HTTP server serve both TLS and plain text at one address: the first byte of a connection tells them
+ * apart.
+ */
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
@@ -6,9 +9,8 @@ import { TlsAcceptor } from "./accept-tls.ts";
 import type { LiveTrust } from "./live-trust.ts";
 import { type Peer, peerOf } from "./peer.ts";
 
-/** Of a TLS record that holds a handshake (RFC 8446, 5.1); no HTTP method begins so. */
+/** The content type of a TLS handshake record (RFC 8446, 5.1). No HTTP method starts with this byte. */
 const handshake = 22;
-/** For the first byte. */
 const silentMs = 10_000;
 
 /** To be called before the server listens. A host without certificates is served in plain text, as if this had not been called. */
@@ -36,11 +38,12 @@ export function serveTlsAndPlain(server: Server, trust: LiveTrust): void {
   follow();
   trust.onChange(follow);
   const plain = new WeakSet<Socket>();
-  // One that is busy then gets its answer, and ends.
+  // A busy plain-text connection is closed after its response.
   server.prependListener("request", ({ socket }, answer) => {
     if (trust.isRequired && plain.has(socket)) answer.shouldKeepAlive = false;
   });
-  // HTTP knows none that has said nothing yet, or is in its handshake, and would wait for them when the server ends.
+  // The HTTP server does not track sockets before their first byte or during the handshake, but would wait
+  // for them on close.
   const open = new Set<Socket>();
   const closeAll = server.closeAllConnections.bind(server);
   server.closeAllConnections = () => {
@@ -68,14 +71,14 @@ export function serveTlsAndPlain(server: Server, trust: LiveTrust): void {
 
 const late = new WeakSet<Socket>();
 
-/** Whether a connection came in plain text when every process spoke TLS already. */
+/** Whether a plain-text connection was opened after TLS became required. */
 export function isLatePlainText(socket: Socket): boolean {
   return late.has(socket);
 }
 
 const known = new WeakMap<Socket, Peer>();
 
-/** Who asks on this connection; null: it is in plain text. */
+/** Returns the connection's peer, or null for plain text. */
 export function tlsPeerOf(socket: Socket): Peer | null {
   if (!(socket instanceof TLSSocket)) return null;
   const found = known.get(socket) ?? peerOf(socket);

@@ -1,7 +1,10 @@
-/** Who a process is, as its certificate says: region and role in a URI like SPIFFE's, and nothing by its host's name. */
+/**
+ * A process's identity: its region and role, from a SPIFFE-style URI in its certificate. Host names are not
+ * used.
+ */
 import type { X509Certificate } from "node:crypto";
 
-/** `member`: a PostgreSQL. `operator`: the command line of a host that has the secrets folder. */
+/** `member` is a PostgreSQL server. `operator` is the CLI on a host with the secrets directory. */
 export const roles = ["agent", "edge", "member", "operator"] as const;
 export type Role = (typeof roles)[number];
 
@@ -9,7 +12,7 @@ export interface Identity {
   readonly topology: string;
   readonly region: string;
   readonly role: Role;
-  /** Of the edge or the member; of an agent its region's. */
+  /** The name of the edge or member. For an agent, the name of its region. */
   readonly name: string;
 }
 
@@ -23,7 +26,7 @@ export function uriOf({ topology, region, role, name }: Identity): string {
   return `spiffe://${trust}/region/${where}/${role}/${who}`;
 }
 
-/** null: it names no process of ours. */
+/** Returns null unless the certificate has exactly one Holdfast identity. */
 export function identityIn({
   subjectAltName = "",
 }: Pick<X509Certificate, "subjectAltName">): Identity | null {

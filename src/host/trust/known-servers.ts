@@ -1,34 +1,33 @@
 /**
- * Servers that a client has met over TLS: who they showed to be, the tickets that they gave, and the connections that are open to them.
+ * A TLS client's state for each server: its verified identity, its session ticket and the open connections.
  *
- * - A connection ends as soon as the certificate at its other end is revoked, however long it has been open, and soon after its
- *   authority was retired.
+ * A connection is closed as soon as the server's certificate is revoked, and shortly after its CA is retired.
  */
 import type { X509Certificate } from "node:crypto";
 import { type ConnectionOptions, connect, type SecureContext, type TLSSocket } from "node:tls";
 import { type ExpectedPeer, identityMismatch, type Peer, peerOf } from "./peer.ts";
 import { type Revalidator, revalidatorFor, type TrustedCertificate } from "./revalidation.ts";
 
-/** What a client shows of itself, and whom it believes. */
+/** A client's certificate and trusted CAs. */
 export interface ClientCredentials {
   readonly context: SecureContext;
-  /** Absent: for connections that are over before a list can change. */
+  /** Omitted for short-lived connections, which need no revalidation. */
   readonly texts?: TrustedCertificate;
 }
 
-/** `LiveTrust`, or what does not change. */
+/** A `LiveTrust`, or fixed credentials. */
 export interface ClientTrust {
-  /** null: there are no certificates, and plain text is spoken. */
+  /** Null if the host has no certificates, and uses plain text. */
   readonly credentials: ClientCredentials | null;
   readonly isRequired: boolean;
   onChange(listener: () => void): void;
 }
 
-/** The other side answers, and its certificate is not one to speak to. */
+/** The peer responded, but its certificate was refused. */
 export class CertificateError extends Error {
   override readonly name = "CertificateError";
   readonly code = "HOLDFAST_CERTIFICATE_REFUSED";
-  /** It lives: only its certificate has ended. */
+  /** Whether expiry is the certificate's only problem. */
   readonly isExpired: boolean;
 
   constructor(because: string, isExpired: boolean) {
@@ -49,11 +48,14 @@ interface Met {
 
 export class KnownServers {
   readonly #trust: ClientTrust;
-  /** Who was believed where, with the ticket that it gave: with that nobody shows a certificate again. */
+  /**
+   * Verified peers by address. A resumed session presents no certificate, so the identity is stored with the
+   * ticket.
+   */
   readonly #sessions = new Map<string, Met & { readonly ticket: Buffer }>();
   readonly #open = new Map<TLSSocket, X509Certificate>();
 
-  /** `retiredForMs`: how long connections stay whose certificate is of a retired authority. */
+  /** `retiredForMs` is the grace period for connections whose CA was retired. */
   constructor(trust: ClientTrust, retiredForMs = 0) {
     this.#trust = trust;
     let believed = trust.credentials?.texts;
@@ -77,7 +79,10 @@ export class KnownServers {
     return before && now ? revalidatorFor(before, now) : null;
   }
 
-  /** `to`: where it is, or a connection there. `onMet`: once the other side has shown that it is `expected`, or why it is not. */
+  /**
+   * Starts a handshake with an address or over an existing socket. Calls `onVerified` once, with an error
+   * unless the peer is `expected`.
+   */
   greet(
     to: ConnectionOptions,
     where: string,
@@ -90,7 +95,7 @@ export class KnownServers {
     const socket = connect({
       ...to,
       secureContext: context,
-      // Judged here, by region and role instead of a name.
+      // The peer is verified below, by region and role instead of host name.
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
       ...(session && { session: session.ticket }),
@@ -100,12 +105,12 @@ export class KnownServers {
         if (met !== null && this.#open.has(socket)) this.#sessions.set(where, { ...met, ticket });
       })
       .once("secureConnect", () => {
-        // Node tells it one time only.
+        // Node returns a server's certificate only once.
         const own = socket.getPeerX509Certificate();
         met = session && socket.isSessionReused() ? session : { peer: peerOf(socket, own), shown: own };
         const { peer, shown } = met;
         let because = peer.kind === "refused" ? peer.because : identityMismatch(peer.identity, expected);
-        // Whom we believe has changed while they shook hands.
+        // The trusted CAs or CRLs may have changed during the handshake.
         const verdict = shown && this.#judgeSince(texts)?.(shown);
         if (because === "" && verdict) because = words[verdict];
         if (because !== "") {

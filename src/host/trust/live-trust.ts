@@ -1,13 +1,13 @@
-/** What a process shows of itself and whom it believes at the moment. Both change while it runs. */
+/** A process's current TLS credentials, which can change while it runs. */
 import type { Credentials } from "./credentials.ts";
 
 export class LiveTrust {
   readonly #listeners = new Set<() => void>();
   #credentials: Credentials | null;
-  /** Every process speaks TLS: nobody is spoken to in plain text any more, and nobody listened to. */
+  /** Whether plain text is refused in both directions, because every process has TLS. */
   isRequired = false;
 
-  /** null: this host has no certificates, and its processes speak plain text. */
+  /** `credentials` is null on a host without certificates, which uses plain text. */
   constructor(credentials: Credentials | null) {
     this.#credentials = credentials;
   }
@@ -22,7 +22,7 @@ export class LiveTrust {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Returns how to end that. */
+  /** Returns a function that removes the listener. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);

@@ -1,6 +1,6 @@
 /**
- * For some seconds after the trusted authorities have changed, a client may still speak to processes that the change shuts out, to bring them another
- * certificate: to those whose own was revoked, and after an absence to those that know only authorities of before.
+ * A grace period after a trust change, in which a client can still deliver new certificates to processes that
+ * the change locked out. These have a revoked certificate, or were down and know only the previous CAs.
  */
 import { Credentials, certificatesIn } from "./credentials.ts";
 import type { ClientTrust } from "./known-servers.ts";
@@ -12,7 +12,7 @@ export function overlapOf(trust: LiveTrust, forMs: number): ClientTrust {
     for (const listener of listeners) listener();
   };
   let last = trust.credentials;
-  /** What is shown now, without revocations, or what was shown before. */
+  /** The current credentials without CRLs, or the previous credentials. */
   let lenient: Credentials | null = null;
   trust.onChange(() => {
     const now = trust.credentials;
@@ -39,7 +39,7 @@ export function overlapOf(trust: LiveTrust, forMs: number): ClientTrust {
   };
 }
 
-/** A process that was running when the authority was replaced has trusted both for a while. */
+/** A process that was running when the CA was replaced has trusted both for a while. */
 function isAnyShared(now: Credentials, before: Credentials): boolean {
   return certificatesIn(before.texts.authorities).some((one) => now.texts.authorities.includes(one));
 }

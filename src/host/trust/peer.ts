@@ -1,4 +1,4 @@
-/** Who is at the other end of a TLS connection, or why nobody is believed there. */
+/** Identifies the peer of a TLS connection, or explains why it is not trusted. */
 import type { TLSSocket } from "node:tls";
 import { describe, type Identity, identityIn, type Role } from "./identity.ts";
 
@@ -6,15 +6,15 @@ export type Peer = { readonly kind: "known"; readonly identity: Identity } | Ref
 
 export interface Refused {
   readonly kind: "refused";
-  /** One sentence for people. */
+  /** A user-facing message. */
   readonly because: string;
-  /** It lives, and that its certificate has ended is all that is wrong. */
+  /** Whether expiry is the certificate's only problem. */
   readonly isExpired: boolean;
-  /** It showed none. */
+  /** Whether the peer presented no certificate. */
   readonly isMissing: boolean;
 }
 
-/** Whom a connection is for. Absent or empty: any of that kind. */
+/** The identity that a peer must have. An omitted or empty field matches anything. */
 export interface ExpectedPeer {
   readonly topology?: string;
   readonly roles?: readonly Role[];
@@ -22,7 +22,10 @@ export interface ExpectedPeer {
   readonly name?: string;
 }
 
-/** To be asked once the handshake is done. `certificate`: what the other side has shown. Of a server Node tells it one time only. */
+/**
+ * Call this after the handshake. Pass `certificate` if it was already read, because Node returns a server's
+ * only once.
+ */
 export function peerOf(socket: TLSSocket, certificate = socket.getPeerX509Certificate()): Peer {
   if (certificate === undefined) return { ...refused("the peer presented no certificate"), isMissing: true };
   if (!socket.authorized) return whyUnauthorized(String(socket.authorizationError), certificate.validTo);
@@ -34,7 +37,7 @@ export function peerOf(socket: TLSSocket, certificate = socket.getPeerX509Certif
     : { kind: "known", identity };
 }
 
-/** Why the process is not one of `expected`; empty: it is. */
+/** Returns why the identity does not match, or "" if it does. */
 export function identityMismatch(identity: Identity, expected: ExpectedPeer): string {
   const { topology, roles = [], regions = [], name } = expected;
   const isOurs = topology === undefined || identity.topology === topology;
@@ -52,7 +55,7 @@ export function identityMismatch(identity: Identity, expected: ExpectedPeer): st
   return `its certificate belongs to ${describe(identity)}${other}, and ${wanted} is expected here`;
 }
 
-/** `code`: as OpenSSL names it. */
+/** `code` is OpenSSL's verification error. */
 export function whyUnauthorized(code: string, validTo: string): Refused {
   if (/CERT_HAS_EXPIRED/.test(code))
     return { ...refused(`its certificate has expired, on ${validTo}`), isExpired: true };

@@ -1,22 +1,22 @@
-/** Whether a certificate that was believed still is, once authorities or revocations are others. Open connections are judged so. */
+/** Rechecks the certificates of open connections after the trusted CAs or CRLs have changed. */
 import { X509Certificate } from "node:crypto";
 import { certificatesIn, type TrustTexts } from "./credentials.ts";
 import { isRevoked } from "./revocations.ts";
 
 export type TrustedCertificate = Pick<TrustTexts, "authorities" | "revoked">;
-/** `retired`: the authority that signed it counts no more. null: it is believed. */
+/** Returns `retired` if the issuing CA is no longer trusted, and null if the certificate is still valid. */
 export type Revalidator = (shown: X509Certificate) => "revoked" | "retired" | null;
 
-/** Longer chains are nobody's. */
+/** No real chain is longer. */
 const chainMax = 10;
 
-/** null: everybody who was believed still is. */
+/** Returns null if the change cannot invalidate any certificate. */
 export function revalidatorFor(
   before: TrustedCertificate,
   { authorities, revoked }: TrustedCertificate,
 ): Revalidator | null {
   const left = certificatesIn(authorities);
-  // A new authority beside others shuts nobody out.
+  // Adding a CA invalidates nothing.
   const isOneGone = certificatesIn(before.authorities).some((one) => !left.includes(one));
   if (before.revoked === revoked && !isOneGone) return null;
   const keys = isOneGone ? left.map((one) => new X509Certificate(one).publicKey) : null;
@@ -27,7 +27,7 @@ export function revalidatorFor(
   };
 }
 
-/** As it was shown: the certificate, and each that signed the one before it. */
+/** Returns the chain that the peer presented, leaf first. */
 function chainOf(shown: X509Certificate): readonly X509Certificate[] {
   const chain = [shown];
   for (let next = shown.issuerCertificate; next && chain.length < chainMax; next = next.issuerCertificate)

@@ -1,31 +1,31 @@
 /**
- * Reads a list of revoked certificates (CRL, RFC 5280, section 5). OpenSSL judges by such lists at each handshake, and does not say what is
- * in them: when they end, and which connections that are open already have to end.
+ * Parses a certificate revocation list (CRL, RFC 5280, section 5). OpenSSL checks CRLs at each handshake, but
+ * does not expose their expiry or their entries, which are needed to close existing connections.
  */
 import type { X509Certificate } from "node:crypto";
 
 export interface RevocationList {
-  /** The name of the authority that signed it, for people. */
+  /** The issuer's common name, for display. */
   readonly authority: string;
-  /** Its whole name. */
+  /** The issuer's normalized distinguished name. */
   readonly issuer: string;
-  /** Authorities that follow one another may have the same name. Empty: the list does not say. */
+  /** The authority key identifier, or "" if absent. Successive CAs may share a name. */
   readonly issuerKey: string;
-  /** In milliseconds since 1970, as is `endsAt`; null: it never ends. */
+  /** thisUpdate and nextUpdate, in Unix milliseconds. `endsAt` is null if the list never expires. */
   readonly madeAt: number;
   readonly endsAt: number | null;
   /** Hexadecimal. */
   readonly serials: ReadonlySet<string>;
-  /** Only what has changed since another list. OpenSSL passes it over. */
+  /** Whether this is a delta CRL, which OpenSSL ignores. */
   readonly isDelta: boolean;
 }
 
-/** Identifiers in DER. */
+/** Object identifiers in DER. */
 const commonName = "550403";
 const entryReason = "551d15";
 const deltaIndicator = "551d1b";
 const authorityKey = "551d23";
-/** A reason: the certificate counts again. */
+/** The reason code removeFromCRL, which reinstates a certificate. */
 const removedFromList = 8;
 
 const tags = {
@@ -33,7 +33,7 @@ const tags = {
   ...{ utcTime: 0x17, time: 0x18, utf8Text: 0x0c, wideText: 0x1e },
 } as const;
 
-/** Throws if it is no list in DER. */
+/** Throws unless the input is a DER-encoded CRL. */
 export function readList(der: Uint8Array): RevocationList {
   const [, issuer, madeAt, ...rest] = signedFieldsIn(der, tags.integer);
   if (issuer === undefined || madeAt === undefined) throw damaged();
@@ -55,7 +55,7 @@ export function readList(der: Uint8Array): RevocationList {
   };
 }
 
-/** A certificate by what lists say of it: serial numbers are unique for one authority only. */
+/** Returns a certificate's serial and issuer. A serial is unique only within one CA. */
 export function idOf({ raw }: Pick<X509Certificate, "raw">): {
   readonly serial: string;
   readonly issuer: string;
@@ -65,7 +65,7 @@ export function idOf({ raw }: Pick<X509Certificate, "raw">): {
   return { serial: hexOf(raw, serial), issuer: nameIn(raw, issuer).whole };
 }
 
-/** Without the version, which may be missing: `version` is its tag. */
+/** Returns the signed fields, without the optional version field, whose tag is `version`. */
 function signedFieldsIn(der: Uint8Array, version: number): readonly Value[] {
   const [signed] = valuesIn(der, valueAt(der, 0, der.length));
   const fields = signed ? valuesIn(der, signed) : [];
@@ -80,7 +80,7 @@ function* serialsIn(der: Uint8Array, entries: Value): Generator<string> {
   }
 }
 
-/** Identifier -> value. `found`: the sequence, or what it is wrapped in. */
+/** Maps extension OIDs to values. `found` is the sequence or its explicit wrapper. */
 function extensionsIn(der: Uint8Array, found: Value | undefined): ReadonlyMap<string, Value> {
   if (found === undefined) return new Map();
   const [all] = found.tag === tags.wrapped ? valuesIn(der, found) : [found];
@@ -94,7 +94,7 @@ function extensionsIn(der: Uint8Array, found: Value | undefined): ReadonlyMap<st
   );
 }
 
-/** The same for names that differ only in encoding, capitals and spaces, as OpenSSL compares them. */
+/** Normalizes a name's encoding, case and whitespace, as OpenSSL does for comparisons. */
 function nameIn(der: Uint8Array, name: Value): { readonly whole: string; readonly common: string } {
   const parts = valuesIn(der, name).flatMap((set) =>
     valuesIn(der, set).map((pair) => {

@@ -1,14 +1,13 @@
 /**
- * The text of `revoked.pem`: lists that the authorities signed, for OpenSSL in Node and in PostgreSQL. Ours says in front what is in them,
- * for people:
+ * Reads and writes `revoked.pem`, the CRLs that Node and PostgreSQL use. Holdfast's own file starts with a
+ * readable summary, one line per certificate:
  *
- *     # 4B6A09... edge edge-west, since 2026-03-01T04:12:09.000Z
- *     -----BEGIN X509 CRL-----
+ * `# 4B6A09... edge edge-west, since 2026-03-01T04:12:09.000Z`
  */
 import type { X509Certificate } from "node:crypto";
 import { idOf, type RevocationList, readList } from "./revocation-list.ts";
 
-/** `process`: whose it is, such as `edge edge-west`. `at`: in milliseconds since 1970. */
+/** `process` is the certificate's owner, such as `edge edge-west`. `at` is in Unix milliseconds. */
 export interface Revoked {
   readonly serial: string;
   readonly process: string;
@@ -24,7 +23,10 @@ export function revocationsText(revoked: readonly Revoked[], lists: readonly str
   return [...lines, ...lists].join("");
 }
 
-/** The text of a file that people put there: any number of lists in PEM, or one in DER, as most authorities publish it. */
+/**
+ * Converts an operator's file to PEM. It may hold any number of PEM CRLs, or one in DER, as most CAs publish
+ * it.
+ */
 export function revocationsIn(file: Uint8Array): string {
   const [first, second = 0] = file;
   if (first === 0x30 && 0x80 < second) return pemOf(file);
@@ -41,7 +43,9 @@ function pemOf(der: Uint8Array): string {
   return `-----BEGIN X509 CRL-----\n${lines.join("\n")}\n-----END X509 CRL-----\n`;
 }
 
-/** Each list of a PEM text. Throws if the text holds something else: revoked certificates would be believed. */
+/**
+ * Splits PEM text into CRLs. Throws on other content, because ignoring it would accept revoked certificates.
+ */
 export function listsIn(pem: string): readonly string[] {
   const found = pem.match(/-----BEGIN X509 CRL-----[\s\S]+?-----END X509 CRL-----/g) ?? [];
   const begun = pem.match(/-----BEGIN X509 CRL/g) ?? [];
@@ -52,10 +56,10 @@ export function listsIn(pem: string): readonly string[] {
   return found.map((one) => `${one}\n`);
 }
 
-/** All that a process believes comes from one file. */
+/** One cache entry is enough, because a process has only one CRL file. */
 let last: { readonly text: string; readonly lists: readonly RevocationList[] } = { text: "", lists: [] };
 
-/** The lists that count: of each authority the newest one. */
+/** Returns the newest full CRL of each CA. */
 export function readLists(text: string): readonly RevocationList[] {
   if (text === "") return [];
   if (text === last.text) return last.lists;
@@ -64,7 +68,7 @@ export function readLists(text: string): readonly RevocationList[] {
     const list = readList(Buffer.from(pem.replaceAll(/-----[^-]+-----|\s/g, ""), "base64"));
     const signer = `${list.issuer} ${list.issuerKey}`;
     const known = newest.get(signer);
-    // Their times are in whole seconds. Of two from the same one, the longer is the later.
+    // Timestamps have whole seconds. Within one second, the longer list is the newer one.
     const isNewer =
       !known ||
       known.madeAt < list.madeAt ||
@@ -83,7 +87,7 @@ export function isRevoked(text: string, certificate: Pick<X509Certificate, "raw"
   return lists.some((list) => list.issuer === issuer && list.serials.has(serial));
 }
 
-/** What the text says in front. Empty for lists of other authorities. */
+/** Parses the summary at the start of the file. An external CA's file has none. */
 export function revokedIn(text: string): readonly Revoked[] {
   return [...text.matchAll(/^# ([0-9A-F]+) (.+), since (\S+)$/gm)].map(
     ([, serial = "", process = "", since = ""]) => ({ serial, process, at: Date.parse(since) }),

@@ -1,4 +1,7 @@
-/** The name server of a practice's customers: it passes on what the edges answer, until it answers with nothing. */
+/**
+ * The resolver of a practice session's clients. It forwards queries to the edges, or returns empty responses
+ * as a fault.
+ */
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import type { DnsLayout } from "../layout.ts";
@@ -6,7 +9,7 @@ import { emptyDnsResponse } from "../net/host-names.ts";
 import type { DemoResolver } from "../resolver.ts";
 
 export interface PracticeDns extends DemoResolver {
-  /** A name that exists and has no addresses. */
+  /** If true, every response has no addresses. */
   isEmpty: boolean;
 }
 
@@ -30,7 +33,7 @@ export async function startDnsServer({ resolverPort, serverPorts }: DnsLayout): 
       client.close();
     });
     client.on("error", () => undefined);
-    // The first that answers counts: others may be dead.
+    // Use the first response, because some edges may be dead.
     for (const edge of serverPorts) client.send(question, edge, "127.0.0.1");
   });
   server.bind(resolverPort, "127.0.0.1");

@@ -1,4 +1,4 @@
-/** Outages that regions have really seen, for people who practise: what they notice, whom they can call, and what it was. */
+/** Practice scenarios from real regional outages: their symptoms, the parties to call, and the root cause. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { signalTo } from "../../host/signal.ts";
 import { inject } from "../faults.ts";
@@ -8,30 +8,29 @@ import type { PracticeDns } from "./dns-server.ts";
 export interface PracticeParts {
   readonly world: World;
   readonly names: PracticeDns;
-  /** New customers come in place of those who are there. */
+  /** Replaces the current clients with new ones. */
   readonly renewCustomers: () => Promise<void>;
   /** Regions, that of the primary first. */
   readonly regions: readonly string[];
   readonly signal: AbortSignal;
 }
 
-/** They can be called in every outage, so that the list tells nothing. */
+/** The list is the same for every outage, so that it gives no hint. */
 export const callable = ["the company that runs our DNS", "the data centres", "the deployment team"] as const;
 
 export interface Outage {
-  /** Of the scenario of the lab that plays the same. */
+  /** The name of the equivalent lab scenario. */
   readonly scenario: string;
-  /** What a person hears first. No cause. */
+  /** The first report that the operator receives. It does not name the cause. */
   readonly symptoms: string;
   /** What each of `callable` says. */
   readonly says: readonly [string, string, string];
-  /** Resolves with what a call to each of `callable` mends; null: nothing. */
+  /** Injects the fault. Resolves with the fix that calling each party triggers, or null for none. */
   begin(parts: PracticeParts): Promise<readonly ((() => Promise<void>) | null)[]>;
   readonly cause: string;
   readonly lesson: string;
 }
 
-/** The neighbour of the lost region hangs for so long. */
 const doubtfulMs = 60_000;
 
 export const outages: readonly Outage[] = [
@@ -67,11 +66,11 @@ export const outages: readonly Outage[] = [
     async begin({ world, regions: [lost = "", neighbour = ""] }) {
       const pids = world.postgresOf(neighbour);
       for (const pid of pids) signalTo(pid, "SIGSTOP");
-      // If the practice ends before, it ends them too.
+      // If the session finishes earlier, it kills these processes anyway.
       setTimeout(() => {
         for (const pid of pids) signalTo(pid, "SIGCONT");
       }, doubtfulMs).unref();
-      // It never returns.
+      // The region never recovers.
       await inject(world, "region-kill", lost, 0);
       return [null, null, null];
     },

@@ -1,4 +1,4 @@
-/** Plays an outage for a person who does not know its cause, and measures how long each of their steps took. */
+/** Runs an outage for an operator who does not know its cause, and times their response. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
@@ -10,7 +10,7 @@ import type { Objective } from "../report/report.ts";
 import type { PracticeDns } from "./dns-server.ts";
 import { callable, type Outage } from "./outages.ts";
 
-/** What a person did, or what came of it. */
+/** An operator's action, or its result. */
 export interface PracticeEvent {
   readonly at: number;
   readonly text: string;
@@ -18,9 +18,9 @@ export interface PracticeEvent {
 
 export interface Practised {
   readonly beganAt: number;
-  /** null: the person gave up. */
+  /** Null if the operator gave up. */
   readonly servedAfterMs: SpanMs | null;
-  /** The first thing that could have ended it. null: there was none. */
+  /** The time until the operator's first action, or null if there was none. */
   readonly decidedAfterMs: SpanMs | null;
   readonly events: readonly PracticeEvent[];
 }
@@ -30,16 +30,16 @@ export interface PracticeOptions {
   readonly names: PracticeDns;
   readonly outage: Outage;
   readonly say: (text: string) => void;
-  /** Calls back with a number of `callable`, from 0. */
+  /** Calls back with an index into `callable`. */
   readonly onCall: (call: (who: number) => void) => void;
-  /** What people have ordered since then, by any way. */
+  /** Lists the operator's requests since the given time, from any interface. */
   readonly orders: (since: number) => Promise<readonly PracticeEvent[]>;
   readonly signal: AbortSignal;
 }
 
-/** So much is usual before anything happens. */
+/** The duration of normal traffic before the fault. */
 const calmMs = 8000;
-/** Without an order for so long it is an outage, and with orders for so long it is over. */
+/** How long orders must fail to confirm the outage, or succeed to confirm the recovery. */
 const certainMs = 4000;
 
 export async function practise(options: PracticeOptions): Promise<Practised> {
@@ -126,7 +126,7 @@ export function practiceReview(
 
 const servedWithinMs: SpanMs = 15 * 60_000;
 
-/** As `holdfast drill record` takes it. */
+/** Builds the report that `holdfast drill record` accepts. */
 export function practiceReport(outage: Outage, { beganAt, servedAfterMs }: Practised, by: string): object {
   const met = servedAfterMs !== null && servedAfterMs <= servedWithinMs;
   const check: Objective = {

@@ -1,9 +1,10 @@
 /**
- * The invitations of a host: files in its state folder, which "holdfast invite" writes and the agent reads.
+ * A host's invitations: files in its state directory, which "holdfast invite" writes and the agent reads.
  *
- * - INVITE-1. An invitation is for one host. The first host to take it creates the file that says so, and nobody replaces that file.
- * - The same host may ask again, since an answer may be lost on its way.
- * - The secret itself is in no file: an invitation bears its digest as its name.
+ * - INVITE-1. An invitation admits one host. The first to use it creates a claim file, which is never
+ *   replaced.
+ * - The same host may retry, because a response can be lost.
+ * - The secret is not stored. Its hash is the invitation's file name.
  */
 
 import { createHash } from "node:crypto";
@@ -16,19 +17,19 @@ import { jsonIn, namesIn } from "../../../host/files/best-effort.ts";
 
 export interface Invitation {
   readonly region: string;
-  /** Where the agent of this host answers those whom it invited. */
+  /** The address at which this host's agent listens for invited hosts. */
   readonly listen: Address;
   readonly until: WallMs;
 }
 
 export interface InvitationClaim {
-  /** A random name that the host gave itself. */
+  /** A random ID that the joining host chose. */
   readonly guest: string;
   readonly at: WallMs;
 }
 
 export const invitationValidityMs = 3_600_000;
-/** So long a host can say that an invitation was used or is over. */
+/** Used and expired invitations are kept this long, so that a late host gets a specific error. */
 const keptForMs = 24 * 3_600_000;
 
 export const invitationsIn = (stateDir: string) => join(stateDir, "invitations");
@@ -42,7 +43,7 @@ export function writeInvitation(folder: string, secret: string, invitation: Invi
   replaceFile(join(folder, `${idOf(secret)}.json`), `${JSON.stringify(invitation)}\n`);
 }
 
-/** Also of those that were used or are over. Removes what is too old to be asked for. */
+/** Lists the invitations, including used and expired ones. Deletes those past their retention. */
 export function readInvitations(folder: string, now: WallMs): readonly Invitation[] {
   return filesIn(folder).flatMap((file) => {
     const found = jsonIn<Invitation>(join(folder, file));
@@ -56,7 +57,7 @@ export function findInvitation(folder: string, secret: string): Invitation | nul
   return jsonIn<Invitation>(join(folder, `${idOf(secret)}.json`));
 }
 
-/** Who has taken the invitation; `guest`, if nobody had before (INVITE-1). */
+/** Claims the invitation for `guest`, and returns the winning claim (INVITE-1). */
 export function claimInvitation(folder: string, secret: string, guest: string, at: WallMs): InvitationClaim {
   const path = join(folder, takenFile(`${idOf(secret)}.json`));
   try {
@@ -67,7 +68,7 @@ export function claimInvitation(folder: string, secret: string, guest: string, a
   return readInvitationClaim(folder, secret) ?? { guest: "", at };
 }
 
-/** null: nobody has. */
+/** Returns null if the invitation is unclaimed. */
 export function readInvitationClaim(folder: string, secret: string): InvitationClaim | null {
   return jsonIn<InvitationClaim>(join(folder, takenFile(`${idOf(secret)}.json`)));
 }

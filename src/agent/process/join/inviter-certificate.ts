@@ -1,4 +1,4 @@
-/** The certificate with which a host answers those whom it invited. */
+/** The server certificate that a host presents to invited hosts. */
 import { join } from "node:path";
 import { issueLeaf, makeAuthority } from "../../../adapters/adapters.ts";
 import { replaceFile } from "../../../host/files/atomic-file.ts";
@@ -10,8 +10,8 @@ const certificateFile = (stateDir: string) => join(invitationsIn(stateDir), "inv
 const validForMs = 10 * 365 * 24 * 3_600_000;
 
 /**
- * Key and certificate with which this host answers those whom it invited, PEM; created if they are missing. They are for nothing
- * else, since a host without any certificate must be able to ask, whatever the processes speak among themselves.
+ * Reads or creates the PEM key and certificate. They serve only for joining, which must work without a client
+ * certificate and whether or not the installation uses TLS.
  */
 export async function inviterCertificate(
   stateDir: string,

@@ -1,8 +1,8 @@
 /**
- * Answers the hosts that were invited: an agent listens for them while its host has invitations. It also binds the etcd of its host to its
- * data (MEMBER-1): others must not come into a cluster with a member that could start without.
+ * Serves invited hosts while this host has invitations. It also binds the local etcd to its data (MEMBER-1),
+ * because hosts must not join a cluster whose member could start empty.
  *
- * A host without a certificate must be able to ask, so this is a listener of its own, over TLS, and it knows one question.
+ * A joining host has no certificate yet, so this is a separate TLS listener with a single request type.
  */
 
 import { randomBytes } from "node:crypto";
@@ -39,7 +39,7 @@ import { inviterCertificate } from "./inviter-certificate.ts";
 import { type HostNeeds, type JoinRequest, type JoinResponse, joinRequestSchema } from "./protocol.ts";
 
 export interface InvitingHost {
-  /** In force now, as its text says it. */
+  /** The current topology, and its source text. */
   readonly topology: Topology;
   readonly topologyText: string;
   readonly region: string;
@@ -48,7 +48,7 @@ export interface InvitingHost {
   readonly log: Log;
   readonly featureLevel?: () => FeatureLevel | undefined;
   readonly requirements?: () => RequirementsByStore;
-  /** What a host of that region would need. Absent, or null: not known. */
+  /** Estimates the resources that a host of that region needs, if they are known. */
   readonly needs?: (region: RegionName) => Promise<HostNeeds | null>;
 }
 
@@ -102,7 +102,8 @@ async function listen(host: InvitingHost, address: Address): Promise<Server> {
       })
       .catch((error: Error) => {
         host.log("warning", "could not respond to a joining host", { error: error.message });
-        // It went away while it was sent a load. A second head would throw, and end the agent.
+        // The client disconnected during the bandwidth test. Sending headers again would throw and crash the
+        // agent.
         if (response.headersSent) return void response.destroy();
         reply(500, {
           kind: "refused",
@@ -112,13 +113,13 @@ async function listen(host: InvitingHost, address: Address): Promise<Server> {
   });
   Object.assign(server, { headersTimeout: 5000, requestTimeout: 10_000, maxConnections: 16 });
   await new Promise<void>((resolve, reject) => {
-    // Stays for later errors, which must not end the agent.
+    // The listener stays, so that later errors do not crash the agent.
     server.on("error", reject).listen(address.port, localHost(address.host), resolve);
   });
   return server;
 }
 
-/** An etcd cluster runs at the version of its oldest member. undefined: no member told it. */
+/** An etcd cluster runs at the version of its oldest member. Returns undefined if no member reports one. */
 async function clusterVersion({
   topology: { store },
   secretsDir,
@@ -129,7 +130,7 @@ async function clusterVersion({
   return versions.sort((a, b) => a.localeCompare(b, "en", { numeric: true }))[0];
 }
 
-/** Enough for a connection to find its speed, and no more than a moment of the link of a host that serves. */
+/** Long enough for TCP to reach full speed, and short enough not to disturb a serving host. */
 const loadForMs = 2000;
 const loadMaxBytes = 256 * 2 ** 20;
 

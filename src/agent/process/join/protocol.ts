@@ -1,11 +1,11 @@
-/** What an invited host asks, and what it is answered. */
+/** The request of an invited host, and the responses to it. */
 
 import { z } from "zod";
 import type { RequirementsByStore } from "../../../core/model/host-requirements.ts";
 
 /**
- * `look` and `load` use nothing up, so that a host can first see whether it has what it needs. `load`: as many bytes as arrive in a moment,
- * and no `JoinResponse`.
+ * `look` and `load` do not consume the invitation, so a host can check its requirements first. `load` returns
+ * a short stream of bytes for a bandwidth test, instead of a `JoinResponse`.
  */
 export const joinRequestSchema = z.object({
   secret: z.string().max(100),
@@ -18,12 +18,12 @@ export const joinRequestSchema = z.object({
 });
 export type JoinRequest = z.infer<typeof joinRequestSchema>;
 
-/** Of a host in the region that joins, as measured in the others. */
+/** The resources that the joining host needs, as measured in the other regions. */
 export interface HostNeeds {
-  /** Bytes a second that its copies would have to receive at most, and bytes that they would have. */
+  /** The peak replication rate in bytes per second, and the size of the data. */
   readonly perSecond: number;
   readonly bytes: number;
-  /** Of the host that answers. */
+  /** The inviting host's core count. */
   readonly cores: number;
 }
 
@@ -34,14 +34,14 @@ export type JoinResponse =
       readonly region: string;
       readonly version: string;
       readonly topology: string;
-      /** Whether each host of a region gets a member of etcd; absent: yes. */
+      /** Whether each host gets an etcd member. Defaults to true. */
       readonly hasOwnEtcd?: boolean;
-      /** Of the cluster that it would join. Absent: not known. */
+      /** The etcd cluster's version, if known. */
       readonly etcdVersion?: string;
-      /** Absent: not known yet, or the host is of an earlier version. */
+      /** Omitted if unknown, or if the inviting host has an earlier version. */
       readonly needs?: HostNeeds;
-      /** Absent: the inviting host is older than 0.5.0. */
+      /** Omitted if the inviting host is older than 0.5.0. */
       readonly requirements?: RequirementsByStore | undefined;
     }
-  /** `secrets`: name in the secrets folder -> text. */
+  /** `secrets` maps file names in the secrets directory to their contents. */
   | { readonly kind: "welcome"; readonly secrets: Readonly<Record<string, string>> };
