@@ -29,14 +29,14 @@ export function backupsOf(
   const { dataStore, folder } = options;
   if (dataStore !== undefined && !topology.dataStores.some(({ name }) => name === dataStore))
     fail(`no data store ${dataStore}; known data stores: ${names}`, exit.invalid);
-  const places = topology.dataStores
+  const locations = topology.dataStores
     .filter(({ name }) => dataStore === undefined || name === dataStore)
     .flatMap((store): readonly BackupLocation[] => {
-      const below = folder === undefined ? store.backups?.folder : resolve(folder);
-      if (below === undefined) return [];
-      return [{ topology, store, folder: join(below, store.name), policy: store.backups ?? null }];
+      const parent = folder === undefined ? store.backups?.folder : resolve(folder);
+      if (parent === undefined) return [];
+      return [{ topology, store, folder: join(parent, store.name), policy: store.backups ?? null }];
     });
-  if (places.length > 0 || mayBeEmpty) return places;
+  if (locations.length > 0 || mayBeEmpty) return locations;
   fail(
     `${options.topology} names no backup directory for ${dataStore ?? names}; add spec.backups to the data store, or use --folder. The agents take the backups of an archive by themselves: see "holdfast backup list" and "holdfast backup verify"`,
     exit.invalid,
@@ -46,11 +46,11 @@ export function backupsOf(
 /** The backup directory of the named data store, or of the only one. */
 export function onlyBackupsOf(options: LocationOptions): BackupLocation {
   const { topology } = topologyForCommand(options.topology);
-  const places = backupsOf(options, topology);
-  const [first] = places;
-  if (first && places.length === 1) return first;
+  const locations = backupsOf(options, topology);
+  const [first] = locations;
+  if (first && locations.length === 1) return first;
   fail(
-    `there are several data stores: ${places.map(({ store }) => store.name).join(", ")}; choose one with --data-store`,
+    `there are several data stores: ${locations.map(({ store }) => store.name).join(", ")}; choose one with --data-store`,
     exit.usage,
   );
 }

@@ -33,7 +33,7 @@ export interface ConnectOptions {
 
 /** The shared token on an agent's host. */
 const sharedTokenFile = "/etc/holdfast/secrets/token";
-const agentNames = join("/var/lib/holdfast", dnsCacheFile);
+const agentDnsCache = join("/var/lib/holdfast", dnsCacheFile);
 
 /** Default state file of `holdfast demo`. */
 export const demoStateFile = ".holdfast/demo.json";
@@ -57,9 +57,10 @@ export function agentCommand(parent: Command, name: string, options?: CommandOpt
     )
     .addOption(tokenFile())
     .option("--agent <region>", "ask only the agent of this region")
-    .hook("preAction", async (_, asked) => {
-      if (asked.getOptionValueSource("tokenFile") === "cli") asked.setOptionValue("isTokenNamed", true);
-      asked.setOptionValue("demo", await findDemo(asked.opts()));
+    .hook("preAction", async (_, actionCommand) => {
+      if (actionCommand.getOptionValueSource("tokenFile") === "cli")
+        actionCommand.setOptionValue("isTokenNamed", true);
+      actionCommand.setOptionValue("demo", await findDemo(actionCommand.opts()));
     });
 }
 
@@ -90,9 +91,9 @@ export interface Connection {
    * Tries the agents in order until one responds, and prefers that one afterwards. A refusal counts as a
    * response. A request with an unknown outcome also goes to the next agent, so `call` must be idempotent.
    */
-  ask<T>(question: (client: AgentClient) => Promise<T>): Promise<T>;
+  ask<T>(call: (client: AgentClient) => Promise<T>): Promise<T>;
   /** Calls all agents concurrently. `because` explains each missing response. */
-  askEach<T>(question: (client: AgentClient) => Promise<T>): Promise<readonly AgentResponse<T>[]>;
+  askEach<T>(call: (client: AgentClient) => Promise<T>): Promise<readonly AgentResponse<T>[]>;
   readonly state: LabState | null;
   /** Where the next commands look for a login: see `login-file.ts`. */
   readonly login: string;
@@ -111,7 +112,7 @@ export interface AgentResponse<T> {
  */
 type Sender = "person" | "host" | "nobody";
 
-export function connect(options: ConnectOptions, as: Sender = "person"): Connection {
+export function connect(options: ConnectOptions, sender: Sender = "person"): Connection {
   const state = options.demo;
   if (state instanceof Error) fail(state.message, exit.invalid);
   if (state !== undefined) {
@@ -122,30 +123,30 @@ export function connect(options: ConnectOptions, as: Sender = "person"): Connect
     // The demo removes its directory, and the login with it.
     const login = join(dirname(state.tokenFile), "login.token");
     const named = options.isTokenNamed ? options.tokenFile : undefined;
-    return connectionTo(addresses, options, tokenOf(as, named, login, state.tokenFile), { state, login });
+    return connectionTo(addresses, options, tokenOf(sender, named, login, state.tokenFile), { state, login });
   }
   const { topology } = runningTopology(options.topology ?? defaultFile);
   const login = loginFile(topology.name);
-  loadDnsCache(agentNames);
+  loadDnsCache(agentDnsCache);
   return connectionTo(
     hostsOf(topology).map(({ name, agent }) => ({ name, address: agent })),
     options,
-    tokenOf(as, options.tokenFile, login, sharedTokenFile),
+    tokenOf(sender, options.tokenFile, login, sharedTokenFile),
     { state: null, login },
     recordedRegion(options.topology ?? defaultFile),
   );
 }
 
-function tokenOf(as: Sender, named: string | undefined, login: string, ofHost: string): string {
-  if (as === "nobody") return "";
+function tokenOf(sender: Sender, named: string | undefined, login: string, hostTokenFile: string): string {
+  if (sender === "nobody") return "";
   if (named !== undefined) return tokenIn(named);
   try {
-    const saved = as === "person" ? savedLogin(login) : null;
+    const saved = sender === "person" ? savedLogin(login) : null;
     if (saved !== null) return saved;
   } catch (error) {
     failOnToken(login, error as Error);
   }
-  return tokenIn(ofHost);
+  return tokenIn(hostTokenFile);
 }
 
 function tokenIn(file: string): string {
@@ -159,9 +160,9 @@ function tokenIn(file: string): string {
 }
 
 function failOnToken(file: string, error: Error): never {
-  const isClosed = (error.cause as NodeJS.ErrnoException | undefined)?.code === "EACCES";
+  const isDenied = (error.cause as NodeJS.ErrnoException | undefined)?.code === "EACCES";
   fail(
-    isClosed
+    isDenied
       ? `you may not read the agents' token in ${file}: use sudo, or log in with "holdfast auth login"`
       : `cannot read the agents' token from ${file}: ${error.message}; log in with "holdfast auth login", or name the file with --token-file`,
     exit.invalid,
@@ -178,8 +179,8 @@ function connectionTo(
   regions: readonly { readonly name: string; readonly address: Address }[],
   options: ConnectOptions,
   token: string,
-  of: Pick<Connection, "state" | "login">,
-  here: string | null = null,
+  session: Pick<Connection, "state" | "login">,
+  localHost: string | null = null,
 ): Connection {
   const chosen =
     options.agent === undefined ? regions : regions.filter((region) => region.name === options.agent);
@@ -189,33 +190,37 @@ function connectionTo(
       exit.invalid,
     );
   // Try the local host first, because a lost host costs seconds.
-  const inTurn = chosen.toSorted((a, b) => Number(b.name === here) - Number(a.name === here));
+  const ordered = chosen.toSorted((a, b) => Number(b.name === localHost) - Number(a.name === localHost));
   const connector = operatorConnector([
     ...(options.tokenFile === undefined ? [] : [options.tokenFile]),
-    ...(of.state === null ? [of.login, sharedTokenFile] : [of.state.tokenFile]),
+    ...(session.state === null ? [session.login, sharedTokenFile] : [session.state.tokenFile]),
   ]);
-  const way = { token, timeoutMs: 3000, connector };
+  const clientOptions = { token, timeoutMs: 3000, connector };
   return {
-    ...of,
+    ...session,
     token,
-    askEach: (question) =>
+    askEach: (call) =>
       Promise.all(
         chosen.map(async ({ name: region, address }) => {
           try {
-            return { region, answer: await AgentClient.ask({ ...way, address }, question), because: "" };
+            return {
+              region,
+              answer: await AgentClient.ask({ ...clientOptions, address }, call),
+              because: "",
+            };
           } catch (error) {
             if (!(error instanceof HoldfastError) || error.code !== "HOLDFAST_AGENT_UNREACHABLE") throw error;
             return { region, answer: null, because: error.message };
           }
         }),
       ),
-    async ask(question) {
-      const silent: string[] = [];
+    async ask(call) {
+      const failures: string[] = [];
       let isInDoubt = false;
-      for (const agent of inTurn) {
+      for (const agent of ordered) {
         try {
-          const answer = await AgentClient.ask({ ...way, address: agent.address }, question);
-          inTurn.unshift(...inTurn.splice(inTurn.indexOf(agent), 1));
+          const answer = await AgentClient.ask({ ...clientOptions, address: agent.address }, call);
+          ordered.unshift(...ordered.splice(ordered.indexOf(agent), 1));
           return answer;
         } catch (error) {
           if (!(error instanceof HoldfastError)) throw error;
@@ -223,12 +228,12 @@ function connectionTo(
           // A refusal does not tell whether an agent before it accepted the request.
           const triesNext =
             error.code === "HOLDFAST_AGENT_UNREACHABLE" ||
-            (error.code === "HOLDFAST_REQUEST_NO_KEY" && inTurn.length > 1);
+            (error.code === "HOLDFAST_REQUEST_NO_KEY" && ordered.length > 1);
           if (!isInDoubt && !triesNext) throw error;
-          silent.push(`${agent.name}: ${error.message}`);
+          failures.push(`${agent.name}: ${error.message}`);
         }
       }
-      const each = silent.join("\n  ");
+      const each = failures.join("\n  ");
       if (isInDoubt)
         throw new HoldfastError(
           "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",

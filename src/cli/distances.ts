@@ -22,7 +22,7 @@ export async function measureDistances(topology: Topology, timeoutMs: SpanMs): P
       const { region, http, tls, tcp } = edge;
       const at = http ?? tls?.listen ?? Object.values(tcp)[0];
       if (!at) return;
-      const spans = listenerAddresses(topology, edge, at).map((place) => quickestOf(place, timeoutMs));
+      const spans = listenerAddresses(topology, edge, at).map((address) => quickestOf(address, timeoutMs));
       const quickest = Math.min(...(await Promise.all(spans)));
       const before = regions.get(region) ?? Number.POSITIVE_INFINITY;
       const nearest = Math.min(before, quickest);

@@ -33,11 +33,11 @@ const exitCodes: Partial<Record<ErrorCode, ExitCode>> = {
 };
 
 /** Every agent would give these refusals, so the message omits the agent's URL. */
-const isRefusal =
+const refusalCodes =
   /^HOLDFAST_(DRAIN_REFUSED|DRILL_REFUSED|MESSAGE_NOT_TAKEN|REQUEST_(CONFLICT|FORBIDDEN|INVALID|NEEDS_SECOND|UNKNOWN))$/;
 
 /** System errors of files and directories, by Node's code: what is wrong, and what to do. */
-const systemWords: Readonly<Record<string, readonly [is: string, help: string]>> = {
+const systemErrors: Readonly<Record<string, readonly [is: string, help: string]>> = {
   EACCES: ["permission denied", "check its owner and mode, and those of the directories above it"],
   EPERM: ["not permitted", "check its owner and mode, and those of the directories above it"],
   EROFS: ["its file system is read-only", "check whether the disk was remounted read-only after an error"],
@@ -59,10 +59,10 @@ export function describeFailure(error: unknown): Failure | null {
     const { advice } = errorCodes[known];
     // Remove duplicate advice: each agent's refusal already ends with it.
     const whole = error.message.replaceAll(`. ${advice}`, "");
-    const message = isRefusal.test(code) ? whole.replace(/^(GET|POST|PUT) https?:\S+: /, "") : whole;
+    const message = refusalCodes.test(code) ? whole.replace(/^(GET|POST|PUT) https?:\S+: /, "") : whole;
     return { text: `${code}: ${message}\n  = help: ${advice}`, code: exitCodes[known] ?? exit.failed };
   }
-  const words = systemWords[code];
+  const words = systemErrors[code];
   if (!words) return null;
   const { path, syscall } = error as NodeJS.ErrnoException;
   return {

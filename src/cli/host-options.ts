@@ -11,10 +11,10 @@ export function absolutePath(path: string): string {
   return resolve(path);
 }
 
-export const secretsDir = (about: string) =>
-  new Option("--secrets-dir <dir>", about).argParser(absolutePath).default("/etc/holdfast/secrets");
-export const stateDir = (about: string) =>
-  new Option("--state-dir <dir>", about).argParser(absolutePath).default("/var/lib/holdfast");
+export const secretsDir = (description: string) =>
+  new Option("--secrets-dir <dir>", description).argParser(absolutePath).default("/etc/holdfast/secrets");
+export const stateDir = (description: string) =>
+  new Option("--state-dir <dir>", description).argParser(absolutePath).default("/var/lib/holdfast");
 
 /** Adds `--host`, which sets the same value as `--region`: a region that lists no hosts is one host with its name. */
 export function onHost(command: Command): Command {

@@ -9,7 +9,7 @@ import type { Address, DnsZone, Topology } from "../core/model/topology.ts";
 import { inNetwork, type Network, parseNetwork } from "../core/model/traffic/network.ts";
 
 type Sample = Awaited<ReturnType<typeof probeListener>>;
-type Look = (at: Address) => Promise<Sample>;
+type Probe = (at: Address) => Promise<Sample>;
 
 /** RFC 1918, 3927, 4193, 4291 and 6598. */
 const privateNetworks = [
@@ -31,22 +31,22 @@ export function isPrivate(host: string): boolean {
  * responds.
  */
 export class NetworkLocation {
-  readonly #answers: Promise<boolean>[] = [];
+  readonly #results: Promise<boolean>[] = [];
   #isInside = false;
 
   /** Wraps a probe so that its results are recorded. */
-  listen(look: Look): Look {
+  listen(probe: Probe): Probe {
     return (at) => {
-      const sample = look(at);
-      if (isPrivate(at.host)) this.#answers.push(sample.then(({ ok }) => ok));
+      const sample = probe(at);
+      if (isPrivate(at.host)) this.#results.push(sample.then(({ ok }) => ok));
       return sample;
     };
   }
 
   /** Waits for the started probes. A positive result is permanent, so that later failures count as faults. */
   async isInside(): Promise<boolean> {
-    const answers = await Promise.all(this.#answers.splice(0));
-    this.#isInside ||= answers.includes(true);
+    const results = await Promise.all(this.#results.splice(0));
+    this.#isInside ||= results.includes(true);
     return this.#isInside;
   }
 }
@@ -54,9 +54,11 @@ export class NetworkLocation {
 /** Returns the listener's own address and its region's published addresses. */
 export function listenerAddresses(topology: Topology, host: ListeningHost, at: Address): readonly Address[] {
   const own = reachableAddress(topology, host, at);
-  const entered = (topology.dnsZones ?? []).flatMap(({ regions }) => regions[host.region] ?? []);
-  const places = [...(own ? [own.host] : []), ...entered];
-  return places.length === 0 ? [at] : [...new Set(places)].map((each) => ({ host: each, port: at.port }));
+  const published = (topology.dnsZones ?? []).flatMap(({ regions }) => regions[host.region] ?? []);
+  const candidates = [...(own ? [own.host] : []), ...published];
+  return candidates.length === 0
+    ? [at]
+    : [...new Set(candidates)].map((each) => ({ host: each, port: at.port }));
 }
 
 /** Returns a DNS server's listen address and its published addresses. */
@@ -67,19 +69,19 @@ export function dnsServerAddresses(
   listen: Address,
 ): readonly Address[] {
   const own = reachableAddress(topology, host, listen);
-  const asked = addresses.filter((each) => !isLocal(each)).map((each) => ({ host: each, port: 53 }));
-  const places = [...(own ? [own] : []), ...asked];
+  const published = addresses.filter((each) => !isLocal(each)).map((each) => ({ host: each, port: 53 }));
+  const candidates = [...(own ? [own] : []), ...published];
   const isFirst = (one: Address, at: number) =>
-    places.findIndex(({ host: name, port }) => name === one.host && port === one.port) === at;
-  return places.length === 0 ? [listen] : places.filter(isFirst);
+    candidates.findIndex(({ host: name, port }) => name === one.host && port === one.port) === at;
+  return candidates.length === 0 ? [listen] : candidates.filter(isFirst);
 }
 
-export function probeAddresses(places: readonly Address[], look: Look): Promise<Sample> {
-  return firstGood(places.map(look));
+export function probeAddresses(candidates: readonly Address[], probe: Probe): Promise<Sample> {
+  return firstGood(candidates.map(probe));
 }
 
 /** Returns the first successful sample, or else the first probe's failure. */
-export async function firstGood(looks: readonly Promise<Sample>[]): Promise<Sample> {
-  const good = looks.map((each) => each.then((sample) => (sample.ok ? sample : Promise.reject(sample))));
-  return Promise.any(good).catch(() => looks[0] as Promise<Sample>);
+export async function firstGood(probes: readonly Promise<Sample>[]): Promise<Sample> {
+  const good = probes.map((each) => each.then((sample) => (sample.ok ? sample : Promise.reject(sample))));
+  return Promise.any(good).catch(() => probes[0] as Promise<Sample>);
 }

@@ -5,9 +5,9 @@
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 
-export function addManual(commands: readonly Command[], above = ""): void {
+export function addManual(commands: readonly Command[], prefix = ""): void {
   for (const command of commands) {
-    const path = `${above}${command.name()}`;
+    const path = `${prefix}${command.name()}`;
     command.addHelpText("after", () => sectionOf(path));
     addManual(command.commands, `${path} `);
   }

@@ -30,14 +30,17 @@ export async function revoke(words: readonly string[], options: RevokeOptions): 
       'name a process, such as "edge edge-west", or a certificate with --file',
       exit.invalid,
     );
-  if (options.here) return onThisHost(name, options);
+  if (options.here) return revokeOnThisHost(name, options);
   const connection = connect(options);
   const topologyFile = options.topology ?? connection.state?.topologyFile ?? defaultFile;
-  const found = file === undefined ? await shownBy(name, topologyFile) : certificateIn(file);
+  const found = file === undefined ? await certificatePresentedBy(name, topologyFile) : certificateIn(file);
   const survey = await requireSurvey(connection);
   const body = {
-    ...{ act: "revoke" as const, name: "authority" as const, certificates: [found] },
-    ...{ after: numberOf(survey), by: userName() },
+    act: "revoke" as const,
+    name: "authority" as const,
+    certificates: [found],
+    after: numberOf(survey),
+    by: userName(),
   };
   const { because } = await connection.ask((client) => client.changeSecrets(body));
   if (because !== "") return reportError(`nothing changed: ${because}`, exit.refused);
@@ -46,8 +49,9 @@ export async function revoke(words: readonly string[], options: RevokeOptions): 
   print(options.wait ? `${what} is refused everywhere` : `${what}: the regions refuse it within seconds`);
 }
 
-async function onThisHost(name: string, { file, topology, secretsDir }: RevokeOptions): Promise<void> {
-  const found = file === undefined ? await shownBy(name, topology ?? defaultFile) : certificateIn(file);
+async function revokeOnThisHost(name: string, { file, topology, secretsDir }: RevokeOptions): Promise<void> {
+  const found =
+    file === undefined ? await certificatePresentedBy(name, topology ?? defaultFile) : certificateIn(file);
   const because = await revokeLocally(secretsDir, [found], Date.now());
   if (because !== "") return reportError(`nothing changed: ${because}`, exit.refused);
   process.stdout.write(
@@ -55,18 +59,18 @@ async function onThisHost(name: string, { file, topology, secretsDir }: RevokeOp
   );
 }
 
-async function shownBy(name: string, file: string): Promise<RevokedCertificate> {
+async function certificatePresentedBy(name: string, file: string): Promise<RevokedCertificate> {
   const { topology } = runningTopology(file);
-  const places = certificateEndpoints(topology);
-  const place = places.find((one) => one.name === name);
-  if (!place) {
-    const known = places.map((one) => one.name).join(", ");
+  const endpoints = certificateEndpoints(topology);
+  const endpoint = endpoints.find((one) => one.name === name);
+  if (!endpoint) {
+    const known = endpoints.map((one) => one.name).join(", ");
     fail(
       `${file} has no process "${name}"; it has ${known}; for any other certificate use --file`,
       exit.invalid,
     );
   }
-  const [found] = await checkCertificates([place]);
+  const [found] = await checkCertificates([endpoint]);
   if (found?.shows) return { serial: found.shows.serial, process: name };
   fail(
     `${name} shows no certificate (${found?.because || "it uses plain text"}): name the one to revoke with --file`,

@@ -3,10 +3,10 @@
  * helpers.
  */
 
-const folders = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
+const sbinDirectories = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
 /** Appends the missing directories. */
 export function withRootPrograms(path: string): string {
-  const given = path.split(":").filter((folder) => folder !== "");
-  return [...given, ...folders.filter((folder) => !given.includes(folder))].join(":");
+  const given = path.split(":").filter((directory) => directory !== "");
+  return [...given, ...sbinDirectories.filter((directory) => !given.includes(directory))].join(":");
 }

@@ -44,15 +44,17 @@ export async function storeQuorumProblem(
   if (topology.store.kind !== "etcd") return "";
   const { endpoints } = topology.store;
   const outside = (...scopes: readonly Scope[]) => {
-    const away = hostsOf(topology).filter(({ region, name }) =>
+    const stoppedHosts = hostsOf(topology).filter(({ region, name }) =>
       isInAnyScope(new Set(scopes), { region, hostName: name }),
     );
-    return endpoints.filter((url) => !away.some(({ agent }) => agent.host === parseOrigin(url)?.host));
+    return endpoints.filter(
+      (url) => !stoppedHosts.some(({ agent }) => agent.host === parseOrigin(url)?.host),
+    );
   };
   // On one machine all members have the same host.
   if ([endpoints.length, 0].includes(outside(scope).length)) return "";
   const others = outside(scope, ...scopesInMaintenance(view));
-  const answers = others.length === 0 ? [] : await queryEtcdEndpoints(others, secretsDir, timeoutMs);
-  const [alive, needed] = [answers.filter((answer) => answer !== null).length, majorityOf(endpoints)];
+  const statuses = others.length === 0 ? [] : await queryEtcdEndpoints(others, secretsDir, timeoutMs);
+  const [alive, needed] = [statuses.filter((status) => status !== null).length, majorityOf(endpoints)];
   return needed <= alive ? "" : `${alive} members of etcd would be alive, and its quorum is ${needed}`;
 }

@@ -44,8 +44,8 @@ export async function tryHost(text: string, given: HostArguments): Promise<void>
   const { region, needs } = seen;
   const topology = requireValid(seen.topology, "the topology of the other host");
   process.stderr.write(`measuring this host as ${region} of ${topology.name}; nothing is changed\n`);
-  const isOurEtcd = seen.hasOwnEtcd !== false;
-  const member = isOurEtcd ? localEtcdMember(topology, region) : null;
+  const isManagedEtcd = seen.hasOwnEtcd !== false;
+  const member = isManagedEtcd ? localEtcdMember(topology, region) : null;
   const { obstacles, lacks } = await surveyHost(topology, region, member, withUser(given), false, seen);
   // A new host may still lack PostgreSQL and etcd, which the join installs.
   const isInstalledLater = lacks !== "";
@@ -64,7 +64,7 @@ export async function tryHost(text: string, given: HostArguments): Promise<void>
     ...[
       ...(usedBefore === "" ? [] : [usedBefore]),
       ...obstacles,
-      ...(await closedPorts(topology, region, token.address.host, isOurEtcd)),
+      ...(await closedPorts(topology, region, token.address.host, isManagedEtcd)),
     ].map((obstacle) => (obstacle === lacks && isInstalledLater ? laterLine(lacks) : problemLine(obstacle))),
     ...(await unmetOnThisHost(topology, region, seen, false))
       .filter(({ requirement }) => ["singleton", "hook", "directory"].includes(requirement.kind))
@@ -79,13 +79,13 @@ export async function tryHost(text: string, given: HostArguments): Promise<void>
     versionLine(seen.version),
   ];
   process.stdout.write(`${measurementTable(lines, paintFor(process.stdout))}\n`);
-  const isFit = worstOf(lines) !== "error";
+  const canJoin = worstOf(lines) !== "error";
   process.stdout.write(
-    isFit
+    canJoin
       ? `this host can join as ${region}: run the command again, without --try${isInstalledLater ? ", and with --install" : ""}\n`
       : `this host should not join as ${region} yet: see the problems above; the invitation is still valid\n`,
   );
-  exitWith(isFit ? exit.ok : exit.objectivesNotMet);
+  exitWith(canJoin ? exit.ok : exit.objectivesNotMet);
 }
 
 function problemLine(measured: string): Diagnostic {
@@ -131,10 +131,10 @@ function topologyLines(
   const farthestMs = Math.max(...links.map(({ params }) => Number(params.medianMs ?? 0)), 1);
   // A write to etcd goes to its leader and to a majority before others see it.
   const findings = lint(topology, { roundTripMs: 2 * farthestMs });
-  const isMeant = new RegExp(`(^|[^\\w-])${region}($|[^\\w-])`);
+  const mentionsRegion = new RegExp(`(^|[^\\w-])${region}($|[^\\w-])`);
   const wanted = 'a topology without this finding of "holdfast config check"';
   return findings
-    .filter(({ severity, subject, text }) => severity !== "info" && isMeant.test(`${subject} ${text}`))
+    .filter(({ severity, subject, text }) => severity !== "info" && mentionsRegion.test(`${subject} ${text}`))
     .map(({ code, subject, severity, text, advice }) =>
       diagnostic(code, `topology: ${subject.split("/")[1]}`, severity, text, advice, { wanted }),
     );

@@ -27,35 +27,38 @@ export function pairOf(certFile: Uint8Array, keyFile: Uint8Array): CertificatePa
   const { key, pem } = keyIn(keyFile);
   const certificate = all.find((each) => each.checkPrivateKey(key));
   if (certificate === undefined) {
-    const of = all.map(nameOf).join(", ");
-    throw new Error(`the private key does not match the certificate ${of}: install a matching pair`);
+    const names = all.map(nameOf).join(", ");
+    throw new Error(`the private key does not match the certificate ${names}: install a matching pair`);
   }
   const cert = chainFrom(certificate, all)
     .map((each) => each.toString())
     .join("");
-  return { certificate, cert, key: pem, warningsAt: (nowMs) => doubtsOf(certificate, all, nowMs) };
+  return { certificate, cert, key: pem, warningsAt: (nowMs) => warningsOf(certificate, all, nowMs) };
 }
 
 /** For callers that may not read the key. Throws if the file has no certificate. */
 export function warningsWithoutKey(certFile: Uint8Array, nowMs: number): readonly CertificateWarning[] {
   const all = certificatesIn(certFile);
-  return doubtsOf(all.find(({ ca }) => !ca) ?? (all[0] as X509Certificate), all, nowMs);
+  return warningsOf(all.find(({ ca }) => !ca) ?? (all[0] as X509Certificate), all, nowMs);
 }
 
-function doubtsOf(
+function warningsOf(
   certificate: X509Certificate,
   all: readonly X509Certificate[],
   nowMs: number,
 ): readonly CertificateWarning[] {
   return [
-    ...doubtsOfTime(certificate, nowMs),
-    ...doubtsOfTrust(certificate, all),
-    ...doubtsOfSigners(chainFrom(certificate, all).slice(1), nowMs),
+    ...validityWarnings(certificate, nowMs),
+    ...trustWarnings(certificate, all),
+    ...intermediateWarnings(chainFrom(certificate, all).slice(1), nowMs),
   ];
 }
 
 /** A renewed certificate is often appended to the old intermediate ones, which then expire first. */
-function doubtsOfSigners(signers: readonly X509Certificate[], nowMs: number): readonly CertificateWarning[] {
+function intermediateWarnings(
+  signers: readonly X509Certificate[],
+  nowMs: number,
+): readonly CertificateWarning[] {
   return signers
     .filter(({ validTo }) => Date.parse(validTo) < nowMs)
     .map((signer) => ({
@@ -118,14 +121,17 @@ function chainFrom(first: X509Certificate, all: readonly X509Certificate[]): rea
   const rest = new Map(all.map((each) => [each.fingerprint256, each]));
   for (let last: X509Certificate | undefined = first; last !== undefined; ) {
     rest.delete(last.fingerprint256);
-    const below: X509Certificate = last;
-    last = [...rest.values()].find((each) => below.checkIssued(each));
+    const issued: X509Certificate = last;
+    last = [...rest.values()].find((each) => issued.checkIssued(each));
     if (last !== undefined) chain.push(last);
   }
   return [...chain, ...rest.values()];
 }
 
-function doubtsOfTime({ validFrom, validTo }: X509Certificate, nowMs: number): readonly CertificateWarning[] {
+function validityWarnings(
+  { validFrom, validTo }: X509Certificate,
+  nowMs: number,
+): readonly CertificateWarning[] {
   if (Date.parse(validTo) < nowMs)
     return [{ message: `the certificate has expired, on ${validTo}`, hint: "renew it: clients refuse it" }];
   if (nowMs < Date.parse(validFrom))
@@ -138,7 +144,7 @@ function doubtsOfTime({ validFrom, validTo }: X509Certificate, nowMs: number): r
   return [];
 }
 
-function doubtsOfTrust(
+function trustWarnings(
   certificate: X509Certificate,
   all: readonly X509Certificate[],
 ): readonly CertificateWarning[] {

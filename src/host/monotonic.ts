@@ -17,9 +17,9 @@ function findOrigin(): number {
   for (let pair = 0; pair < 10; pair++) {
     const before = performance.now();
     const at = Number(process.hrtime.bigint()) / 1e6;
-    const apartMs = performance.now() - before;
-    if (closestMs <= apartMs) continue;
-    closestMs = apartMs;
+    const gapMs = performance.now() - before;
+    if (closestMs <= gapMs) continue;
+    closestMs = gapMs;
     origin = at - before;
   }
   return origin;

@@ -63,9 +63,9 @@ export function sharedWithWitnesses(files: Files): Files {
   return { ...shared, "rotation.json": `${JSON.stringify({ ...rotation, next }, null, 2)}\n` };
 }
 
-export const isRestricted = (folder: string) => existsSync(join(folder, adminPublicFile));
+export const isRestricted = (directory: string) => existsSync(join(directory, adminPublicFile));
 
-export const hasPasswordsKey = (folder: string) => existsSync(join(folder, passwordsKeyFile));
+export const hasPasswordsKey = (directory: string) => existsSync(join(directory, passwordsKeyFile));
 
 export function isWitness({ regions, dataStores }: Topology, region: RegionName): boolean {
   const hasMember = dataStores.some(({ members }) => members.some((member) => hostOf(member) === region));
@@ -86,8 +86,8 @@ export function isWithheld(text: string): boolean {
 }
 
 /** Returns an error message if the directory lacks the passwords, and otherwise "". */
-export function whyNoPasswords(folder: string): string {
-  return isWithheld(readTextIfAny(join(folder, passwordsFile)) ?? "")
-    ? `${folder} belongs to a witness, and has no database passwords`
+export function whyNoPasswords(directory: string): string {
+  return isWithheld(readTextIfAny(join(directory, passwordsFile)) ?? "")
+    ? `${directory} belongs to a witness, and has no database passwords`
     : "";
 }

@@ -19,7 +19,7 @@ export interface FencerClientOptions {
 /** Unanswered requests at most; with more the fencer is considered dead. */
 const waitingMax = 256;
 
-type QuestionBody = FencerRequest extends infer Q ? (Q extends unknown ? Omit<Q, "id"> : never) : never;
+type RequestBody = FencerRequest extends infer Q ? (Q extends unknown ? Omit<Q, "id"> : never) : never;
 
 /**
  * `keepAlive` and `disarm` resolve with the fencer's response. Without one they reject with
@@ -29,7 +29,7 @@ type QuestionBody = FencerRequest extends infer Q ? (Q extends unknown ? Omit<Q,
 export class FencerClient implements Fencer {
   readonly #path: string;
   readonly #timeoutMs: SpanMs;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<number, PendingRequest>();
   #socket: Socket | null = null;
   #lastId = 0;
   #closed = false;
@@ -42,13 +42,13 @@ export class FencerClient implements Fencer {
   }
 
   async keepAlive(request: { readonly epoch: Epoch; readonly deadline: InstantMs }): Promise<boolean> {
-    const reply = await this.#ask({ ask: "pet", ...request }, this.#timeoutMs);
+    const reply = await this.#request({ ask: "pet", ...request }, this.#timeoutMs);
     this.lastRefusal = reply.because;
     return reply.done;
   }
 
   async disarm(request: { readonly epoch: Epoch }): Promise<boolean> {
-    const reply = await this.#ask({ ask: "disarm", ...request }, this.#timeoutMs);
+    const reply = await this.#request({ ask: "disarm", ...request }, this.#timeoutMs);
     this.lastRefusal = reply.because;
     return reply.done;
   }
@@ -57,11 +57,11 @@ export class FencerClient implements Fencer {
     const { version, reads } = await this.state(this.#timeoutMs);
     if (!reads.includes("singletons"))
       return `the fencer has version ${version}, which does not kill singletons: upgrade and restart it while its member is a standby`;
-    return (await this.#ask({ ask: "guards", ...request }, this.#timeoutMs)).because;
+    return (await this.#request({ ask: "guards", ...request }, this.#timeoutMs)).because;
   }
 
   async state(timeoutMs: SpanMs): Promise<FencerState> {
-    const { state, version = firstVersion, reads = [] } = await this.#ask({ ask: "state" }, timeoutMs);
+    const { state, version = firstVersion, reads = [] } = await this.#request({ ask: "state" }, timeoutMs);
     const { burntEpoch: firedEpoch, ...known } = state;
     return {
       ...known,
@@ -77,7 +77,7 @@ export class FencerClient implements Fencer {
     this.#drop("the client was closed");
   }
 
-  #ask(body: QuestionBody, timeoutMs: SpanMs): Promise<FencerReply> {
+  #request(body: RequestBody, timeoutMs: SpanMs): Promise<FencerReply> {
     if (this.#closed) return Promise.reject(this.#unreachable(body.ask, "the client was closed"));
     if (waitingMax <= this.#waiting.size) this.#drop(`${waitingMax} requests without an answer`);
     this.#lastId += 1;
@@ -116,7 +116,7 @@ export class FencerClient implements Fencer {
     return socket;
   }
 
-  #settle(id: number): Waiting | undefined {
+  #settle(id: number): PendingRequest | undefined {
     const waiting = this.#waiting.get(id);
     this.#waiting.delete(id);
     if (waiting !== undefined) clearTimeout(waiting.timer);
@@ -137,7 +137,7 @@ export class FencerClient implements Fencer {
   }
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly ask: string;
   readonly resolve: (reply: FencerReply) => void;
   readonly reject: (error: HoldfastError) => void;

@@ -19,13 +19,13 @@ export interface PeersClientOptions {
 }
 
 /** Longer than the interval between an agent's requests, and shorter than the server's idle timeout. */
-const keptMs = 60_000;
+const keepAliveMs = 60_000;
 
 /**
  * The time limit for the requests that keep connections open. So a silent peer delays neither the next round to the others nor
  * later messages to itself.
  */
-const nearWithinMs = 2000;
+const pingTimeoutMs = 2000;
 
 /** A response is about 100 bytes. */
 const bodyBytesMax = 16 * 1024;
@@ -38,60 +38,60 @@ export class PeersClient implements Peers {
   readonly #agent: Agent;
 
   /** A separate connection for messages, so that a request for a promise never waits behind one. */
-  readonly #told: Agent;
+  readonly #notices: Agent;
 
   readonly #wal: Agent;
 
   constructor(options: PeersClientOptions) {
     this.#options = options;
-    const each = {
-      keepAliveTimeout: keptMs,
+    const commonOptions = {
+      keepAliveTimeout: keepAliveMs,
       connect: options.connector ?? { timeout: connectWithinMs },
       headersTimeout: 0, // The caller's signal alone decides.
       bodyTimeout: 0,
       maxResponseSize: bodyBytesMax,
     };
-    this.#agent = new Agent({ ...each, connections: 2 });
-    this.#told = new Agent({ ...each, connections: 1, keepAliveMaxTimeout: keptMs });
-    this.#wal = new Agent({ ...each, connections: 1, maxResponseSize: walBytesMax });
+    this.#agent = new Agent({ ...commonOptions, connections: 2 });
+    this.#notices = new Agent({ ...commonOptions, connections: 1, keepAliveMaxTimeout: keepAliveMs });
+    this.#wal = new Agent({ ...commonOptions, connections: 1, maxResponseSize: walBytesMax });
   }
 
-  async ask(region: RegionName, question: PeerRequest, signal: AbortSignal): Promise<PeerResponse> {
+  async ask(region: RegionName, payload: PeerRequest, signal: AbortSignal): Promise<PeerResponse> {
     const address = this.#options.agents[region];
-    const tried = `cannot query the agent of ${region}`;
+    const errorPrefix = `cannot query the agent of ${region}`;
     if (address === undefined) {
-      throw new HoldfastError("HOLDFAST_PEER_UNREACHABLE", `${tried}: the topology has no such region`);
+      throw new HoldfastError("HOLDFAST_PEER_UNREACHABLE", `${errorPrefix}: the topology has no such region`);
     }
     const url = `${urlOf(address)}/v1/peer`;
     let status: number;
     let text: string;
     try {
-      const answer = await request(url, {
+      const response = await request(url, {
         method: "POST",
         headers: { "content-type": "application/json", authorization: `Bearer ${this.#options.token}` },
-        body: JSON.stringify(question),
+        body: JSON.stringify(payload),
         signal,
         dispatcher: this.#agent,
       });
-      status = answer.statusCode;
-      text = await answer.body.text();
+      status = response.statusCode;
+      text = await response.body.text();
     } catch (error) {
       throw new HoldfastError(
         "HOLDFAST_PEER_UNREACHABLE",
-        `${tried} at ${url}: ${describeNetworkError(error, null)}; it made no promise to extend the lease`,
+        `${errorPrefix} at ${url}: ${describeNetworkError(error, null)}; it made no promise to extend the lease`,
         error,
       );
     }
-    const answer = status === 200 ? parseAnswer(text) : null;
-    if (answer !== null) return answer;
+    const response = status === 200 ? parsePeerResponse(text) : null;
+    if (response !== null) return response;
     throw new HoldfastError(
       "HOLDFAST_PEER_ANSWER",
-      `${tried} at ${url}: status ${status}, ${text.slice(0, 300)}; it made no promise to extend the lease`,
+      `${errorPrefix} at ${url}: status ${status}, ${text.slice(0, 300)}; it made no promise to extend the lease`,
     );
   }
 
-  readWal(region: RegionName, question: WalRequest, signal: AbortSignal): Promise<WalChunk> {
-    return this.#read(region, "wal", question, signal) as Promise<WalChunk>;
+  readWal(region: RegionName, payload: WalRequest, signal: AbortSignal): Promise<WalChunk> {
+    return this.#read(region, "wal", payload, signal) as Promise<WalChunk>;
   }
 
   async readUpgradePiece(region: RegionName, piece: object, signal: AbortSignal): Promise<Buffer> {
@@ -101,47 +101,49 @@ export class PeersClient implements Peers {
   async #read(
     region: RegionName,
     route: "wal" | "upgrade-piece",
-    question: object,
+    payload: object,
     signal: AbortSignal,
   ): Promise<{ readonly bytes: Buffer }> {
     const address = this.#options.agents[region];
-    const tried = `cannot read ${route === "wal" ? "WAL" : "the upgraded files"} from the agent of ${region}`;
+    const errorPrefix = `cannot read ${route === "wal" ? "WAL" : "the upgraded files"} from the agent of ${region}`;
     if (address === undefined)
-      throw new HoldfastError("HOLDFAST_PEER_UNREACHABLE", `${tried}: the topology has no such region`);
-    const answer = await request(`${urlOf(address)}/v1/peer/${route}`, {
+      throw new HoldfastError("HOLDFAST_PEER_UNREACHABLE", `${errorPrefix}: the topology has no such region`);
+    const response = await request(`${urlOf(address)}/v1/peer/${route}`, {
       method: "POST",
       headers: { "content-type": "application/json", authorization: `Bearer ${this.#options.token}` },
-      body: JSON.stringify(question),
+      body: JSON.stringify(payload),
       signal,
       dispatcher: this.#wal,
     }).catch((error: unknown) => {
       throw new HoldfastError(
         "HOLDFAST_PEER_UNREACHABLE",
-        `${tried}: ${describeNetworkError(error, null)}`,
+        `${errorPrefix}: ${describeNetworkError(error, null)}`,
         error,
       );
     });
-    const text = await answer.body.text();
-    if (answer.statusCode !== 200)
+    const text = await response.body.text();
+    if (response.statusCode !== 200)
       throw new HoldfastError(
         "HOLDFAST_PEER_ANSWER",
-        `${tried}: status ${answer.statusCode}, ${text.slice(0, 300)}`,
+        `${errorPrefix}: status ${response.statusCode}, ${text.slice(0, 300)}`,
       );
     const piece = JSON.parse(text) as { readonly bytes: string };
     return { ...piece, bytes: Buffer.from(piece.bytes, "base64") };
   }
 
   async tell(region: RegionName, notice: SealNotice, signal: AbortSignal): Promise<void> {
-    await this.#near(region, "POST", "/v1/peer/seal", JSON.stringify(notice), signal);
+    await this.#sendOneWay(region, "POST", "/v1/peer/seal", JSON.stringify(notice), signal);
   }
 
   async keepNear(signal: AbortSignal): Promise<void> {
     const others = Object.keys(this.#options.agents);
-    const soon = AbortSignal.any([signal, AbortSignal.timeout(nearWithinMs)]);
-    await Promise.allSettled(others.map((region) => this.#near(region, "GET", "/livez", null, soon)));
+    const deadline = AbortSignal.any([signal, AbortSignal.timeout(pingTimeoutMs)]);
+    await Promise.allSettled(
+      others.map((region) => this.#sendOneWay(region, "GET", "/livez", null, deadline)),
+    );
   }
 
-  async #near(
+  async #sendOneWay(
     region: RegionName,
     method: "GET" | "POST",
     path: string,
@@ -150,7 +152,7 @@ export class PeersClient implements Peers {
   ): Promise<void> {
     const address = this.#options.agents[region];
     if (address === undefined) return;
-    const answer = await request(`${urlOf(address)}${path}`, {
+    const response = await request(`${urlOf(address)}${path}`, {
       method,
       // A keepalive request needs no authentication.
       ...(body !== null && {
@@ -158,18 +160,18 @@ export class PeersClient implements Peers {
       }),
       body,
       signal,
-      dispatcher: this.#told,
+      dispatcher: this.#notices,
     });
-    await answer.body.dump();
+    await response.body.dump();
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#agent.destroy(), this.#told.destroy(), this.#wal.destroy()]);
+    await Promise.all([this.#agent.destroy(), this.#notices.destroy(), this.#wal.destroy()]);
   }
 }
 
 /** Only a response with exactly "promised" counts as a promise. */
-function parseAnswer(text: string): PeerResponse | null {
+function parsePeerResponse(text: string): PeerResponse | null {
   let value: { readonly kind?: unknown; readonly because?: unknown } | null;
   try {
     value = JSON.parse(text) as typeof value;

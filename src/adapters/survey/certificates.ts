@@ -19,9 +19,9 @@ const withinMs: SpanMs = 3000;
 
 /** Returns the results in the order of `endpoints`. Never rejects. */
 export function checkCertificates(
-  places: readonly { readonly name: string; readonly address: Address }[],
+  endpoints: readonly { readonly name: string; readonly address: Address }[],
 ): Promise<readonly ProcessCertificate[]> {
-  return Promise.all(places.map(check));
+  return Promise.all(endpoints.map(check));
 }
 
 function check({
@@ -34,30 +34,32 @@ function check({
   return new Promise((resolve) => {
     // Verification is unnecessary, because no data is sent.
     const socket = connect({ ...address, rejectUnauthorized: false });
-    let isThere = false;
-    const end = (found: Omit<ProcessCertificate, "name">) => {
+    let isConnected = false;
+    const finish = (found: Omit<ProcessCertificate, "name">) => {
       clearTimeout(timer);
       socket.destroy();
       resolve({ name, ...found });
     };
-    const silent = (because: string) => end({ state: isThere ? "plain" : "silent", because, shows: null });
+    const silent = (because: string) =>
+      finish({ state: isConnected ? "plain" : "silent", because, shows: null });
     const timer = setTimeout(() => silent(`no answer within ${withinMs} ms`), withinMs);
     socket
       .on("connect", () => {
-        isThere = true;
+        isConnected = true;
       })
       .on("error", (error) => silent(describeNetworkError(error, null)))
       .on("secureConnect", () => {
-        const shown = socket.getPeerX509Certificate();
-        if (shown === undefined) return silent("the server presented no certificate");
-        const identity = identityIn(shown);
-        end({
+        const certificate = socket.getPeerX509Certificate();
+        if (certificate === undefined) return silent("the server presented no certificate");
+        const identity = identityIn(certificate);
+        finish({
           state: "tls",
           because: "",
           shows: {
-            identity: identity === null ? (shown.subjectAltName ?? shown.subject) : uriOf(identity),
-            endsAt: Date.parse(shown.validTo),
-            serial: shown.serialNumber,
+            identity:
+              identity === null ? (certificate.subjectAltName ?? certificate.subject) : uriOf(identity),
+            endsAt: Date.parse(certificate.validTo),
+            serial: certificate.serialNumber,
           },
         });
       });

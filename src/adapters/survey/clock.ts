@@ -50,10 +50,10 @@ export async function probeAgent(url: string, timeoutMs: SpanMs): Promise<AgentP
     const sentAt = performance.now();
     let second: number;
     try {
-      const answer = await fetch(url, { signal: AbortSignal.timeout(timeoutMs) });
-      await answer.arrayBuffer();
-      if (!answer.ok) return { ms, because: `the server responded with ${answer.status}`, clock: null };
-      second = Date.parse(answer.headers.get("date") ?? "");
+      const response = await fetch(url, { signal: AbortSignal.timeout(timeoutMs) });
+      await response.arrayBuffer();
+      if (!response.ok) return { ms, because: `the server responded with ${response.status}`, clock: null };
+      second = Date.parse(response.headers.get("date") ?? "");
     } catch (error) {
       // The first call also loads the HTTP client, which may exceed the time limit on an overloaded host.
       failures += 1;
@@ -64,7 +64,7 @@ export async function probeAgent(url: string, timeoutMs: SpanMs): Promise<AgentP
     const now = performance.now();
     ms.push(now - sentAt);
     if (before !== null && before.second < second) {
-      const found = sightOf(second, before.at, now);
+      const found = measurementOf(second, before.at, now);
       if (clock === null || found.errorMs < clock.errorMs) clock = found;
     }
     if (!Number.isNaN(second)) before = { second, at: sentAt };
@@ -74,8 +74,8 @@ export async function probeAgent(url: string, timeoutMs: SpanMs): Promise<AgentP
 }
 
 /** The second began between `after` and `by`, by this host's monotonic clock. */
-function sightOf(second: number, after: number, by: number): ClockMeasurement {
+function measurementOf(second: number, after: number, by: number): ClockMeasurement {
   const at = (after + by) / 2;
-  const ours = Date.now() - (performance.now() - at);
-  return { offsetMs: second - ours, errorMs: (by - after) / 2, at, againstMonotonicMs: second - at };
+  const localWallMs = Date.now() - (performance.now() - at);
+  return { offsetMs: second - localWallMs, errorMs: (by - after) / 2, at, againstMonotonicMs: second - at };
 }

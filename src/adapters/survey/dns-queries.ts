@@ -59,15 +59,15 @@ export async function queryDnsServer({
   const wire = parseName(`${name}.`);
   if (wire === null) return { kind: "silent", because: `${name} is not a valid DNS name` };
   const id = randomInt(65_536);
-  const question = writeQuestion(id, wire, types[type], wish);
+  const query = writeQuestion(id, wire, types[type], wish);
   const beganAt = performance.now();
   try {
     let reply = readReply(
-      await (overTcp ? queryOverTcp(server, question, withinMs) : overDatagrams(server, question)),
+      await (overTcp ? queryOverTcp(server, query, withinMs) : overDatagrams(server, query)),
     );
-    if (reply?.isTruncated && !overTcp) reply = readReply(await queryOverTcp(server, question, withinMs));
+    if (reply?.isTruncated && !overTcp) reply = readReply(await queryOverTcp(server, query, withinMs));
     if (reply === null || reply.id !== id) return { kind: "silent", because: "its answer cannot be read" };
-    return { ...shown(reply), tookMs: performance.now() - beganAt };
+    return { ...toResult(reply), tookMs: performance.now() - beganAt };
   } catch (error) {
     return { kind: "silent", because: describeNetworkError(error, null) };
   }
@@ -75,16 +75,16 @@ export async function queryDnsServer({
 
 /** Finds a DNS server of the domain's parent zone through a resolver. Returns null if there is none. */
 export async function findParentServer(resolver: Address, domain: string): Promise<Address | null> {
-  const ask = async (name: string, type: "NS" | "A" | "AAAA"): Promise<readonly string[]> => {
-    const told = await queryDnsServer({ server: resolver, name, type, wish: { recursionDesired: true } });
-    const answers = told.kind === "answer" ? told.answers : [];
+  const lookUp = async (name: string, type: "NS" | "A" | "AAAA"): Promise<readonly string[]> => {
+    const response = await queryDnsServer({ server: resolver, name, type, wish: { recursionDesired: true } });
+    const answers = response.kind === "answer" ? response.answers : [];
     return answers.filter((answer) => answer.type === type).map(({ text }) => text);
   };
   const labels = domain.split(".");
   for (let at = 1; at < labels.length; at++) {
-    const servers = await ask(labels.slice(at).join("."), "NS");
+    const servers = await lookUp(labels.slice(at).join("."), "NS");
     for (const server of servers.slice(0, serversTried)) {
-      const [host] = [...(await ask(server, "A")), ...(await ask(server, "AAAA"))];
+      const [host] = [...(await lookUp(server, "A")), ...(await lookUp(server, "AAAA"))];
       if (host !== undefined) return { host, port: 53 };
     }
     if (servers.length > 0) return null;
@@ -100,15 +100,15 @@ export interface ZoneKey {
 }
 
 /** The offset of the key tag in RRSIG RDATA (RFC 4034 section 3.1). */
-const tagAt = 16;
+const keyTagOffset = 16;
 
 /** Returns a zone's DNSKEYs. The list is empty if the zone is unsigned, or the server does not respond. */
 export async function queryZoneKeys(server: Address, domain: string): Promise<readonly ZoneKey[]> {
   const wish = { dnssecOk: true };
-  const told = await queryDnsServer({ server, name: domain, type: "DNSKEY", wish });
-  const answers = told.kind === "answer" ? told.answers : [];
+  const response = await queryDnsServer({ server, name: domain, type: "DNSKEY", wish });
+  const answers = response.kind === "answer" ? response.answers : [];
   const signing = new Set(
-    answers.filter(({ type }) => type === "RRSIG").map(({ data }) => readU16(data, tagAt)),
+    answers.filter(({ type }) => type === "RRSIG").map(({ data }) => readU16(data, keyTagOffset)),
   );
   return answers
     .filter(({ type }) => type === "DNSKEY")
@@ -131,13 +131,15 @@ export async function queryTableMark(
 ): Promise<
   { readonly kind: "mark"; readonly mark: TableVersionMarker | null } | (DnsResult & { kind: "silent" })
 > {
-  const told = await queryDnsServer({ server, name: `_holdfast.${domain}`, type: "TXT" });
-  if (told.kind === "silent") return told;
-  const texts = told.answers.filter(({ type }) => type === "TXT").map(({ data }) => parseMark(data.slice(1)));
+  const response = await queryDnsServer({ server, name: `_holdfast.${domain}`, type: "TXT" });
+  if (response.kind === "silent") return response;
+  const texts = response.answers
+    .filter(({ type }) => type === "TXT")
+    .map(({ data }) => parseMark(data.slice(1)));
   return { kind: "mark", mark: texts[0] ?? null };
 }
 
-function shown({ code, isAuthoritative, answers, authority, additional }: Reply) {
+function toResult({ code, isAuthoritative, answers, authority, additional }: Reply) {
   const show = (records: Reply["answers"]): readonly DnsRecord[] =>
     records
       .filter(({ type }) => type !== types.OPT)
@@ -159,9 +161,9 @@ function shown({ code, isAuthoritative, answers, authority, additional }: Reply)
 }
 
 /** The socket is connected, so that only this server can answer, and a closed port is reported at once. */
-function overDatagrams({ host, port }: Address, question: string): Promise<string> {
+function overDatagrams({ host, port }: Address, query: string): Promise<string> {
   const socket = createSocket(host.includes(":") ? "udp6" : "udp4");
-  const bytes = Buffer.from(question, "latin1");
+  const bytes = Buffer.from(query, "latin1");
   const timers: NodeJS.Timeout[] = [];
   return new Promise<string>((resolve, reject) => {
     const send = () => socket.send(bytes, (error) => error && reject(error));

@@ -24,28 +24,28 @@ const block = Buffer.alloc(8192, 1);
 
 /** The directory itself, or its nearest existing parent. Null if that is the root. */
 export function nearestDirectory(path: string): string | null {
-  let folder = path;
-  while (!existsSync(folder) && folder !== dirname(folder)) folder = dirname(folder);
-  return folder === dirname(folder) ? null : folder;
+  let directory = path;
+  while (!existsSync(directory) && directory !== dirname(directory)) directory = dirname(directory);
+  return directory === dirname(directory) ? null : directory;
 }
 
 /** Writes and syncs 8 KiB repeatedly, in a file that is removed afterwards. */
-export async function timeFsync(folder: string, id: string, forMs: SpanMs): Promise<DiskMeasurement> {
-  const file = join(folder, `.holdfast-doctor-${id}`);
+export async function timeFsync(directory: string, id: string, forMs: SpanMs): Promise<DiskMeasurement> {
+  const file = join(directory, `.holdfast-doctor-${id}`);
   const ms: SpanMs[] = [];
   try {
-    const open = openSync(file, "wx", 0o600);
+    const descriptor = openSync(file, "wx", 0o600);
     try {
       const until = performance.now() + forMs;
       do {
         const at = performance.now();
-        writeSync(open, block, 0, block.length, 0);
-        fsyncSync(open);
+        writeSync(descriptor, block, 0, block.length, 0);
+        fsyncSync(descriptor);
         ms.push(performance.now() - at);
         await pause(5);
       } while (performance.now() < until);
     } finally {
-      closeSync(open);
+      closeSync(descriptor);
     }
     return { ms, because: "" };
   } catch (error) {
@@ -65,7 +65,7 @@ export interface HostFeatures {
 
 export function inspectHostFeatures(): HostFeatures {
   const root = "/sys/fs/cgroup";
-  const can = (path: string) => {
+  const isWritable = (path: string) => {
     try {
       accessSync(path, constants.W_OK);
       return true;
@@ -75,7 +75,11 @@ export function inspectHostFeatures(): HostFeatures {
   };
   return {
     isRoot: process.getuid?.() === 0,
-    cgroup: !existsSync(join(root, "cgroup.controllers")) ? "none" : can(root) ? "writable" : "read-only",
+    cgroup: !existsSync(join(root, "cgroup.controllers"))
+      ? "none"
+      : isWritable(root)
+        ? "writable"
+        : "read-only",
     watchdog: ["/dev/watchdog", "/dev/watchdog0"].find((device) => existsSync(device)) ?? null,
   };
 }

@@ -19,31 +19,35 @@ const sslRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]);
 /** `name` must match the TLS certificate, whose CA is not checked. Never rejects. */
 export function probeListener(
   at: Address,
-  how: ProbeKind,
+  kind: ProbeKind,
   timeoutMs: number,
   name?: string,
 ): Promise<ProbeResult> {
   const beganAt = performance.now();
   return new Promise((resolve) => {
     const socket =
-      how === "tls"
+      kind === "tls"
         ? connectByTls({ ...at, servername: name ?? "", rejectUnauthorized: false })
         : connect({ ...at });
-    const end = (problem: string, code?: string): void => {
+    const finish = (problem: string, code?: string): void => {
       clearTimeout(timer);
       socket.on("error", () => undefined).destroy();
       resolve({ ok: problem === "", tookMs: performance.now() - beganAt, problem, ...(code && { code }) });
     };
-    const timer = setTimeout(() => end(`no answer within ${timeoutMs} ms`), timeoutMs);
-    socket.on("error", (error: NodeJS.ErrnoException) => end(describeNetworkError(error, null), error.code));
-    socket.on("close", () => end("it closed the connection"));
+    const timer = setTimeout(() => finish(`no answer within ${timeoutMs} ms`), timeoutMs);
+    socket.on("error", (error: NodeJS.ErrnoException) =>
+      finish(describeNetworkError(error, null), error.code),
+    );
+    socket.on("close", () => finish("it closed the connection"));
     if (socket instanceof TLSSocket)
-      socket.on("secureConnect", () => end(certificateProblem(socket.getPeerCertificate(), name)));
-    if (how === "tcp") socket.on("connect", () => end(""));
-    if (how !== "postgres") return;
+      socket.on("secureConnect", () => finish(certificateProblem(socket.getPeerCertificate(), name)));
+    if (kind === "tcp") socket.on("connect", () => finish(""));
+    if (kind !== "postgres") return;
     socket.on("connect", () => socket.write(sslRequest));
     socket.on("data", (bytes: Buffer) =>
-      end(bytes[0] === 0x4e || bytes[0] === 0x53 ? "" : "the listener does not use the PostgreSQL protocol"),
+      finish(
+        bytes[0] === 0x4e || bytes[0] === 0x53 ? "" : "the listener does not use the PostgreSQL protocol",
+      ),
     );
   });
 }

@@ -27,21 +27,21 @@ export async function surveyProvider(
   const { title } = api;
   const from = compileZone({ plan, records: [], table, serialOffset: 0 }, plainView);
   try {
-    const look = await runExchange(provider, diffRecords(api, { names: serviceNamesOf(plan), from }));
-    if (look.kind === "failed") return { title, ...look };
-    const changes = look.changes.map(({ name, type, before, addresses, ttlSeconds }) => {
-      const old = shown(
+    const diff = await runExchange(provider, diffRecords(api, { names: serviceNamesOf(plan), from }));
+    if (diff.kind === "failed") return { title, ...diff };
+    const changes = diff.changes.map(({ name, type, before, addresses, ttlSeconds }) => {
+      const old = formatAddresses(
         before.map(({ text }) => text),
         before[0]?.ttlSeconds,
       );
-      return `${name} ${type}: ${old} -> ${shown(addresses, ttlSeconds)}`;
+      return `${name} ${type}: ${old} -> ${formatAddresses(addresses, ttlSeconds)}`;
     });
-    return { title, kind: "found", writtenBy: look.newest, changes };
+    return { title, kind: "found", writtenBy: diff.newest, changes };
   } catch (error) {
     return { title, kind: "failed", because: (error as Error).message };
   }
 }
 
-function shown(addresses: readonly string[], ttlSeconds = 0): string {
+function formatAddresses(addresses: readonly string[], ttlSeconds = 0): string {
   return addresses.length === 0 ? "none" : `${addresses.join(", ")} (TTL ${ttlSeconds} s)`;
 }

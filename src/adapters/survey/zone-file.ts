@@ -56,43 +56,45 @@ export function surveyZoneFile(zone: Zone): ZoneFileSurvey | null {
 
 export function checkZoneFile(zone: Zone, { records, problems }: ZoneFile): ZoneFileSurvey {
   if (problems.length > 0) {
-    const shown = problems.slice(0, shownMax).map(({ file, line, message }) => {
+    const messages = problems.slice(0, shownMax).map(({ file, line, message }) => {
       const place = file === undefined ? "" : `${file}, `;
       return `${place}line ${line}: ${message}`;
     });
-    const left = problems.length - shown.length;
+    const left = problems.length - messages.length;
     return {
       kind: "refused",
-      because: [...shown, ...(left > 0 ? [`${left} more errors`] : [])].join("; "),
+      because: [...messages, ...(left > 0 ? [`${left} more errors`] : [])].join("; "),
     };
   }
   const origin = originOf(zone);
-  const ours = new Set(namesOf(zone, origin));
+  const managedNames = new Set(namesOf(zone, origin));
   const twice = origin.slice(0, -1) + origin;
   const undotted = records.find(({ name, data }) => name.endsWith(twice) || data.includes(twice));
   if (undotted) {
     const type = undotted.name.endsWith(twice) ? null : typeName(undotted.type);
-    return { kind: "dot-missing", name: shown(undotted.name), type };
+    return { kind: "dot-missing", name: displayName(undotted.name), type };
   }
-  const foreign = records.find(({ name }) => /[\x80-\xff]/.test(name));
-  if (foreign) return { kind: "not-ascii", name: shown(foreign.name) };
+  const nonAscii = records.find(({ name }) => /[\x80-\xff]/.test(name));
+  if (nonAscii) return { kind: "not-ascii", name: displayName(nonAscii.name) };
   const aliases = records.filter(({ type }) => type === types.CNAME);
   if (aliases.some(({ name }) => name === origin)) return { kind: "alias-of-domain" };
   const toUrl = aliases.find(({ data }) => data.includes("://"));
-  if (toUrl) return { kind: "alias-to-url", name: shown(toUrl.name) };
-  const aliasOf = new Map(aliases.filter(({ name }) => !ours.has(name)).map((alias) => [alias.name, alias]));
-  const crowded = records.find(({ name, type, data }) => {
+  if (toUrl) return { kind: "alias-to-url", name: displayName(toUrl.name) };
+  const aliasOf = new Map(
+    aliases.filter(({ name }) => !managedNames.has(name)).map((alias) => [alias.name, alias]),
+  );
+  const conflicting = records.find(({ name, type, data }) => {
     const alias = aliasOf.get(name);
     return alias !== undefined && (alias.type !== type || alias.data !== data);
   });
-  if (crowded) return { kind: "alias-beside-others", name: shown(crowded.name) };
+  if (conflicting) return { kind: "alias-beside-others", name: displayName(conflicting.name) };
   return (
-    judgeRedirects(records, ours, origin) ??
-    judgeServers(zone, records, origin) ?? { kind: "good", records: records.length }
+    checkDnames(records, managedNames, origin) ??
+    checkNsRecords(zone, records, origin) ?? { kind: "good", records: records.length }
   );
 }
 
-function judgeServers(
+function checkNsRecords(
   { servers, secondaries = [] }: Zone,
   records: ZoneFile["records"],
   origin: WireName,
@@ -106,29 +108,31 @@ function judgeServers(
   const other = records.find(
     ({ name, type, data }) => name === origin && type === types.NS && !known.includes(data),
   );
-  return other ? { kind: "other-server", name: shown(other.data) } : null;
+  return other ? { kind: "other-server", name: displayName(other.data) } : null;
 }
 
-function judgeRedirects(
+function checkDnames(
   records: ZoneFile["records"],
-  ours: ReadonlySet<WireName>,
+  managedNames: ReadonlySet<WireName>,
   origin: WireName,
 ): ZoneFileSurvey | null {
   const redirects = new Map<WireName, string>();
   for (const { name, type, data } of records) {
     if (type !== types.DNAME) continue;
-    if ((redirects.get(name) ?? data) !== data) return { kind: "several-redirects", name: shown(name) };
+    if ((redirects.get(name) ?? data) !== data) return { kind: "several-redirects", name: displayName(name) };
     redirects.set(name, data);
   }
   if (redirects.size === 0) return null;
   const redirectAbove = (name: WireName) => ancestorsOf(name, origin).find((above) => redirects.has(above));
-  for (const name of ours) {
+  for (const name of managedNames) {
     const above = redirectAbove(name);
-    if (above !== undefined) return { kind: "redirect-above-ours", name: shown(above), below: shown(name) };
+    if (above !== undefined)
+      return { kind: "redirect-above-ours", name: displayName(above), below: displayName(name) };
   }
   for (const { name } of records) {
     const above = redirectAbove(name);
-    if (above !== undefined) return { kind: "below-redirect", name: shown(name), above: shown(above) };
+    if (above !== undefined)
+      return { kind: "below-redirect", name: displayName(name), above: displayName(above) };
   }
   return null;
 }
@@ -139,6 +143,6 @@ function namesOf({ names, servers }: Zone, origin: WireName): readonly WireName[
   return labels.flatMap((label) => parseName(label, origin) ?? []);
 }
 
-function shown(name: WireName): string {
+function displayName(name: WireName): string {
   return formatName(name).slice(0, -1);
 }

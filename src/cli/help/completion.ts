@@ -36,7 +36,7 @@ interface Flag extends Word {
 }
 
 /** Maps an argument's name to the kind of topology document whose names complete it. */
-const named: Readonly<Record<string, string>> = {
+const kindByArgument: Readonly<Record<string, string>> = {
   region: "Region",
   here: "Region",
   store: "DataStore",
@@ -45,7 +45,7 @@ const named: Readonly<Record<string, string>> = {
 };
 
 /** A pseudo-kind for regions that are not witnesses. */
-const leading = "Leading";
+const nonWitnessKind = "Leading";
 
 /** Every command under its own name, and under the spelling that `--help` shows. */
 function levelsWithNouns(program: Command): readonly Level[] {
@@ -101,15 +101,16 @@ function levelsOf(command: Command, path: readonly string[]): readonly Level[] {
 /** `@Region`: names of that kind in the topology. */
 function valuesOf(one: Argument | Option): readonly string[] {
   // `--to` can take a region for the primary, a time or a version.
-  if ("flags" in one && one.flags === "--to <region>") return [`@${leading}`];
-  const kind = named[one.name()] ?? named[/<(.+)>/.exec("flags" in one ? one.flags : "")?.[1] ?? ""];
+  if ("flags" in one && one.flags === "--to <region>") return [`@${nonWitnessKind}`];
+  const kind =
+    kindByArgument[one.name()] ?? kindByArgument[/<(.+)>/.exec("flags" in one ? one.flags : "")?.[1] ?? ""];
   return one.argChoices ?? (kind === undefined ? [] : [`@${kind}`]);
 }
 
 /** Prints the names of a kind of document: of `kind: Region` and the `name:` that follows it. Debian's awk ends at a file that is missing. */
 function namesOf(wanted: string): string {
   const [kind, filter] =
-    wanted === leading ? ["Region", " | awk -v RS=--- '/role: *witness/ {next} 1'"] : [wanted, ""];
+    wanted === nonWitnessKind ? ["Region", " | awk -v RS=--- '/role: *witness/ {next} 1'"] : [wanted, ""];
   return `cat holdfast.yaml /etc/holdfast/holdfast.yaml 2>/dev/null${filter} | awk '/^---/ {k=""} /^kind:/ {k=$2} k=="${kind}" && match($0, /name: *[^ ,}]+/) {print substr($0, RSTART+6, RLENGTH-6); k=""}' | tr -d "\\"' " | awk 'seen[$0]++==0'`;
 }
 
@@ -132,11 +133,11 @@ function findLevel(levels: readonly Level[], count: string): string {
 }
 
 /** `"a --to"|"b --to") what` for each value that options share. */
-function casesOf(levels: readonly Level[], answer: (values: readonly string[]) => string): string {
+function casesOf(levels: readonly Level[], actionFor: (values: readonly string[]) => string): string {
   const taking = levels.flatMap(({ path, options }) =>
     options.flatMap(({ word, values }) => (values === null ? [] : [{ at: `"${path} ${word}"`, values }])),
   );
-  const groups = groupBy(taking, ({ values }) => answer(values));
+  const groups = groupBy(taking, ({ values }) => actionFor(values));
   return [...groups].map(([what, all]) => `    ${all.map(({ at }) => at).join("|")}) ${what} ;;`).join("\n");
 }
 

@@ -1,6 +1,6 @@
 /** Suggests a command when the user types another tool's name for it. */
 
-const otherWords: Readonly<Record<string, readonly string[]>> = {
+const synonyms: Readonly<Record<string, readonly string[]>> = {
   status: ["state", "health", "list", "ls", "ps", "show", "info", "leader", "primary"],
   incidents: ["log", "logs", "history", "events", "journal"],
   "switchover, or failover if the primary is gone for good": ["promote", "takeover"],
@@ -21,5 +21,5 @@ const otherWords: Readonly<Record<string, readonly string[]>> = {
 
 /** Returns null if the word is not a known synonym. */
 export function suggestedCommand(word: string): string | null {
-  return Object.entries(otherWords).find(([, words]) => words.includes(word))?.[0] ?? null;
+  return Object.entries(synonyms).find(([, words]) => words.includes(word))?.[0] ?? null;
 }

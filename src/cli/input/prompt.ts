@@ -12,10 +12,10 @@ export async function promptUser(
   { input, output }: Terminal = { input: process.stdin, output: process.stderr },
 ): Promise<string | null> {
   const lines = createInterface({ input, output });
-  const gone = new AbortController();
-  lines.on("close", () => gone.abort());
+  const closed = new AbortController();
+  lines.on("close", () => closed.abort());
   try {
-    return (await lines.question(question, { signal: gone.signal })).trim();
+    return (await lines.question(question, { signal: closed.signal })).trim();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ABORT_ERR") throw error;
     output.write("\n");

@@ -18,11 +18,11 @@ export function parseSpan(text: string): number {
 }
 
 /** Parses a duration within bounds, both of which are allowed. */
-export function parseSpanWithin(least: number, most: number): (text: string) => number {
+export function parseSpanWithin(min: number, max: number): (text: string) => number {
   return (text) => {
     const span = parseSpan(text);
-    if (least <= span && span <= most) return span;
-    throw new InvalidArgumentError(`must be from ${formatDuration(least)} to ${formatDuration(most)}`);
+    if (min <= span && span <= max) return span;
+    throw new InvalidArgumentError(`must be from ${formatDuration(min)} to ${formatDuration(max)}`);
   };
 }
 

@@ -2,7 +2,7 @@
 import type { CurrentUser, Grant } from "../../core/model/access/users.ts";
 
 export function describeIdentity({ name, how, until, may, ...grant }: CurrentUser): string {
-  const ways = {
+  const methods = {
     "shared-token": "with the regions' shared token",
     token: "with a token",
     session: "logged in at the identity provider",
@@ -11,7 +11,7 @@ export function describeIdentity({ name, how, until, may, ...grant }: CurrentUse
   const end = until === null ? "" : ` until ${new Date(until).toISOString()}`;
   // The shared token's permissions come from the users record, not from a role.
   const who = how === "shared-token" ? "no account" : `${name}: ${describeGrant(grant)}`;
-  return `${who}, ${ways[how] ?? how}${end}\nmay: ${may.join(", ")}`;
+  return `${who}, ${methods[how] ?? how}${end}\nmay: ${may.join(", ")}`;
 }
 
 /** `operator for shop in eu-west` */

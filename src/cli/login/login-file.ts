@@ -13,8 +13,8 @@ interface Emergency {
 
 /** Returns the login file for the topology with this name. */
 export function loginFile(topology: string): string {
-  const folder = process.env.XDG_CONFIG_HOME || join(homeDirectory(), ".config");
-  return join(folder, "holdfast", `${topology}.token`);
+  const directory = process.env.XDG_CONFIG_HOME || join(homeDirectory(), ".config");
+  return join(directory, "holdfast", `${topology}.token`);
 }
 
 export function loginFiles(topology: string): readonly string[] {

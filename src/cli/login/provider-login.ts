@@ -27,36 +27,36 @@ export async function logInAtProvider(login: ProviderLogin): Promise<ProviderTok
   const { issuer, clientId, say } = login;
   const { config, scope } = await discoverProvider({ issuer, clientId });
   const { device_authorization_endpoint } = config.serverMetadata();
-  const isCoded = device_authorization_endpoint !== undefined && !login.hasSecret;
-  const how = login.how ?? (isCoded ? "code" : "browser");
-  if (how === "code") return tokensIn(await byCode(config, scope, say), login);
-  const { back, ...secrets } = await byBrowser(config, scope, say);
+  const supportsDeviceFlow = device_authorization_endpoint !== undefined && !login.hasSecret;
+  const how = login.how ?? (supportsDeviceFlow ? "code" : "browser");
+  if (how === "code") return tokensIn(await deviceFlow(config, scope, say), login);
+  const { back, ...secrets } = await browserFlow(config, scope, say);
   if (login.hasSecret) return { ...secrets, answer: back.search, back: `${back.origin}${back.pathname}` };
   const { state, nonce, verifier } = secrets;
   const expected = { expectedState: state, expectedNonce: nonce, pkceCodeVerifier: verifier };
   return tokensIn(await oidc.authorizationCodeGrant(config, back, expected), login);
 }
 
-function tokensIn(answer: oidc.TokenEndpointResponse, { issuer, clientId }: ProviderLogin): ProviderTokens {
-  if (answer.id_token === undefined) throw new Error(`${issuer} gave no identity token for ${clientId}`);
-  return { idToken: answer.id_token, accessToken: answer.access_token };
+function tokensIn(response: oidc.TokenEndpointResponse, { issuer, clientId }: ProviderLogin): ProviderTokens {
+  if (response.id_token === undefined) throw new Error(`${issuer} gave no identity token for ${clientId}`);
+  return { idToken: response.id_token, accessToken: response.access_token };
 }
 
-async function byCode(config: oidc.Configuration, scope: string, say: ProviderLogin["say"]) {
-  const asked = await oidc.initiateDeviceAuthorization(config, { scope });
-  const { verification_uri, verification_uri_complete, user_code } = asked;
+async function deviceFlow(config: oidc.Configuration, scope: string, say: ProviderLogin["say"]) {
+  const authorization = await oidc.initiateDeviceAuthorization(config, { scope });
+  const { verification_uri, verification_uri_complete, user_code } = authorization;
   const direct = verification_uri_complete ? `, or open ${verification_uri_complete}` : "";
   say(`Open ${verification_uri} and enter ${user_code}${direct}`);
-  return await oidc.pollDeviceAuthorizationGrant(config, asked);
+  return await oidc.pollDeviceAuthorizationGrant(config, authorization);
 }
 
-async function byBrowser(config: oidc.Configuration, scope: string, say: ProviderLogin["say"]) {
+async function browserFlow(config: oidc.Configuration, scope: string, say: ProviderLogin["say"]) {
   const verifier = oidc.randomPKCECodeVerifier();
   const state = oidc.randomState();
   const nonce = oidc.randomNonce();
   const server = createServer();
-  await new Promise<void>((listens, fails) => {
-    server.once("error", fails).listen(0, "127.0.0.1", listens);
+  await new Promise<void>((resolve, reject) => {
+    server.once("error", reject).listen(0, "127.0.0.1", resolve);
   });
   const { port } = server.address() as AddressInfo;
   const redirect_uri = `http://127.0.0.1:${port}/callback`;
@@ -70,16 +70,16 @@ async function byBrowser(config: oidc.Configuration, scope: string, say: Provide
   });
   say(`Open ${url.href}`);
   try {
-    const back = await new Promise<URL>((comes, fails) => {
-      const timer = setTimeout(() => fails(new Error("no login completed within 5 minutes")), browserMs);
+    const back = await new Promise<URL>((resolve, reject) => {
+      const timer = setTimeout(() => reject(new Error("no login completed within 5 minutes")), browserMs);
       server.on("request", (request, response) => {
-        const came = new URL(request.url ?? "/", redirect_uri);
-        const isIt = came.pathname === "/callback";
-        response.writeHead(isIt ? 200 : 404, { "content-type": "text/plain", connection: "close" });
-        response.end(isIt ? "You can close this page and go back to the terminal.\n" : "");
-        if (!isIt) return;
+        const requestUrl = new URL(request.url ?? "/", redirect_uri);
+        const isCallback = requestUrl.pathname === "/callback";
+        response.writeHead(isCallback ? 200 : 404, { "content-type": "text/plain", connection: "close" });
+        response.end(isCallback ? "You can close this page and go back to the terminal.\n" : "");
+        if (!isCallback) return;
         clearTimeout(timer);
-        comes(came);
+        resolve(requestUrl);
       });
     });
     return { back, state, nonce, verifier };

@@ -6,19 +6,19 @@ import { exit, reportError } from "../exit.ts";
 
 export async function checkPlans(name: string | undefined, options: ConnectOptions): Promise<void> {
   const connection = connect(options);
-  const told = await connection.askEach((client) => client.checkPlans());
-  const heard = told.flatMap(({ answer }) => answer ?? []);
-  if (heard.length === 0)
+  const responses = await connection.askEach((client) => client.checkPlans());
+  const checks = responses.flatMap(({ answer }) => answer ?? []);
+  if (checks.length === 0)
     return reportError(
-      `no agent answers: ${told.map(({ because }) => because).join("; ")}`,
+      `no agent answers: ${responses.map(({ because }) => because).join("; ")}`,
       exit.unreachable,
     );
-  const isMeant = ({ plan }: { readonly plan: string }) =>
+  const isSelected = ({ plan }: { readonly plan: string }) =>
     name === undefined || plan === name || plan.startsWith(`${name} `);
-  const all = heard.flatMap(({ steps }) => steps.filter(isMeant).map(({ plan }) => plan));
+  const all = checks.flatMap(({ steps }) => steps.filter(isSelected).map(({ plan }) => plan));
   if (name !== undefined && all.length === 0) return reportError(`there is no plan "${name}"`, exit.invalid);
-  const troubles = problemsIn(heard).filter(isMeant);
-  const silent = told.flatMap(({ region, answer }) => (answer === null ? [region] : []));
+  const troubles = problemsIn(checks).filter(isSelected);
+  const silent = responses.flatMap(({ region, answer }) => (answer === null ? [region] : []));
   if (options.json) process.stdout.write(`${JSON.stringify({ troubles, silent }, null, 2)}\n`);
   else {
     for (const plan of new Set(all)) {

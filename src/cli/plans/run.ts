@@ -22,7 +22,7 @@ export interface RunOptions extends ConnectOptions {
   readonly wait: boolean;
 }
 
-const lookEveryMs = 500;
+const pollEveryMs = 500;
 
 const exitCodes: Readonly<Record<string, ExitCode>> = {
   done: exit.ok,
@@ -36,7 +36,7 @@ export async function startPlan(plan: string, options: RunOptions): Promise<void
   const now = planned ? "planned" : unplanned ? "unplanned" : undefined;
   const key = randomUUID();
   const run = await connection.ask((client) => client.startRun({ plan, now, by: userName(), why }, key));
-  if (!options.wait) return tell(run, options.json === true);
+  if (!options.wait) return printRun(run, options.json === true);
   if (!options.json)
     process.stdout.write(
       `${plan} has begun (${run.id}). Ctrl-C does not stop it, "holdfast plan answer ${run.id} stop" does\n`,
@@ -46,39 +46,39 @@ export async function startPlan(plan: string, options: RunOptions): Promise<void
 
 /** Follows the run until it finishes, or needs input that cannot be prompted for. */
 async function follow(connection: Connection, first: RunView, isJson: boolean): Promise<void> {
-  const told = new Map<string, string>();
-  for (let run = first; ; await sleep(lookEveryMs)) {
+  const printed = new Map<string, string>();
+  for (let run = first; ; await sleep(pollEveryMs)) {
     const all = await orNotYet(connection.ask((client) => client.runs()));
     run = all?.find(({ id }) => id === first.id) ?? run;
     for (const step of run.steps) {
       const text = step.state === "open" ? "" : `${step.id}: ${stepText(step)}`;
-      if (text === "" || told.get(step.id) === text) continue;
-      told.set(step.id, text);
+      if (text === "" || printed.get(step.id) === text) continue;
+      printed.set(step.id, text);
       if (!isJson) process.stdout.write(`${text}\n`);
     }
     if (run.ended !== null) {
       if (isJson) process.stdout.write(`${JSON.stringify(run, null, 2)}\n`);
-      return complainOrSay(run, isJson);
+      return reportResult(run, isJson);
     }
-    const asking = run.steps.find(({ answers }) => answers.length > 0);
-    if (!asking) continue;
+    const waitingStep = run.steps.find(({ answers }) => answers.length > 0);
+    if (!waitingStep) continue;
     if (isJson || !canAsk()) {
       if (isJson) process.stdout.write(`${JSON.stringify(run, null, 2)}\n`);
       return reportError(
-        `the plan waits for an operator: holdfast plan answer ${run.id} ${asking.answers.join("|")} --step ${asking.id}`,
+        `the plan waits for an operator: holdfast plan answer ${run.id} ${waitingStep.answers.join("|")} --step ${waitingStep.id}`,
         exit.unknown,
       );
     }
-    if (!(await askFor(connection, run, asking))) return exitWith(exit.interrupted);
+    if (!(await promptForStep(connection, run, waitingStep))) return exitWith(exit.interrupted);
   }
 }
 
 /** Returns false if the user cancelled the prompt. */
-async function askFor(connection: Connection, run: RunView, step: RunStepView): Promise<boolean> {
+async function promptForStep(connection: Connection, run: RunView, step: RunStepView): Promise<boolean> {
   if (step.command !== "") process.stderr.write(`  by hand: ${step.command}\n`);
-  const said = await promptUser(`  ${step.answers.join(", ")}? `);
-  if (said === null) return false;
-  const answer = step.answers.find((one) => one === said.toLowerCase());
+  const input = await promptUser(`  ${step.answers.join(", ")}? `);
+  if (input === null) return false;
+  const answer = step.answers.find((one) => one === input.toLowerCase());
   if (answer === undefined) return true;
   const why = answer === "skip" || answer === "undo" || answer === "stop" ? await promptUser("  why? ") : "";
   if (why === null) return false;
@@ -90,7 +90,7 @@ async function askFor(connection: Connection, run: RunView, step: RunStepView): 
   return true;
 }
 
-function complainOrSay({ plan, ended }: RunView, isJson: boolean): void {
+function reportResult({ plan, ended }: RunView, isJson: boolean): void {
   const code = exitCodes[ended?.how ?? ""] ?? exit.failed;
   const text = `${plan} has finished: ${ended?.because}`;
   if (code !== exit.ok) return reportError(text, code);
@@ -103,7 +103,7 @@ export async function listRuns(id: string | undefined, options: ConnectOptions):
   if (id !== undefined) {
     const found = all.find((run) => run.id === id);
     if (!found) return reportError(`there is no run ${id}; "holdfast plan runs" lists them`, exit.invalid);
-    return tell(found, options.json === true);
+    return printRun(found, options.json === true);
   }
   if (options.json) return void process.stdout.write(`${JSON.stringify(all, null, 2)}\n`);
   if (all.length === 0) return void process.stdout.write("no plan was started yet\n");
@@ -122,9 +122,9 @@ export async function answerRun(
   const connection = connect(options);
   const { step, reason: why = "" } = options;
   const body = { step, answer, by: userName(), why };
-  tell(await connection.ask((client) => client.answerRun(id, body)), options.json === true);
+  printRun(await connection.ask((client) => client.answerRun(id, body)), options.json === true);
 }
 
-function tell(run: RunView, isJson: boolean): void {
+function printRun(run: RunView, isJson: boolean): void {
   process.stdout.write(isJson ? `${JSON.stringify(run, null, 2)}\n` : runText(run, iso));
 }

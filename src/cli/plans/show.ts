@@ -44,20 +44,20 @@ function knownPlans({ plans }: PlansView, name: string): string {
 export async function plansFor(options: ShowOptions): Promise<PlansView | null> {
   if (options.from !== undefined)
     return fromDisk(options.from) ?? fail(`no agent has saved plans in ${options.from}`, exit.invalid);
-  const told = await orReportError(() => connect(options).ask((client) => client.plans()));
-  if (told !== null) return told;
-  const kept = fromDisk(localPlansDirectory);
-  if (kept === null) return null;
+  const fromAgent = await orReportError(() => connect(options).ask((client) => client.plans()));
+  if (fromAgent !== null) return fromAgent;
+  const stored = fromDisk(localPlansDirectory);
+  if (stored === null) return null;
   process.stderr.write(`showing the plans that are saved in ${localPlansDirectory}\n\n`);
   exitWith(exit.ok);
-  return kept;
+  return stored;
 }
 
-function fromDisk(folder: string): PlansView | null {
-  const kept = readStoredPlans(folder);
+function fromDisk(directory: string): PlansView | null {
+  const stored = readStoredPlans(directory);
   return (
-    kept && {
-      ...kept,
+    stored && {
+      ...stored,
       stuck: "these plans were read from disk, and the agents may not respond to the commands in them",
     }
   );

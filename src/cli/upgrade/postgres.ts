@@ -113,8 +113,8 @@ async function follow(
   output: NodeJS.WriteStream,
 ): Promise<UpgradeRecord | null> {
   const printed = new Set<string>();
-  let [record, heardAt] = [first, performance.now()];
-  while (performance.now() < heardAt + silentMaxMs) {
+  let [record, reportedAt] = [first, performance.now()];
+  while (performance.now() < reportedAt + silentMaxMs) {
     for (const line of progressLines(record).filter((one) => !printed.has(one))) {
       printed.add(line);
       output.write(`${line}\n`);
@@ -122,7 +122,7 @@ async function follow(
     if (record.phase === "done") return record;
     await sleep(300);
     const latest = await orNotYet(read());
-    if (latest?.id === first.id) [record, heardAt] = [latest, performance.now()];
+    if (latest?.id === first.id) [record, reportedAt] = [latest, performance.now()];
   }
   return null;
 }

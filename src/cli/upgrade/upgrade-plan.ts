@@ -40,11 +40,11 @@ export interface UpgradePlan {
  */
 export function planUpgrade(
   view: StatusView,
-  answers: readonly AgentResponse<StatusView>[],
+  responses: readonly AgentResponse<StatusView>[],
   to: string,
 ): UpgradePlan {
   const regions = hostViews(view).map(({ name, agentAlive }): UpgradeRow => {
-    const versions = versionsOf(name, answers);
+    const versions = versionsOf(name, responses);
     const all = [versions.agent, ...Object.values(versions.beside)];
     const done = all.filter((version) => version === to).length;
     const state =
@@ -54,11 +54,11 @@ export function planUpgrade(
     return { ...versions, ...(scope !== name && { scope }), state, leads, isSilent: !agentAlive };
   });
   // A host in maintenance goes first, because no second host can be spared meanwhile.
-  const worked = hostViews(view)
+  const inMaintenance = hostViews(view)
     .filter(isInMaintenance)
     .map(({ name }) => name);
   const rank = ({ region, state, leads }: UpgradeRow) =>
-    worked.includes(region) ? -1 : state === "half" ? 0 : leads.length === 0 ? 1 : 2;
+    inMaintenance.includes(region) ? -1 : state === "half" ? 0 : leads.length === 0 ? 1 : 2;
   // Sorting keeps the order of the topology among equals.
   const [next] = regions.filter(({ state }) => state !== "upgraded").toSorted((a, b) => rank(a) - rank(b));
   if (!next) return { to, regions, next: null, waitsFor: [], lacks: [] };
@@ -70,14 +70,14 @@ export function planUpgrade(
   return { to, regions, next: next.region, waitsFor: texts(false), lacks: texts(true) };
 }
 
-function versionsOf(region: string, answers: readonly AgentResponse<StatusView>[]): RegionVersions {
-  const own = answers.find((answer) => answer.region === region)?.answer;
-  const told = [own, ...answers.map(({ answer }) => answer)].flatMap(
+function versionsOf(region: string, responses: readonly AgentResponse<StatusView>[]): RegionVersions {
+  const own = responses.find((answer) => answer.region === region)?.answer;
+  const reports = [own, ...responses.map(({ answer }) => answer)].flatMap(
     (view) =>
       hostViews(view ?? { regions: [] }).find(
         ({ name, version }) => name === region && version !== undefined,
       ) ?? [],
   );
-  const agent = own ? (own.version ?? firstVersion) : (told[0]?.version ?? null);
-  return { region, agent, beside: told[0]?.beside ?? {} };
+  const agent = own ? (own.version ?? firstVersion) : (reports[0]?.version ?? null);
+  return { region, agent, beside: reports[0]?.beside ?? {} };
 }

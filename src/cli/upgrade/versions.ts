@@ -11,14 +11,15 @@ export interface RegionVersions {
 /** Version -> regions that run it. A region with several versions is listed with the names of its processes. */
 export function whereVersionsRun(regions: readonly RegionVersions[]): ReadonlyMap<string, readonly string[]> {
   const where = new Map<string, string[]>();
-  const add = (of: string, place: string) => where.set(of, [...(where.get(of) ?? []), place]);
+  const add = (version: string, location: string) =>
+    where.set(version, [...(where.get(version) ?? []), location]);
   for (const { region, agent, beside } of regions) {
     if (agent === null) continue;
     const processes = [["agent", agent] as const, ...Object.entries(beside)];
-    const versions = new Set(processes.map(([, of]) => of));
-    for (const of of versions) {
-      const names = processes.filter(([, other]) => other === of).map(([name]) => name);
-      add(of, versions.size === 1 ? region : `${region} (${names.join(", ")})`);
+    const versions = new Set(processes.map(([, version]) => version));
+    for (const version of versions) {
+      const names = processes.filter(([, other]) => other === version).map(([name]) => name);
+      add(version, versions.size === 1 ? region : `${region} (${names.join(", ")})`);
     }
   }
   return where;
@@ -28,6 +29,6 @@ export function whereVersionsRun(regions: readonly RegionVersions[]): ReadonlyMa
 export function describePartialUpgrade(regions: readonly RegionVersions[]): string {
   const where = whereVersionsRun(regions);
   if (where.size < 2) return "";
-  const each = [...where].map(([of, places]) => `${of} in ${places.join(", ")}`);
+  const each = [...where].map(([version, locations]) => `${version} in ${locations.join(", ")}`);
   return `an upgrade is not finished: ${each.join("; ")}`;
 }

@@ -36,11 +36,11 @@ export async function replaceFileAsync(path: string, text: string, mode = 0o600)
       await file.close();
     }
     await rename(temporary, path);
-    const folder = await open(dirname(path), "r");
+    const directory = await open(dirname(path), "r");
     try {
-      await folder.sync();
+      await directory.sync();
     } finally {
-      await folder.close();
+      await directory.close();
     }
   } catch (error) {
     await rm(temporary, { force: true });
@@ -53,8 +53,8 @@ export async function replaceFileAsync(path: string, text: string, mode = 0o600)
  * first one: an agent and an edge that start together must have the same token.
  */
 export function readOrMakeFile(path: string, make: () => string): string {
-  const kept = readTextIfAny(path);
-  if (kept !== null) return kept;
+  const existing = readTextIfAny(path);
+  if (existing !== null) return existing;
   // Unlike a rename, a link replaces nothing.
   write(path, make(), 0o600, (temporary) => {
     try {
@@ -85,7 +85,7 @@ function write(
       closeSync(file);
     }
     put(temporary, path);
-    syncFolder(dirname(path));
+    syncDirectory(dirname(path));
   } catch (error) {
     rmSync(temporary, { force: true });
     throw unwritable(path, error);
@@ -132,11 +132,11 @@ export function readBytesIfAny(path: string): Buffer | null {
   }
 }
 
-function syncFolder(path: string): void {
-  const folder = openSync(path, "r");
+function syncDirectory(path: string): void {
+  const directory = openSync(path, "r");
   try {
-    fsyncSync(folder);
+    fsyncSync(directory);
   } finally {
-    closeSync(folder);
+    closeSync(directory);
   }
 }

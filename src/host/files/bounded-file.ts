@@ -10,10 +10,10 @@ const bytesMax = 64 * 2 ** 20;
 const chunkBytes = 64 * 1024;
 
 /** `file`: a path, or 0 for standard input. Throws at once if a file is larger, else as soon as that much was read. */
-export function readBounded(file: string | 0, mostBytes = bytesMax): Buffer {
+export function readBounded(file: string | 0, maxBytes = bytesMax): Buffer {
   const fd = file === 0 ? 0 : openSync(file, "r");
   try {
-    const chunks = new Chunks(fstatSync(fd).size, mostBytes);
+    const chunks = new Chunks(fstatSync(fd).size, maxBytes);
     const chunk = Buffer.allocUnsafe(chunkBytes);
     for (;;) {
       const read = readOrWait(fd, chunk);
@@ -26,10 +26,10 @@ export function readBounded(file: string | 0, mostBytes = bytesMax): Buffer {
 }
 
 /** The same without blocking the process on a slow disk. */
-export async function loadBounded(path: string, mostBytes = bytesMax): Promise<Buffer> {
+export async function loadBounded(path: string, maxBytes = bytesMax): Promise<Buffer> {
   const file = await open(path, "r");
   try {
-    const chunks = new Chunks((await file.stat()).size, mostBytes);
+    const chunks = new Chunks((await file.stat()).size, maxBytes);
     const chunk = Buffer.allocUnsafe(chunkBytes);
     for (;;) {
       const { bytesRead } = await file.read(chunk);
@@ -44,31 +44,31 @@ export async function loadBounded(path: string, mostBytes = bytesMax): Promise<B
 export class TooLarge extends Error {}
 
 class Chunks {
-  readonly #mostBytes: number;
+  readonly #maxBytes: number;
   readonly #all: Buffer[] = [];
   #bytes = 0;
 
-  constructor(size: number, mostBytes: number) {
-    this.#mostBytes = mostBytes;
-    this.#judge(size);
+  constructor(size: number, maxBytes: number) {
+    this.#maxBytes = maxBytes;
+    this.#checkSize(size);
   }
 
   add(chunk: Buffer): void {
     // Copy the bytes, so that each short read from a pipe does not retain a whole buffer.
     this.#all.push(Buffer.from(chunk));
     this.#bytes += chunk.length;
-    this.#judge(this.#bytes);
+    this.#checkSize(this.#bytes);
   }
 
   whole(): Buffer {
     return Buffer.concat(this.#all);
   }
 
-  #judge(bytes: number): void {
-    if (bytes <= this.#mostBytes) return;
+  #checkSize(bytes: number): void {
+    if (bytes <= this.#maxBytes) return;
     const mb = (count: number) => Math.ceil(count / 1e6);
     throw new TooLarge(
-      `the file has ${mb(bytes)} MB or more, but the limit is ${mb(this.#mostBytes)} MB: check that it is the right file`,
+      `the file has ${mb(bytes)} MB or more, but the limit is ${mb(this.#maxBytes)} MB: check that it is the right file`,
     );
   }
 }

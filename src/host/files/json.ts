@@ -46,7 +46,7 @@ class Scan {
   }
 
   skipSpace(): number {
-    this.#take(/[ \t\r\n]*/y);
+    this.#consume(/[ \t\r\n]*/y);
     return this.#at;
   }
 
@@ -64,9 +64,9 @@ class Scan {
       case '"':
         return this.#string();
       default:
-        if (this.#take(/(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)(?![\w.+-])/y))
+        if (this.#consume(/(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)(?![\w.+-])/y))
           return null;
-        if (this.#take(/\/[/*]|#/y)) return { at, wrong: "JSON has no comments: remove this one" };
+        if (this.#consume(/\/[/*]|#/y)) return { at, wrong: "JSON has no comments: remove this one" };
         return { at, wrong: "a value is expected here; text needs double quotes" };
     }
   }
@@ -74,13 +74,13 @@ class Scan {
   #list(close: "}" | "]", item: () => JsonFault | null): JsonFault | null {
     this.#at += 1;
     this.skipSpace();
-    if (this.#takeOne(close)) return null;
+    if (this.#consumeCharacter(close)) return null;
     for (;;) {
       const fault = item();
       if (fault) return fault;
       const at = this.skipSpace();
-      if (this.#takeOne(close)) return null;
-      if (!this.#takeOne(","))
+      if (this.#consumeCharacter(close)) return null;
+      if (!this.#consumeCharacter(","))
         return {
           at,
           wrong:
@@ -94,30 +94,32 @@ class Scan {
 
   #member(depth: number): JsonFault | null {
     const at = this.skipSpace();
-    if (this.#take(/\/[/*]|#/y)) return { at, wrong: "JSON has no comments: remove this one" };
+    if (this.#consume(/\/[/*]|#/y)) return { at, wrong: "JSON has no comments: remove this one" };
     if (this.#text[at] !== '"') return { at, wrong: "a name in double quotes is expected here" };
     const fault = this.#string();
     if (fault) return fault;
     const colon = this.skipSpace();
-    return this.#takeOne(":") ? this.value(depth + 1) : { at: colon, wrong: "a colon is missing here" };
+    return this.#consumeCharacter(":")
+      ? this.value(depth + 1)
+      : { at: colon, wrong: "a colon is missing here" };
   }
 
   #string(): JsonFault | null {
     const begin = this.#at;
-    this.#take(/"(?:[^"\\\p{Cc}]|[\x7f-\x9f]|\\(?:["\\/bfnrt]|u[\da-fA-F]{4}))*/uy);
+    this.#consume(/"(?:[^"\\\p{Cc}]|[\x7f-\x9f]|\\(?:["\\/bfnrt]|u[\da-fA-F]{4}))*/uy);
     const at = this.#at;
-    if (this.#takeOne('"')) return null;
+    if (this.#consumeCharacter('"')) return null;
     if (this.#text[at] === "\\") return { at, wrong: 'a backslash is not escaped here; write it as "\\\\"' };
     return { at: begin, wrong: "a string in double quotes is not closed on its line" };
   }
 
-  #takeOne(character: string): boolean {
+  #consumeCharacter(character: string): boolean {
     if (this.#text[this.#at] !== character) return false;
     this.#at += 1;
     return true;
   }
 
-  #take(pattern: RegExp): boolean {
+  #consume(pattern: RegExp): boolean {
     pattern.lastIndex = this.#at;
     const found = pattern.exec(this.#text);
     if (found) this.#at += found[0].length;

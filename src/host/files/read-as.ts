@@ -1,9 +1,9 @@
 /** Parses and validates JSON that another process wrote. */
 
 /** Returns null if the text is corrupt, or has another version's format. */
-export function readAs<T>(form: { parse(value: unknown): unknown }, text: string): T | null {
+export function readAs<T>(schema: { parse(value: unknown): unknown }, text: string): T | null {
   try {
-    return form.parse(JSON.parse(text)) as T;
+    return schema.parse(JSON.parse(text)) as T;
   } catch {
     return null;
   }

@@ -34,17 +34,17 @@ const lengths: Readonly<Record<string, string>> = { string: " characters", array
 export function describeIssue(issue: Issue): string | undefined {
   if (issue.code === "unrecognized_keys")
     return `has no field ${(issue.keys ?? []).map((key) => JSON.stringify(key)).join(", ")}`;
-  const fits = [...new Set(fitsIn(issue))];
-  if (fits.length === 0) return undefined;
-  return `${issue.input === undefined ? "is missing, and " : ""}takes ${fits.join(", or ")}`;
+  const expectations = [...new Set(expectationsOf(issue))];
+  if (expectations.length === 0) return undefined;
+  return `${issue.input === undefined ? "is missing, and " : ""}takes ${expectations.join(", or ")}`;
 }
 
-function fitsIn(issue: Issue): readonly string[] {
+function expectationsOf(issue: Issue): readonly string[] {
   const { code, expected, values = [], errors = [], origin = "", minimum, maximum } = issue;
   if (code === "too_small") return [`at least ${minimum}${lengths[origin] ?? ""}`];
   if (code === "too_big") return [`at most ${maximum}${lengths[origin] ?? ""}`];
   if (code === "invalid_type" && expected !== undefined) return [kinds[expected] ?? expected];
   if (code === "invalid_value") return values.map((value) => JSON.stringify(value));
-  if (code === "invalid_union") return errors.flatMap((each) => (each[0] ? fitsIn(each[0]) : []));
+  if (code === "invalid_union") return errors.flatMap((each) => (each[0] ? expectationsOf(each[0]) : []));
   return [];
 }

@@ -20,7 +20,7 @@ export function decodeText(bytes: Uint8Array): DecodedText {
     return { kind: "text", text: new TextDecoder(encoding, { fatal: true }).decode(bytes) };
   } catch {
     if (encoding !== "utf-8") return undecodable("it is damaged UTF-16 text: save it as UTF-8");
-    const { line, column } = firstMisfit(bytes);
+    const { line, column } = firstInvalidPosition(bytes);
     return undecodable(
       `line ${line}, column ${column} is not UTF-8: the file has another encoding, such as Windows-1252; save it as UTF-8`,
     );
@@ -85,7 +85,7 @@ function encodingOf([a, b, c, d]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be"
 }
 
 /** Line and column, from 1, of the first bytes that are not valid UTF-8. */
-function firstMisfit(bytes: Uint8Array): { readonly line: number; readonly column: number } {
+function firstInvalidPosition(bytes: Uint8Array): { readonly line: number; readonly column: number } {
   const lenient = new TextDecoder("utf-8").decode(bytes);
   // If the file contains a real replacement character before that place, this reports that character instead; that is rare.
   const before = lenient.slice(0, Math.max(0, lenient.indexOf("\uFFFD"))).split("\n");

@@ -13,10 +13,10 @@ export interface ZoneText {
 }
 
 /** Throws if the zone file itself cannot be read. */
-export function readZoneText(file: string, mostBytes: number): ZoneText {
+export function readZoneText(file: string, maxBytes: number): ZoneText {
   const read = (path: string): string => {
     try {
-      return readBounded(path, mostBytes).toString("latin1");
+      return readBounded(path, maxBytes).toString("latin1");
     } catch (error) {
       // Other errors name the path.
       if (error instanceof TooLarge) throw new Error(`${path}: ${error.message}`);

@@ -115,7 +115,7 @@ export class Discovery {
     const watch: Watch = { found: { instances: null, problem: "" }, first: Promise.resolve(), timer: null };
     if (this.#isClosed) return watch;
     this.#watches.set(key, watch);
-    const lookUp = this.isRelayed(group) ? () => this.#askRelay(group) : dnsLookupOf(group);
+    const lookUp = this.isRelayed(group) ? () => this.#queryRelay(group) : dnsLookupOf(group);
     const refresh = async (): Promise<void> => {
       const next = await lookUp().catch(
         (error: Error): DiscoveryResult => ({ instances: null, problem: error.message }),
@@ -135,7 +135,7 @@ export class Discovery {
     return watch;
   }
 
-  async #askRelay(group: RegionalGroup): Promise<DiscoveryResult> {
+  async #queryRelay(group: RegionalGroup): Promise<DiscoveryResult> {
     const { relay } = this.#options;
     if (relay === null) return { instances: [], problem: `its instances are private to ${group.region}` };
     const instances = await relay.instances(group);

@@ -15,7 +15,7 @@ import { type Instance, type InstanceSource, serverNameOf } from "../../core/mod
  * empties a region.
  */
 const emptyForMs: SpanMs = 30_000;
-const askWithinMs: SpanMs = 1000;
+const queryTimeoutMs: SpanMs = 1000;
 /** Further records are ignored. Each instance costs a health check per second. */
 const instancesMax = 1000;
 /** RFC 2782 gives records with weight 0 "a very small chance" beside others, and equal chances among themselves. */
@@ -29,7 +29,7 @@ interface Server {
   readonly priority: number;
 }
 
-interface Known {
+interface CachedRecords {
   readonly records: readonly unknown[];
   readonly emptySince: InstantMs | null;
 }
@@ -37,7 +37,7 @@ interface Known {
 export class DnsRecords {
   readonly #source: InstanceSource;
   /** The last response to each query. */
-  #known = new Map<string, Known>();
+  #known = new Map<string, CachedRecords>();
   /** Why the last lookup was incomplete, or "" if it was complete. */
   problem = "";
 
@@ -50,7 +50,7 @@ export class DnsRecords {
     const { discover, nameservers, healthPath, weight } = this.#source;
     const url = new URL(this.#source.url);
     // A new resolver reads resolv.conf again, and has no cache that would outlast a change.
-    const resolver = new Resolver({ timeout: askWithinMs, tries: 2 });
+    const resolver = new Resolver({ timeout: queryTimeoutMs, tries: 2 });
     if (nameservers) resolver.setServers(nameservers);
     const round = new Round(this.#known, now);
     const addressesOf = async (name: string): Promise<readonly string[]> => {
@@ -89,20 +89,20 @@ export class DnsRecords {
 
 /** The queries of one lookup. */
 class Round {
-  readonly #before: ReadonlyMap<string, Known>;
+  readonly #before: ReadonlyMap<string, CachedRecords>;
   readonly #now: InstantMs;
-  readonly next = new Map<string, Known>();
+  readonly next = new Map<string, CachedRecords>();
   problem = "";
   /** Whether a query failed without a cached response. */
   isUnknown = false;
 
-  constructor(before: ReadonlyMap<string, Known>, now: InstantMs) {
+  constructor(before: ReadonlyMap<string, CachedRecords>, now: InstantMs) {
     this.#before = before;
     this.#now = now;
   }
 
-  async ask<T>(question: string, resolve: () => Promise<readonly T[]>): Promise<readonly T[]> {
-    const before = this.#before.get(question);
+  async ask<T>(query: string, resolve: () => Promise<readonly T[]>): Promise<readonly T[]> {
+    const before = this.#before.get(query);
     let known = before;
     try {
       known = { records: await resolve(), emptySince: null };
@@ -116,7 +116,7 @@ class Round {
       } else this.problem = message;
     }
     // DISCOVER-1
-    if (known) this.next.set(question, known);
+    if (known) this.next.set(query, known);
     else this.isUnknown = true;
     return (known?.records ?? []) as readonly T[];
   }

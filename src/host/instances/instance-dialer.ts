@@ -25,13 +25,13 @@ export async function dialInstance(
 ): Promise<Socket> {
   const { hostname, port, protocol } = new URL(url);
   const isTls = protocol === "https:";
-  const place = { host: hostname.replace(/^\[|\]$/g, ""), port: Number(port || (isTls ? 443 : 80)) };
+  const address = { host: hostname.replace(/^\[|\]$/g, ""), port: Number(port || (isTls ? 443 : 80)) };
   const keepAlive = { keepAlive: true, keepAliveInitialDelay: 10_000 };
   const carrier = tunnel
     ? await whenReady(await tunnel(), null, signal)
-    : await whenReady(connect({ ...place, noDelay: true, ...keepAlive }), "connect", signal);
+    : await whenReady(connect({ ...address, noDelay: true, ...keepAlive }), "connect", signal);
   if (!isTls) return carrier;
-  const host = serverName ?? place.host;
+  const host = serverName ?? address.host;
   const secured = connectTls({
     socket: carrier,
     host,

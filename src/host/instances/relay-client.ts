@@ -111,20 +111,20 @@ export class RelayClient {
   ): Promise<T> {
     const now = monotonicNow();
     const ranked = relays.map((relay) => {
-      const where = `${relay.host}:${relay.port}`;
-      const isAvoided = now < (this.#failedAt.get(where) ?? Number.NEGATIVE_INFINITY) + avoidedForMs;
-      return { relay, where, rank: Number(isAvoided) + Math.random() };
+      const addressKey = `${relay.host}:${relay.port}`;
+      const isAvoided = now < (this.#failedAt.get(addressKey) ?? Number.NEGATIVE_INFINITY) + avoidedForMs;
+      return { relay, where: addressKey, rank: Number(isAvoided) + Math.random() };
     });
     let problem = `${region} has no edge`;
-    for (const { relay, where } of ranked.sort((a, b) => a.rank - b.rank)) {
+    for (const { relay, where: addressKey } of ranked.sort((a, b) => a.rank - b.rank)) {
       let socket: Socket | undefined;
       try {
-        socket = await detour?.(isIPv6(relay.host) ? `[${relay.host}]:${relay.port}` : where);
-        return await this.#atEdge(socket ? { socket } : relay, where, region, use);
+        socket = await detour?.(isIPv6(relay.host) ? `[${relay.host}]:${relay.port}` : addressKey);
+        return await this.#atEdge(socket ? { socket } : relay, addressKey, region, use);
       } catch (error) {
         socket?.destroy();
-        this.#failedAt.set(where, monotonicNow());
-        problem = `through the edge at ${where}: ${(error as Error).message}`;
+        this.#failedAt.set(addressKey, monotonicNow());
+        problem = `through the edge at ${addressKey}: ${(error as Error).message}`;
       }
     }
     throw new Error(problem);
@@ -133,7 +133,7 @@ export class RelayClient {
   /** RELAY-1 */
   #atEdge<T>(
     relay: Address | { socket: Socket },
-    where: string,
+    addressKey: string,
     region: string,
     use: (socket: Socket) => Promise<T>,
   ): Promise<T> {
@@ -143,7 +143,10 @@ export class RelayClient {
         new Error('private instances need mutual TLS: see "holdfast security tls --help"'),
       );
     const expected = { topology: credentials.identity.topology, roles: ["edge" as const], regions: [region] };
-    return withDeadline((onReady) => this.#servers.greet(relay, where, credentials, expected, onReady), use);
+    return withDeadline(
+      (onReady) => this.#servers.greet(relay, addressKey, credentials, expected, onReady),
+      use,
+    );
   }
 }
 
@@ -180,15 +183,15 @@ function exchange(
   linkKey = "",
 ): Promise<{ response: IncomingMessage }> {
   return new Promise((resolve, reject) => {
-    const give = (response: IncomingMessage) => resolve({ response });
+    const onResponse = (response: IncomingMessage) => resolve({ response });
     request({
       method,
       path,
       headers: { host: "edge", "x-holdfast-link-key": linkKey },
       createConnection: () => socket,
     })
-      .on("response", give)
-      .on("connect", give)
+      .on("response", onResponse)
+      .on("connect", onResponse)
       .on("error", reject)
       .end();
   });

@@ -4,24 +4,24 @@ import { createSecureContext, rootCertificates, type SecureContext } from "node:
 import { describeNetworkError } from "./failure.ts";
 
 /** The CA bundles of Debian, Red Hat and SUSE. */
-const gathered = [
+const systemBundles = [
   "/etc/ssl/certs/ca-certificates.crt",
   "/etc/pki/tls/certs/ca-bundle.crt",
   "/etc/ssl/ca-bundle.pem",
 ];
 
-let known: { readonly stamp: string; readonly context: SecureContext } | null = null;
+let cached: { readonly stamp: string; readonly context: SecureContext } | null = null;
 
 /** The trust store for external services. It is cached until a file changes, because loading takes 20 ms. */
 export function systemTrustStore(): SecureContext {
-  const { NODE_EXTRA_CA_CERTS: added, SSL_CERT_FILE: system = gathered.find(existsSync) } = process.env;
+  const { NODE_EXTRA_CA_CERTS: added, SSL_CERT_FILE: system = systemBundles.find(existsSync) } = process.env;
   const files = [added, system].filter((file) => file !== undefined && file !== "" && existsSync(file));
   const stamp = files.map((file) => `${file} ${statSync(file as string).mtimeMs}`).join();
-  if (known?.stamp !== stamp) {
+  if (cached?.stamp !== stamp) {
     const texts = files.map((file) => readFileSync(file as string, "utf8"));
-    known = { stamp, context: createSecureContext({ ca: [...rootCertificates, ...texts] }) };
+    cached = { stamp, context: createSecureContext({ ca: [...rootCertificates, ...texts] }) };
   }
-  return known.context;
+  return cached.context;
 }
 
 /** Returns the TLS options for `url`. A process that uses no HTTPS never loads the certificates. */
@@ -29,14 +29,14 @@ export const trustFor = (url: string) =>
   url.startsWith("https:") ? { secureContext: systemTrustStore() } : {};
 
 /** OpenSSL's error codes. */
-const unknownAuthority =
+const unknownCaCodes =
   /^(SELF_SIGNED_CERT_IN_CHAIN|DEPTH_ZERO_SELF_SIGNED_CERT|UNABLE_TO_GET_ISSUER_CERT|UNABLE_TO_VERIFY_LEAF)/;
 /** For libraries that replace the error code, such as the mail client. */
-const unknownAuthorityInWords =
+const unknownCaMessages =
   /self.signed certificate|unable to (get (local )?issuer|verify the first) certificate/;
 
 export function isUnknownCaError({ code, message }: NodeJS.ErrnoException): boolean {
-  return unknownAuthority.test(code ?? "") || unknownAuthorityInWords.test(message);
+  return unknownCaCodes.test(code ?? "") || unknownCaMessages.test(message);
 }
 
 /**

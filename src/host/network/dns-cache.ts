@@ -18,7 +18,7 @@ import { readFileIfAny, replaceFile } from "../files/atomic-file.ts";
 export type Resolve = (
   host: string,
   options: LookupAllOptions,
-  answer: (error: Error | null, addresses: readonly LookupAddress[]) => void,
+  respond: (error: Error | null, addresses: readonly LookupAddress[]) => void,
 ) => void;
 
 type Callback = (error: Error | null, address: string | LookupAddress[], family?: number) => void;
@@ -27,9 +27,9 @@ type Callback = (error: Error | null, address: string | LookupAddress[], family?
 export const dnsCacheFile = "names.json";
 
 /** NAMES-1. The pause before a name is refreshed, which is long enough for any DNS server. */
-const learnedEveryMs: SpanMs = 60_000;
+const refreshEveryMs: SpanMs = 60_000;
 /** NAMES-2 */
-const questionsMax = 2;
+const concurrentLookupsMax = 2;
 
 type Waiting = (error: Error | null) => void;
 
@@ -38,59 +38,63 @@ export class DnsCache {
   readonly #file: string | null;
   readonly #known: Map<string, readonly LookupAddress[]>;
   /** The callers that wait for each lookup in progress. */
-  readonly #questions = new Map<string, Waiting[]>();
-  readonly #next: (() => void)[] = [];
-  #asking = 0;
+  readonly #pendingLookups = new Map<string, Waiting[]>();
+  readonly #queue: (() => void)[] = [];
+  #activeLookups = 0;
 
   /** Persists to `file` (NAMES-3), unless it is null. An unreadable file counts as missing. */
   constructor(file: string | null, resolve: Resolve) {
     this.#resolve = resolve;
     this.#file = file;
-    this.#known = new Map(Object.entries(file === null ? {} : readKept(file)));
+    this.#known = new Map(Object.entries(file === null ? {} : readCacheFile(file)));
   }
 
   /** Resolves the names now, so that they are cached before an outage. */
   learn(hosts: Iterable<string>): void {
-    for (const host of hosts) if (isIP(host) === 0) this.#ask(host, () => undefined);
+    for (const host of hosts) if (isIP(host) === 0) this.#refresh(host, () => undefined);
   }
 
   /** The same interface as `dns.lookup`. */
-  readonly lookup = (host: string, asked: LookupOptions | number | Callback, callback?: Callback): void => {
-    const answer = (callback ?? asked) as Callback;
-    const options: LookupOptions = typeof asked === "object" ? asked : {};
-    const family = familyOf(typeof asked === "number" ? asked : options.family);
+  readonly lookup = (
+    host: string,
+    lookupOptions: LookupOptions | number | Callback,
+    callback?: Callback,
+  ): void => {
+    const respond = (callback ?? lookupOptions) as Callback;
+    const options: LookupOptions = typeof lookupOptions === "object" ? lookupOptions : {};
+    const family = familyOf(typeof lookupOptions === "number" ? lookupOptions : options.family);
     const isAll = options.all === true;
-    if (isIP(host) !== 0) return give(answer, [{ address: host, family: isIP(host) }], isAll);
+    if (isIP(host) !== 0) return deliver(respond, [{ address: host, family: isIP(host) }], isAll);
 
     const known = this.#known.get(host);
     const decide = (addresses: readonly LookupAddress[] = [], error: Error | null = null): void => {
-      const fitting = addresses.filter((one) => family === 0 || one.family === family);
-      if (fitting.length > 0) give(answer, fitting, isAll);
-      else answer(error ?? notFound(host), isAll ? [] : "");
+      const matching = addresses.filter((one) => family === 0 || one.family === family);
+      if (matching.length > 0) deliver(respond, matching, isAll);
+      else respond(error ?? notFound(host), isAll ? [] : "");
     };
     if (known) {
-      this.#ask(host, () => undefined);
+      this.#refresh(host, () => undefined);
       setImmediate(decide, known);
-    } else this.#ask(host, (error) => decide(this.#known.get(host), error));
+    } else this.#refresh(host, (error) => decide(this.#known.get(host), error));
   };
 
-  #ask(host: string, then: Waiting): void {
-    const asked = this.#questions.get(host);
-    if (asked) return void asked.push(then);
-    const waiting = [then];
-    this.#questions.set(host, waiting);
+  #refresh(host: string, onDone: Waiting): void {
+    const pending = this.#pendingLookups.get(host);
+    if (pending) return void pending.push(onDone);
+    const waiting = [onDone];
+    this.#pendingLookups.set(host, waiting);
     const begin = (): void => {
-      this.#asking++;
+      this.#activeLookups++;
       this.#resolve(host, { all: true }, (error, addresses) => {
-        this.#asking--;
-        this.#questions.delete(host);
+        this.#activeLookups--;
+        this.#pendingLookups.delete(host);
         if (!error && addresses.length > 0) this.#remember(host, addresses);
         for (const one of waiting) one(error);
-        this.#next.shift()?.();
+        this.#queue.shift()?.();
       });
     };
-    if (this.#asking < questionsMax) begin();
-    else this.#next.push(begin);
+    if (this.#activeLookups < concurrentLookupsMax) begin();
+    else this.#queue.push(begin);
   }
 
   #remember(host: string, addresses: readonly LookupAddress[]): void {
@@ -113,43 +117,44 @@ export class DnsCache {
 
 /** Installs the cache for all connections of this process. `hosts`: names and addresses that it may need. */
 export function installDnsCache(file: string | null, hosts: Iterable<string>): void {
-  const own = dns.lookup;
-  const names = new DnsCache(file, (host, options, answer) => own(host, options, answer));
+  const systemLookup = dns.lookup;
+  const names = new DnsCache(file, (host, options, respond) => systemLookup(host, options, respond));
   const all = new Set(hosts);
   names.learn(all);
-  setInterval(() => names.learn(all), learnedEveryMs).unref();
+  setInterval(() => names.learn(all), refreshEveryMs).unref();
   dns.lookup = names.lookup as typeof dns.lookup;
 }
 
 /** A command times out sooner than a lookup at an unresponsive DNS server. */
-const recallAfterMs: SpanMs = 500;
+const fallbackAfterMs: SpanMs = 500;
 
 /** For commands: falls back to the local agent's cache file if DNS fails or is slow. */
 export function loadDnsCache(file: string): void {
-  const own = dns.lookup;
-  const kept = readKept(file);
-  if (Object.keys(kept).length === 0) return;
-  const lookup = (host: string, asked: LookupOptions, callback: Callback): void => {
-    const known = kept[host];
-    if (known === undefined) return own(host, asked, callback as never);
+  const systemLookup = dns.lookup;
+  const cached = readCacheFile(file);
+  if (Object.keys(cached).length === 0) return;
+  const lookup = (host: string, lookupOptions: LookupOptions, callback: Callback): void => {
+    const known = cached[host];
+    if (known === undefined) return systemLookup(host, lookupOptions, callback as never);
     let isAnswered = false;
-    const answer = (...given: Parameters<Callback>) => {
+    const respond = (...given: Parameters<Callback>) => {
       clearTimeout(timer);
       if (!isAnswered) callback(...given);
       isAnswered = true;
     };
-    const recall = () => give(answer, known, asked.all === true);
-    const timer = setTimeout(recall, recallAfterMs);
-    own(host, asked, ((...given: Parameters<Callback>) => (given[0] ? recall() : answer(...given))) as never);
+    const useCached = () => deliver(respond, known, lookupOptions.all === true);
+    const timer = setTimeout(useCached, fallbackAfterMs);
+    systemLookup(host, lookupOptions, ((...given: Parameters<Callback>) =>
+      given[0] ? useCached() : respond(...given)) as never);
   };
   dns.lookup = lookup as typeof dns.lookup;
 }
 
-function readKept(file: string): Readonly<Record<string, readonly LookupAddress[]>> {
+function readCacheFile(file: string): Readonly<Record<string, readonly LookupAddress[]>> {
   try {
-    const kept: unknown = JSON.parse(readFileIfAny(file) ?? "{}");
+    const cached: unknown = JSON.parse(readFileIfAny(file) ?? "{}");
     return Object.fromEntries(
-      Object.entries(kept as object).filter(
+      Object.entries(cached as object).filter(
         ([, addresses]) =>
           Array.isArray(addresses) && addresses.every((one) => isIP(one?.address) === one?.family),
       ),
@@ -163,10 +168,10 @@ function familyOf(family: LookupOptions["family"]): number {
   return family === "IPv4" ? 4 : family === "IPv6" ? 6 : (family ?? 0);
 }
 
-function give(answer: Callback, addresses: readonly LookupAddress[], isAll: boolean): void {
+function deliver(respond: Callback, addresses: readonly LookupAddress[], isAll: boolean): void {
   const [first] = addresses;
-  if (isAll) answer(null, [...addresses]);
-  else answer(null, first?.address ?? "", first?.family);
+  if (isAll) respond(null, [...addresses]);
+  else respond(null, first?.address ?? "", first?.family);
 }
 
 function notFound(host: string): Error {

@@ -19,7 +19,7 @@ interface Request {
   readonly body: string;
 }
 
-interface Answer {
+interface ProviderResponse {
   readonly status: number;
   readonly body: string;
 }
@@ -27,34 +27,37 @@ interface Answer {
 const urls = { route53: "https://route53.amazonaws.com", cloudflare: "https://api.cloudflare.com" } as const;
 /** Route 53 is one service for all regions, and its requests are signed for this one. */
 const route53Region = "us-east-1";
-const answerWithinMs = 10_000;
+const requestTimeoutMs = 10_000;
 
 /**
  * Sends each request that `exchange` yields, and resumes it with the response. Rejects if the provider does
  * not respond.
  */
-export async function runExchange<T>(place: ProviderConfig, talk: Generator<Request, T, Answer>): Promise<T> {
-  let step = talk.next();
-  while (!step.done) step = talk.next(await send(place, step.value));
+export async function runExchange<T>(
+  provider: ProviderConfig,
+  exchange: Generator<Request, T, ProviderResponse>,
+): Promise<T> {
+  let step = exchange.next();
+  while (!step.done) step = exchange.next(await send(provider, step.value));
   return step.value;
 }
 
-async function send(place: ProviderConfig, { method, path, body }: Request): Promise<Answer> {
-  const url = new URL(path, place.url ?? urls[place.kind]);
-  const headers = headersFor(place, { method, url, body });
-  const signal = AbortSignal.timeout(answerWithinMs);
+async function send(provider: ProviderConfig, { method, path, body }: Request): Promise<ProviderResponse> {
+  const url = new URL(path, provider.url ?? urls[provider.kind]);
+  const headers = headersFor(provider, { method, url, body });
+  const signal = AbortSignal.timeout(requestTimeoutMs);
   // Loaded lazily, because only edges that update records need this HTTP client.
   const { externalFetch } = await import("./external-fetch.ts");
   try {
     // A redirect would take the credentials elsewhere.
-    const answer = await externalFetch(url, {
+    const response = await externalFetch(url, {
       method,
       headers,
       redirect: "error",
       signal,
       ...(body !== "" && { body }),
     });
-    return { status: answer.status, body: await answer.text() };
+    return { status: response.status, body: await response.text() };
   } catch (error) {
     const { message, cause } = error as Error;
     const because = cause instanceof Error && cause.message !== "" ? cause.message : message;
@@ -69,9 +72,9 @@ function headersFor(
   const text = readTextFile(credentialsFile);
   if (kind === "route53") {
     const headers = { "content-type": "application/xml" };
-    const place = { region: route53Region, service: "route53", at: new Date() };
+    const scope = { region: route53Region, service: "route53", at: new Date() };
     const payload = sha256(request.body);
-    return signForAws({ ...request, ...place, headers, payload }, awsKeyIn(text, credentialsFile));
+    return signForAws({ ...request, ...scope, headers, payload }, awsKeyIn(text, credentialsFile));
   }
   const token = text.trim();
   if (!/^[\x21-\x7e]+$/.test(token))

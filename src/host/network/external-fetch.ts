@@ -9,9 +9,10 @@ import { outboundRouteTo } from "./outbound.ts";
 
 export const externalFetch = (async (target: string | URL, init: RequestInit = {}) => {
   const { url, headers, dispatcher, by } = outboundRouteTo(target);
-  const own = new Headers(init.headers);
-  for (const [name, value] of Object.entries(headers)) if (!own.has(name)) own.set(name, value);
-  const options = { ...init, headers: Object.fromEntries(own), dispatcher };
+  const mergedHeaders = new Headers(init.headers);
+  for (const [name, value] of Object.entries(headers))
+    if (!mergedHeaders.has(name)) mergedHeaders.set(name, value);
+  const options = { ...init, headers: Object.fromEntries(mergedHeaders), dispatcher };
   try {
     return await requestPage(url, options as Parameters<typeof requestPage>[1]);
   } catch (error) {

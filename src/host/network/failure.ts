@@ -1,6 +1,6 @@
 /** Describes network errors in plain words. */
 
-const words: Readonly<Record<string, string>> = {
+const messagesByCode: Readonly<Record<string, string>> = {
   ECONNREFUSED: "no process listens there",
   ECONNRESET: "the connection was reset",
   EHOSTUNREACH: "no route to the host",
@@ -25,5 +25,5 @@ export function describeNetworkError(error: unknown, timeoutMs: number | null): 
   }
   const inner = error instanceof AggregateError ? (error.errors[0] as unknown) : error;
   const code = (inner as NodeJS.ErrnoException).code ?? "";
-  return words[code] ?? (inner as Error).message;
+  return messagesByCode[code] ?? (inner as Error).message;
 }

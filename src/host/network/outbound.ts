@@ -39,25 +39,25 @@ export function outboundRouteTo(target: string | URL, limits?: Limits): Outbound
   return {
     url: url.href,
     headers: login === ":" ? {} : headers,
-    dispatcher: limits ? dispatcherBy(proxy, limits) : sharedBy(proxy),
+    dispatcher: limits ? createDispatcher(proxy, limits) : sharedDispatcher(proxy),
     by: proxy === null ? "" : ` through the proxy ${new URL(proxy).host}`,
   };
 }
 
 const shared = new Map<string, { readonly trust: SecureContext; readonly dispatcher: Dispatcher }>();
 
-function sharedBy(proxy: string | null): Dispatcher {
+function sharedDispatcher(proxy: string | null): Dispatcher {
   const trust = systemTrustStore();
   const key = proxy ?? "";
   const known = shared.get(key);
   if (known?.trust === trust) return known.dispatcher;
   void known?.dispatcher.close();
-  const dispatcher = dispatcherBy(proxy, {});
+  const dispatcher = createDispatcher(proxy, {});
   shared.set(key, { trust, dispatcher });
   return dispatcher;
 }
 
-function dispatcherBy(proxy: string | null, { root, ...limits }: Limits): Dispatcher {
+function createDispatcher(proxy: string | null, { root, ...limits }: Limits): Dispatcher {
   const trust = {
     secureContext: root === undefined ? systemTrustStore() : createSecureContext({ ca: root }),
   };

@@ -6,7 +6,7 @@ import { request } from "./undici.ts";
 
 export type PostOutcome = { readonly kind: "sent" } | { readonly kind: "failed"; readonly because: string };
 
-const within = (signal: AbortSignal) => AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
+const withTimeout = (signal: AbortSignal) => AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
 const timeoutMs = 10_000;
 /** A mistaken `Retry-After` must not silence alerts for a day. */
 const pauseMaxMs = 3_600_000;
@@ -24,34 +24,35 @@ export async function post(
   const paused = pauses.get(url);
   if (paused && performance.now() < paused.until) return { kind: "failed", because: paused.because };
   pauses.delete(url);
-  let by = "";
+  let viaProxy = "";
   try {
-    const way = outboundRouteTo(url);
-    by = way.by;
-    const answer = await request(way.url, {
+    const route = outboundRouteTo(url);
+    viaProxy = route.by;
+    const response = await request(route.url, {
       method: "POST",
       body,
-      headers: { "content-type": "application/json", ...way.headers, ...headers },
-      signal: within(signal),
-      dispatcher: way.dispatcher,
+      headers: { "content-type": "application/json", ...route.headers, ...headers },
+      signal: withTimeout(signal),
+      dispatcher: route.dispatcher,
     });
-    const text = await answer.body.text();
-    if (answer.statusCode < 300) return { kind: "sent" };
-    const { location } = answer.headers;
-    const said =
-      typeof location === "string" && URL.canParse(location, way.url)
-        ? `it redirects to ${new URL(location, way.url).origin}, and notifications do not follow redirects: configure that address`
+    const text = await response.body.text();
+    if (response.statusCode < 300) return { kind: "sent" };
+    const { location } = response.headers;
+    const detail =
+      typeof location === "string" && URL.canParse(location, route.url)
+        ? `it redirects to ${new URL(location, route.url).origin}, and notifications do not follow redirects: configure that address`
         : text.replace(/\s+/g, " ").trim().slice(0, 200);
-    const refusal = `${hostOf(url)}${by} answered ${answer.statusCode}${said && `: ${said}`}`;
-    const pauseMs = Math.min(pauseMaxMs, retryAfterMsIn(String(answer.headers["retry-after"]), Date.now()));
-    if (pauseMs === 0 || ![429, 503].includes(answer.statusCode)) return { kind: "failed", because: refusal };
+    const refusal = `${hostOf(url)}${viaProxy} answered ${response.statusCode}${detail && `: ${detail}`}`;
+    const pauseMs = Math.min(pauseMaxMs, retryAfterMsIn(String(response.headers["retry-after"]), Date.now()));
+    if (pauseMs === 0 || ![429, 503].includes(response.statusCode))
+      return { kind: "failed", because: refusal };
     const because = `${refusal}; it asked for a pause with Retry-After`;
     pauses.set(url, { until: performance.now() + pauseMs, because });
     return { kind: "failed", because };
   } catch (error) {
     const reason =
       (error as Error).name === "TimeoutError" ? "no answer in time" : whyNotReached(error as Error);
-    return { kind: "failed", because: `${hostOf(url)}${by}: ${reason}` };
+    return { kind: "failed", because: `${hostOf(url)}${viaProxy}: ${reason}` };
   }
 }
 

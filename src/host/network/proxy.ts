@@ -10,15 +10,15 @@ type Environment = Readonly<Record<string, string | undefined>>;
 export function proxyFor(url: string | URL, env: Environment = process.env): string | null {
   const { protocol, hostname, port } = new URL(url);
   const field = (name: string) => env[name.toLowerCase()] ?? env[name] ?? "";
-  const named = field(protocol === "https:" ? "HTTPS_PROXY" : "HTTP_PROXY") || field("ALL_PROXY");
+  const proxyUrl = field(protocol === "https:" ? "HTTPS_PROXY" : "HTTP_PROXY") || field("ALL_PROXY");
   const host = hostname.replace(/^\[|\]$/g, "").toLowerCase();
-  if (named === "" || isThisHost(host)) return null;
-  const asked = port || (protocol === "https:" ? "443" : "80");
+  if (proxyUrl === "" || isThisHost(host)) return null;
+  const targetPort = port || (protocol === "https:" ? "443" : "80");
   const isDirect = field("NO_PROXY")
     .toLowerCase()
     .split(/[\s,]+/)
-    .some((entry) => entry !== "" && isMeant(entry, host, asked));
-  return isDirect ? null : named.includes("://") ? named : `http://${named}`;
+    .some((entry) => entry !== "" && matchesEntry(entry, host, targetPort));
+  return isDirect ? null : proxyUrl.includes("://") ? proxyUrl : `http://${proxyUrl}`;
 }
 
 /**
@@ -30,11 +30,11 @@ function isThisHost(host: string): boolean {
 }
 
 /** An entry is `*`, a domain with its subdomains, an address or a network, with an optional port. */
-function isMeant(entry: string, host: string, port: string): boolean {
+function matchesEntry(entry: string, host: string, port: string): boolean {
   const whole = parseNetwork(entry);
-  const [, name = "", only = port] = whole ? [entry, entry] : (/^(.*?)(?::(\d+))?$/.exec(entry) ?? []);
+  const [, name = "", entryPort = port] = whole ? [entry, entry] : (/^(.*?)(?::(\d+))?$/.exec(entry) ?? []);
   const network = whole ?? parseNetwork(name.replace(/^\[|\]$/g, ""));
-  if (only !== port) return false;
+  if (entryPort !== port) return false;
   if (network !== null) return inNetwork(network, host);
   const domain = name.replace(/^\*?\./, "");
   return domain === "*" || host === domain || host.endsWith(`.${domain}`);

@@ -30,7 +30,7 @@ export async function postTo(
       externalFetch(url, { method: "POST", headers, body, signal }),
     );
     return await sent.then(
-      (answer) => answer.arrayBuffer().then(() => answer.ok),
+      (response) => response.arrayBuffer().then(() => response.ok),
       () => false,
     );
   }

@@ -6,7 +6,7 @@ import type { Credentials } from "./credentials.ts";
 import { type Revalidator, revalidatorFor } from "./revalidation.ts";
 
 /** How long a verified client may resume its session, unless the trusted CAs or CRLs change. */
-const resumedWithinS = 24 * 3600;
+const sessionTimeoutSeconds = 24 * 3600;
 const handshakeMs = 10_000;
 
 export class TlsAcceptor {
@@ -16,7 +16,7 @@ export class TlsAcceptor {
   /** Open connections, with the certificate that this side presented. */
   readonly #open = new Map<TLSSocket, X509Certificate>();
   /** Checks for recent trust changes, which a handshake in progress may predate. */
-  readonly #judges = new Set<Revalidator>();
+  readonly #revalidators = new Set<Revalidator>();
 
   /**
    * `onSecure` is also called for untrusted clients, so that they can be told the reason. `onFailure` reports
@@ -33,11 +33,11 @@ export class TlsAcceptor {
       requestCert: true,
       rejectUnauthorized: false,
       handshakeTimeout: handshakeMs,
-      sessionTimeout: resumedWithinS,
+      sessionTimeout: sessionTimeoutSeconds,
       ticketKeys: this.#ticketKeys,
     })
       .on("secureConnection", (socket) => {
-        if (socket.authorized && this.#isOut(socket)) return void socket.destroy();
+        if (socket.authorized && this.#wasInvalidated(socket)) return void socket.destroy();
         this.#open.set(socket, this.#credentials.certificate);
         socket.once("close", () => this.#open.delete(socket));
         onSecure(socket);
@@ -59,22 +59,27 @@ export class TlsAcceptor {
     if (before.authorities !== authorities || before.revoked !== revoked) this.#ticketKeys = randomBytes(48);
     this.#credentials = credentials;
     this.#server.setSecureContext({ ...credentials.options, ticketKeys: this.#ticketKeys });
-    const judge = revalidatorFor(before, credentials.texts);
-    if (judge === null) return [];
-    this.#judges.add(judge);
-    setTimeout(() => this.#judges.delete(judge), handshakeMs).unref();
-    return [...this.#open].flatMap(([socket, own]) => {
-      const shown = socket.getPeerX509Certificate();
-      const verdict = shown === undefined ? null : judge(shown);
+    const revalidate = revalidatorFor(before, credentials.texts);
+    if (revalidate === null) return [];
+    this.#revalidators.add(revalidate);
+    setTimeout(() => this.#revalidators.delete(revalidate), handshakeMs).unref();
+    return [...this.#open].flatMap(([socket, ownCertificate]) => {
+      const peerCertificate = socket.getPeerX509Certificate();
+      const verdict = peerCertificate === undefined ? null : revalidate(peerCertificate);
       if (verdict === "revoked") socket.destroy();
-      return verdict === "retired" || (verdict === null && judge(own) === "retired") ? [socket] : [];
+      return verdict === "retired" || (verdict === null && revalidate(ownCertificate) === "retired")
+        ? [socket]
+        : [];
     });
   }
 
   /** Whether the peer's certificate became untrusted during the handshake. */
-  #isOut(socket: TLSSocket): boolean {
-    const shown = this.#judges.size > 0 ? socket.getPeerX509Certificate() : undefined;
-    return shown !== undefined && [...this.#judges].some((judge) => judge(shown) !== null);
+  #wasInvalidated(socket: TLSSocket): boolean {
+    const peerCertificate = this.#revalidators.size > 0 ? socket.getPeerX509Certificate() : undefined;
+    return (
+      peerCertificate !== undefined &&
+      [...this.#revalidators].some((revalidate) => revalidate(peerCertificate) !== null)
+    );
   }
 
   /** Takes over the socket. `first` holds any bytes that were already read from it. */

@@ -6,7 +6,7 @@ import { Dialer } from "./dial.ts";
 import type { ClientTrust } from "./known-servers.ts";
 import type { ExpectedPeer } from "./peer.ts";
 
-interface Wanted {
+interface ConnectTarget {
   readonly hostname: string;
   readonly port: string;
 }
@@ -14,7 +14,7 @@ interface Wanted {
 type OnSocket = (...outcome: [error: Error, socket: null] | [error: null, socket: Socket]) => void;
 
 /** undici's connector signature. */
-export type Connector = (wanted: Wanted, onSocket: OnSocket) => void;
+export type Connector = (target: ConnectTarget, onSocket: OnSocket) => void;
 
 /** `expectedAt` returns the identity that the peer at an address must have. */
 export function connectorTo(
@@ -25,8 +25,8 @@ export function connectorTo(
   const dialer = new Dialer(trust);
   return ({ hostname, port }, onSocket) => {
     // A URL writes an IPv6 address in brackets.
-    const place = { host: hostname.replace(/^\[|\]$/g, ""), port: Number(port) };
-    dialer.dial(place, expectedAt(place.host, place.port), timeoutMs, (error, socket) =>
+    const address = { host: hostname.replace(/^\[|\]$/g, ""), port: Number(port) };
+    dialer.dial(address, expectedAt(address.host, address.port), timeoutMs, (error, socket) =>
       socket === null ? onSocket(error as Error, null) : onSocket(null, socket),
     );
   };

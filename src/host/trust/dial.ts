@@ -16,7 +16,7 @@ export interface DialTarget {
 /** How long a peer is remembered as plain-text. A longer time delays its switch to TLS. */
 const plainForMs = 10_000;
 /** The errors that a handshake with a plain-text server produces. */
-const noTls = /WRONG_VERSION|PACKET_LENGTH|ECONNRESET|UNEXPECTED_EOF|HTTP_REQUEST/;
+const plainTextErrors = /WRONG_VERSION|PACKET_LENGTH|ECONNRESET|UNEXPECTED_EOF|HTTP_REQUEST/;
 
 export class Dialer {
   readonly #trust: ClientTrust;
@@ -30,49 +30,53 @@ export class Dialer {
 
   /** Calls back once, with a connection or an error. */
   dial(
-    place: DialTarget,
+    target: DialTarget,
     expected: ExpectedPeer,
     timeoutMs: number,
-    onEnd: (error: Error | null, socket: Socket | null) => void,
+    callback: (error: Error | null, socket: Socket | null) => void,
   ): void {
     const { credentials, isRequired } = this.#trust;
-    const where = `${place.host}:${place.port}`;
-    const isPlain = !isRequired && performance.now() < (this.#plainUntil.get(where) ?? 0);
-    if (credentials === null || isPlain) return this.#dialPlain(place, timeoutMs, onEnd);
-    const socket = this.#servers.greet(place, where, credentials, expected, (error) => end(error));
-    const end = once((error: Error | null) => {
+    const addressKey = `${target.host}:${target.port}`;
+    const isPlain = !isRequired && performance.now() < (this.#plainUntil.get(addressKey) ?? 0);
+    if (credentials === null || isPlain) return this.#dialPlain(target, timeoutMs, callback);
+    const socket = this.#servers.greet(target, addressKey, credentials, expected, (error) => finish(error));
+    const finish = once((error: Error | null) => {
       clearTimeout(timer);
-      if (error === null) return onEnd(null, socket);
+      if (error === null) return callback(null, socket);
       socket.destroy();
-      onEnd(error, null);
+      callback(error, null);
     });
-    const timer = setTimeout(() => end(timedOut(timeoutMs)), timeoutMs);
+    const timer = setTimeout(() => finish(timedOut(timeoutMs)), timeoutMs);
     socket
       .setNoDelay(true)
       .setKeepAlive(true, 60_000)
       .on("error", (error: NodeJS.ErrnoException) => {
-        if (end.isOver || this.#trust.isRequired || !noTls.test(`${error.code} ${error.message}`))
-          return end(error);
-        end.isOver = true;
+        if (
+          finish.isOver ||
+          this.#trust.isRequired ||
+          !plainTextErrors.test(`${error.code} ${error.message}`)
+        )
+          return finish(error);
+        finish.isOver = true;
         clearTimeout(timer);
-        this.#plainUntil.set(where, performance.now() + plainForMs);
-        this.#dialPlain(place, timeoutMs, onEnd);
+        this.#plainUntil.set(addressKey, performance.now() + plainForMs);
+        this.#dialPlain(target, timeoutMs, callback);
       });
   }
 
   #dialPlain(
-    place: DialTarget,
+    target: DialTarget,
     timeoutMs: number,
-    onEnd: (error: Error | null, socket: Socket | null) => void,
+    callback: (error: Error | null, socket: Socket | null) => void,
   ): void {
-    const socket = connectPlain({ ...place, noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 });
-    const end = once((error: Error | null) => {
+    const socket = connectPlain({ ...target, noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 });
+    const finish = once((error: Error | null) => {
       clearTimeout(timer);
       if (error !== null) socket.destroy();
-      onEnd(error, error === null ? socket : null);
+      callback(error, error === null ? socket : null);
     });
-    const timer = setTimeout(() => end(timedOut(timeoutMs)), timeoutMs);
-    socket.once("connect", () => end(null)).on("error", end);
+    const timer = setTimeout(() => finish(timedOut(timeoutMs)), timeoutMs);
+    socket.once("connect", () => finish(null)).on("error", finish);
   }
 }
 

@@ -22,8 +22,8 @@ export function agentOf(topology: string, region: string): Identity {
 
 /** `spiffe://orders/region/eu-west/edge/edge-west` */
 export function uriOf({ topology, region, role, name }: Identity): string {
-  const [trust, where, who] = [topology, region, name].map(encodeURIComponent);
-  return `spiffe://${trust}/region/${where}/${role}/${who}`;
+  const [trustDomain, regionPart, namePart] = [topology, region, name].map(encodeURIComponent);
+  return `spiffe://${trustDomain}/region/${regionPart}/${role}/${namePart}`;
 }
 
 /** Returns null unless the certificate has exactly one Holdfast identity. */
@@ -39,8 +39,10 @@ export function identityIn({
   const known = roles.find((one) => one === role);
   if (!topology || !region || !name || !known) return null;
   try {
-    const [trust = "", where = "", who = ""] = [topology, region, name].map(decodeURIComponent);
-    return { topology: trust, region: where, role: known, name: who };
+    const [trustDomain = "", regionPart = "", namePart = ""] = [topology, region, name].map(
+      decodeURIComponent,
+    );
+    return { topology: trustDomain, region: regionPart, role: known, name: namePart };
   } catch {
     return null;
   }

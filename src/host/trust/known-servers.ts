@@ -36,14 +36,14 @@ export class CertificateError extends Error {
   }
 }
 
-const words = {
+const reasons = {
   revoked: "its certificate was revoked",
   retired: "its certificate is signed by a CA that was retired",
 } as const;
 
-interface Met {
+interface VerifiedPeer {
   readonly peer: Peer;
-  readonly shown: X509Certificate | undefined;
+  readonly certificate: X509Certificate | undefined;
 }
 
 export class KnownServers {
@@ -52,29 +52,29 @@ export class KnownServers {
    * Verified peers by address. A resumed session presents no certificate, so the identity is stored with the
    * ticket.
    */
-  readonly #sessions = new Map<string, Met & { readonly ticket: Buffer }>();
+  readonly #sessions = new Map<string, VerifiedPeer & { readonly ticket: Buffer }>();
   readonly #open = new Map<TLSSocket, X509Certificate>();
 
   /** `retiredForMs` is the grace period for connections whose CA was retired. */
   constructor(trust: ClientTrust, retiredForMs = 0) {
     this.#trust = trust;
-    let believed = trust.credentials?.texts;
+    let trusted = trust.credentials?.texts;
     trust.onChange(() => {
       this.#sessions.clear();
-      const judge = this.#judgeSince(believed);
-      believed = trust.credentials?.texts;
-      if (judge === null) return;
-      for (const [socket, shown] of this.#open) {
-        const verdict = judge(shown);
+      const revalidate = this.#revalidatorSince(trusted);
+      trusted = trust.credentials?.texts;
+      if (revalidate === null) return;
+      for (const [socket, certificate] of this.#open) {
+        const verdict = revalidate(certificate);
         if (verdict === null) continue;
-        const end = () => void socket.destroy(new CertificateError(words[verdict], false));
+        const end = () => void socket.destroy(new CertificateError(reasons[verdict], false));
         if (verdict === "revoked" || retiredForMs === 0) end();
         else setTimeout(end, retiredForMs).unref();
       }
     });
   }
 
-  #judgeSince(before: TrustedCertificate | undefined): Revalidator | null {
+  #revalidatorSince(before: TrustedCertificate | undefined): Revalidator | null {
     const now = this.#trust.credentials?.texts;
     return before && now ? revalidatorFor(before, now) : null;
   }
@@ -85,13 +85,13 @@ export class KnownServers {
    */
   greet(
     to: ConnectionOptions,
-    where: string,
+    addressKey: string,
     { context, texts }: ClientCredentials,
     expected: ExpectedPeer,
-    onMet: (error: CertificateError | null) => void,
+    onVerified: (error: CertificateError | null) => void,
   ): TLSSocket {
-    const session = this.#sessions.get(where);
-    let met: Met | null = null;
+    const session = this.#sessions.get(addressKey);
+    let verified: VerifiedPeer | null = null;
     const socket = connect({
       ...to,
       secureContext: context,
@@ -102,24 +102,28 @@ export class KnownServers {
     });
     return socket
       .on("session", (ticket: Buffer) => {
-        if (met !== null && this.#open.has(socket)) this.#sessions.set(where, { ...met, ticket });
+        if (verified !== null && this.#open.has(socket))
+          this.#sessions.set(addressKey, { ...verified, ticket });
       })
       .once("secureConnect", () => {
         // Node returns a server's certificate only once.
-        const own = socket.getPeerX509Certificate();
-        met = session && socket.isSessionReused() ? session : { peer: peerOf(socket, own), shown: own };
-        const { peer, shown } = met;
+        const presented = socket.getPeerX509Certificate();
+        verified =
+          session && socket.isSessionReused()
+            ? session
+            : { peer: peerOf(socket, presented), certificate: presented };
+        const { peer, certificate } = verified;
         let because = peer.kind === "refused" ? peer.because : identityMismatch(peer.identity, expected);
         // The trusted CAs or CRLs may have changed during the handshake.
-        const verdict = shown && this.#judgeSince(texts)?.(shown);
-        if (because === "" && verdict) because = words[verdict];
+        const verdict = certificate && this.#revalidatorSince(texts)?.(certificate);
+        if (because === "" && verdict) because = reasons[verdict];
         if (because !== "") {
-          this.#sessions.delete(where);
-          return onMet(new CertificateError(because, peer.kind === "refused" && peer.isExpired));
+          this.#sessions.delete(addressKey);
+          return onVerified(new CertificateError(because, peer.kind === "refused" && peer.isExpired));
         }
-        if (shown) this.#open.set(socket, shown);
+        if (certificate) this.#open.set(socket, certificate);
         socket.once("close", () => this.#open.delete(socket));
-        onMet(null);
+        onVerified(null);
       });
   }
 }

@@ -8,25 +8,25 @@ import type { LiveTrust } from "./live-trust.ts";
 
 export function overlapOf(trust: LiveTrust, forMs: number): ClientTrust {
   const listeners = new Set<() => void>();
-  const tell = () => {
+  const notify = () => {
     for (const listener of listeners) listener();
   };
   let last = trust.credentials;
   /** The current credentials without CRLs, or the previous credentials. */
   let lenient: Credentials | null = null;
   trust.onChange(() => {
-    const now = trust.credentials;
-    const isCutOff = now !== null && last !== null && !isAnyShared(now, last);
-    if (now !== null && last !== null && (isCutOff || now.texts.revoked !== last.texts.revoked)) {
-      const own = isCutOff ? last : new Credentials({ ...now.texts, revoked: "" });
-      lenient = own;
+    const current = trust.credentials;
+    const isCutOff = current !== null && last !== null && !sharesCa(current, last);
+    if (current !== null && last !== null && (isCutOff || current.texts.revoked !== last.texts.revoked)) {
+      const graceCredentials = isCutOff ? last : new Credentials({ ...current.texts, revoked: "" });
+      lenient = graceCredentials;
       setTimeout(() => {
-        if (lenient === own) lenient = null;
-        tell();
+        if (lenient === graceCredentials) lenient = null;
+        notify();
       }, forMs).unref();
     }
-    last = now;
-    tell();
+    last = current;
+    notify();
   });
   return {
     get credentials() {
@@ -40,6 +40,6 @@ export function overlapOf(trust: LiveTrust, forMs: number): ClientTrust {
 }
 
 /** A process that was running when the CA was replaced has trusted both for a while. */
-function isAnyShared(now: Credentials, before: Credentials): boolean {
-  return certificatesIn(before.texts.authorities).some((one) => now.texts.authorities.includes(one));
+function sharesCa(current: Credentials, before: Credentials): boolean {
+  return certificatesIn(before.texts.authorities).some((one) => current.texts.authorities.includes(one));
 }

@@ -40,18 +40,18 @@ export function peerOf(socket: TLSSocket, certificate = socket.getPeerX509Certif
 /** Returns why the identity does not match, or "" if it does. */
 export function identityMismatch(identity: Identity, expected: ExpectedPeer): string {
   const { topology, roles = [], regions = [], name } = expected;
-  const isOurs = topology === undefined || identity.topology === topology;
-  const isIt =
-    isOurs &&
+  const isSameTopology = topology === undefined || identity.topology === topology;
+  const matches =
+    isSameTopology &&
     (roles.length === 0 || roles.includes(identity.role)) &&
     (regions.length === 0 || regions.includes(identity.region)) &&
     (name === undefined || identity.name === name);
-  if (isIt) return "";
+  if (matches) return "";
   const wanted = [
     name ?? (roles.length > 0 ? roles.join(" or ") : "any process"),
     ...(regions.length > 0 ? [`of ${regions.join(" or ")}`] : []),
   ].join(" ");
-  const other = isOurs ? "" : ` of the topology ${identity.topology}`;
+  const other = isSameTopology ? "" : ` of the topology ${identity.topology}`;
   return `its certificate belongs to ${describe(identity)}${other}, and ${wanted} is expected here`;
 }
 
@@ -59,12 +59,12 @@ export function identityMismatch(identity: Identity, expected: ExpectedPeer): st
 export function whyUnauthorized(code: string, validTo: string): Refused {
   if (/CERT_HAS_EXPIRED/.test(code))
     return { ...refused(`its certificate has expired, on ${validTo}`), isExpired: true };
-  return refused(words[/[A-Z_]{6,}/.exec(code)?.[0] ?? ""] ?? `its certificate is not valid (${code})`);
+  return refused(reasons[/[A-Z_]{6,}/.exec(code)?.[0] ?? ""] ?? `its certificate is not valid (${code})`);
 }
 
 const unknownAuthority = "its certificate is signed by a CA that is not trusted here";
 
-const words: Readonly<Record<string, string>> = {
+const reasons: Readonly<Record<string, string>> = {
   CERT_REVOKED: "its certificate was revoked",
   UNABLE_TO_GET_CRL: "revoked.pem has no list of the CA that signed its certificate",
   CRL_HAS_EXPIRED:

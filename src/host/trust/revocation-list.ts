@@ -29,8 +29,13 @@ const authorityKey = "551d23";
 const removedFromList = 8;
 
 const tags = {
-  ...{ integer: 0x02, sequence: 0x30, wrapped: 0xa0 },
-  ...{ utcTime: 0x17, time: 0x18, utf8Text: 0x0c, wideText: 0x1e },
+  integer: 0x02,
+  sequence: 0x30,
+  wrapped: 0xa0,
+  utcTime: 0x17,
+  time: 0x18,
+  utf8Text: 0x0c,
+  wideText: 0x1e,
 } as const;
 
 /** Throws unless the input is a DER-encoded CRL. */

@@ -13,30 +13,30 @@ export interface PracticeDns extends DemoResolver {
   isEmpty: boolean;
 }
 
-const answerMs = 1000;
+const timeoutMs = 1000;
 
 export async function startDnsServer({ resolverPort, serverPorts }: DnsLayout): Promise<PracticeDns> {
   const server = createSocket("udp4");
-  const names: PracticeDns = {
+  const dns: PracticeDns = {
     isEmpty: false,
     port: resolverPort,
     addresses: async () => ["the addresses of all edges"],
     [Symbol.asyncDispose]: () => new Promise((resolve) => server.close(() => resolve())),
   };
-  server.on("message", (question, { port, address }) => {
-    if (names.isEmpty) return server.send(emptyDnsResponse(question), port, address);
+  server.on("message", (query, { port, address }) => {
+    if (dns.isEmpty) return server.send(emptyDnsResponse(query), port, address);
     const client = createSocket("udp4");
-    const timer = setTimeout(() => client.close(), answerMs);
-    client.once("message", (answer) => {
+    const timer = setTimeout(() => client.close(), timeoutMs);
+    client.once("message", (response) => {
       clearTimeout(timer);
-      server.send(answer, port, address);
+      server.send(response, port, address);
       client.close();
     });
     client.on("error", () => undefined);
     // Use the first response, because some edges may be dead.
-    for (const edge of serverPorts) client.send(question, edge, "127.0.0.1");
+    for (const edge of serverPorts) client.send(query, edge, "127.0.0.1");
   });
   server.bind(resolverPort, "127.0.0.1");
   await once(server, "listening");
-  return names;
+  return dns;
 }

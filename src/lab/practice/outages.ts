@@ -31,7 +31,7 @@ export interface Outage {
   readonly lesson: string;
 }
 
-const doubtfulMs = 60_000;
+const neighbourHangMs = 60_000;
 
 export const outages: readonly Outage[] = [
   {
@@ -45,10 +45,10 @@ export const outages: readonly Outage[] = [
     async begin({ names, renewCustomers }) {
       names.isEmpty = true;
       await renewCustomers();
-      const mend = async () => {
+      const fix = async () => {
         names.isEmpty = false;
       };
-      return [mend, null, null];
+      return [fix, null, null];
     },
     cause:
       "The shop's DNS name had no addresses, while every server was up. AWS lost a database's DNS records this way on 20 October 2025.",
@@ -69,7 +69,7 @@ export const outages: readonly Outage[] = [
       // If the session finishes earlier, it kills these processes anyway.
       setTimeout(() => {
         for (const pid of pids) signalTo(pid, "SIGCONT");
-      }, doubtfulMs).unref();
+      }, neighbourHangMs).unref();
       // The region never recovers.
       await inject(world, "region-kill", lost, 0);
       return [null, null, null];
@@ -90,7 +90,7 @@ export const outages: readonly Outage[] = [
     async begin({ world, signal }) {
       const { topologyFile } = world.layout;
       const before = readFileSync(topologyFile, "utf8");
-      const roll = async (text: string) => {
+      const deploy = async (text: string) => {
         writeFileSync(topologyFile, text);
         const agents = world.processes().filter(({ spec }) => spec.role === "agent");
         for (const agent of agents) agent.kill("SIGTERM", true);
@@ -100,12 +100,12 @@ export const outages: readonly Outage[] = [
       const ports = new Set(world.layout.regions.map(({ ports }) => String(ports.service)));
       // Valid, and wrong: nothing listens there.
       let closed = 0;
-      await roll(
+      await deploy(
         before.replace(/(http:\/\/[^\s"]+:)(\d+)/g, (url, host, port) =>
           ports.has(port) ? `${host}${++closed}` : url,
         ),
       );
-      return [null, null, () => roll(before)];
+      return [null, null, () => deploy(before)];
     },
     cause:
       'A topology that was valid but wrong reached all hosts at the same time, bypassing "holdfast config apply". Google Cloud crashed this way in all regions on 12 June 2025.',

@@ -31,50 +31,53 @@ export interface PracticeOptions {
   readonly outage: Outage;
   readonly say: (text: string) => void;
   /** Calls back with an index into `callable`. */
-  readonly onCall: (call: (who: number) => void) => void;
+  readonly onCall: (call: (party: number) => void) => void;
   /** Lists the operator's requests since the given time, from any interface. */
   readonly orders: (since: number) => Promise<readonly PracticeEvent[]>;
   readonly signal: AbortSignal;
 }
 
 /** The duration of normal traffic before the fault. */
-const calmMs = 8000;
+const baselineMs = 8000;
 /** How long orders must fail to confirm the outage, or succeed to confirm the recovery. */
-const certainMs = 4000;
+const confirmMs = 4000;
 
 export async function practise(options: PracticeOptions): Promise<Practised> {
   const { demo, names, outage, say, signal } = options;
   const { world, topology, observer } = demo;
-  let lives = 0;
-  const come = (): Load =>
+  let loadRuns = 0;
+  const startCustomers = (): Load =>
     startLoad({
-      run: `practice-${++lives}`,
+      run: `practice-${++loadRuns}`,
       places: clientLocationsOf(world),
       ordersPerSecond: 10,
       readsPerSecond: 20,
-      recordFile: join(world.layout.root, `practice-${lives}.json`),
+      recordFile: join(world.layout.root, `practice-${loadRuns}.json`),
     });
-  let customers = come();
+  let customers = startCustomers();
   const events: PracticeEvent[] = [];
   try {
-    await sleep(calmMs, undefined, { signal });
+    await sleep(baselineMs, undefined, { signal });
     const [store] = topology.dataStores;
     const holder = observer.seen.leases.get(store?.name ?? "")?.holder;
     const regions = (store?.members ?? [])
       .toSorted((a, b) => Number(b.name === holder) - Number(a.name === holder))
       .map(({ region }) => region);
     const beganAt = Date.now();
-    const mends = await outage.begin({
-      ...{ world, names, regions, signal },
+    const fixes = await outage.begin({
+      world,
+      names,
+      regions,
+      signal,
       renewCustomers: async () => {
         await customers[Symbol.asyncDispose]();
-        customers = come();
+        customers = startCustomers();
       },
     });
-    options.onCall((who) => {
-      events.push({ at: Date.now(), text: `you called ${callable[who]}` });
-      say(`${callable[who]}: "${outage.says[who]}"`);
-      void mends[who]?.().catch((error: Error) => say(error.message));
+    options.onCall((party) => {
+      events.push({ at: Date.now(), text: `you called ${callable[party]}` });
+      say(`${callable[party]}: "${outage.says[party]}"`);
+      void fixes[party]?.().catch((error: Error) => say(error.message));
     });
     await untilOrders(customers, false, signal);
     say(outage.symptoms);
@@ -86,7 +89,7 @@ export async function practise(options: PracticeOptions): Promise<Practised> {
     const all = [...events, ...(await options.orders(beganAt))].toSorted((a, b) => a.at - b.at);
     return {
       beganAt,
-      servedAfterMs: isServed ? endedAt - certainMs - beganAt : null,
+      servedAfterMs: isServed ? endedAt - confirmMs - beganAt : null,
       decidedAfterMs: all[0] ? all[0].at - beganAt : null,
       events: all,
     };
@@ -95,11 +98,11 @@ export async function practise(options: PracticeOptions): Promise<Practised> {
   }
 }
 
-/** Resolves when orders have been acknowledged, or none, all through `certainMs`. */
+/** Resolves when orders have been acknowledged, or none, all through `confirmMs`. */
 async function untilOrders(load: Load, areWanted: boolean, signal: AbortSignal): Promise<void> {
   const everyMs = 1000;
   const count = () => load.latest()?.totals.acknowledged ?? 0;
-  for (let [last, sinceMs] = [count(), 0]; sinceMs < certainMs; last = count()) {
+  for (let [last, sinceMs] = [count(), 0]; sinceMs < confirmMs; last = count()) {
     await sleep(everyMs, undefined, { signal });
     sinceMs = last < count() === areWanted ? sinceMs + everyMs : 0;
   }
@@ -130,8 +133,13 @@ const servedWithinMs: SpanMs = 15 * 60_000;
 export function practiceReport(outage: Outage, { beganAt, servedAfterMs }: Practised, by: string): object {
   const met = servedAfterMs !== null && servedAfterMs <= servedWithinMs;
   const check: Objective = {
-    ...{ id: "served", label: "Until customers could order again", unit: "ms", required: true },
-    ...{ atMost: servedWithinMs, measured: servedAfterMs, met },
+    id: "served",
+    label: "Until customers could order again",
+    unit: "ms",
+    required: true,
+    atMost: servedWithinMs,
+    measured: servedAfterMs,
+    met,
   };
   const figures = { writeGapMs: servedAfterMs ?? 0 };
   const verdict = { met, checks: [check], figures, problems: [] };

@@ -30,7 +30,7 @@ export interface InvitationClaim {
 
 export const invitationValidityMs = 3_600_000;
 /** Used and expired invitations are kept this long, so that a late host gets a specific error. */
-const keptForMs = 24 * 3_600_000;
+const retentionMs = 24 * 3_600_000;
 
 export const invitationsIn = (stateDir: string) => join(stateDir, "invitations");
 
@@ -38,43 +38,48 @@ export function idOf(secret: string): string {
   return createHash("sha256").update(secret).digest("hex").slice(0, 32);
 }
 
-export function writeInvitation(folder: string, secret: string, invitation: Invitation): void {
-  mkdirSync(folder, { recursive: true, mode: 0o700 });
-  replaceFile(join(folder, `${idOf(secret)}.json`), `${JSON.stringify(invitation)}\n`);
+export function writeInvitation(directory: string, secret: string, invitation: Invitation): void {
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  replaceFile(join(directory, `${idOf(secret)}.json`), `${JSON.stringify(invitation)}\n`);
 }
 
 /** Lists the invitations, including used and expired ones. Deletes those past their retention. */
-export function readInvitations(folder: string, now: WallMs): readonly Invitation[] {
-  return filesIn(folder).flatMap((file) => {
-    const found = jsonIn<Invitation>(join(folder, file));
-    if (found !== null && now < found.until + keptForMs) return [found];
-    for (const name of [file, takenFile(file)]) rmSync(join(folder, name), { force: true });
+export function readInvitations(directory: string, now: WallMs): readonly Invitation[] {
+  return filesIn(directory).flatMap((file) => {
+    const found = jsonIn<Invitation>(join(directory, file));
+    if (found !== null && now < found.until + retentionMs) return [found];
+    for (const name of [file, claimFile(file)]) rmSync(join(directory, name), { force: true });
     return [];
   });
 }
 
-export function findInvitation(folder: string, secret: string): Invitation | null {
-  return jsonIn<Invitation>(join(folder, `${idOf(secret)}.json`));
+export function findInvitation(directory: string, secret: string): Invitation | null {
+  return jsonIn<Invitation>(join(directory, `${idOf(secret)}.json`));
 }
 
 /** Claims the invitation for `guest`, and returns the winning claim (INVITE-1). */
-export function claimInvitation(folder: string, secret: string, guest: string, at: WallMs): InvitationClaim {
-  const path = join(folder, takenFile(`${idOf(secret)}.json`));
+export function claimInvitation(
+  directory: string,
+  secret: string,
+  guest: string,
+  at: WallMs,
+): InvitationClaim {
+  const path = join(directory, claimFile(`${idOf(secret)}.json`));
   try {
     writeFileSync(path, JSON.stringify({ guest, at }), { flag: "wx", mode: 0o600 });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
   }
-  return readInvitationClaim(folder, secret) ?? { guest: "", at };
+  return readInvitationClaim(directory, secret) ?? { guest: "", at };
 }
 
 /** Returns null if the invitation is unclaimed. */
-export function readInvitationClaim(folder: string, secret: string): InvitationClaim | null {
-  return jsonIn<InvitationClaim>(join(folder, takenFile(`${idOf(secret)}.json`)));
+export function readInvitationClaim(directory: string, secret: string): InvitationClaim | null {
+  return jsonIn<InvitationClaim>(join(directory, claimFile(`${idOf(secret)}.json`)));
 }
 
-const takenFile = (file: string) => file.replace(/\.json$/, ".taken");
+const claimFile = (file: string) => file.replace(/\.json$/, ".taken");
 
-function filesIn(folder: string): readonly string[] {
-  return namesIn(folder).filter((name) => name.endsWith(".json"));
+function filesIn(directory: string): readonly string[] {
+  return namesIn(directory).filter((name) => name.endsWith(".json"));
 }

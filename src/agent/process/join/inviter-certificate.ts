@@ -19,8 +19,8 @@ export async function inviterCertificate(
   region: string,
 ): Promise<string> {
   const path = certificateFile(stateDir);
-  const kept = readTextIfAny(path);
-  if (kept !== null) return kept;
+  const existing = readTextIfAny(path);
+  if (existing !== null) return existing;
   const authority = await makeAuthority(topology);
   const { key, certificate } = await issueLeaf(authority, {
     identity: agentOf(topology, region),

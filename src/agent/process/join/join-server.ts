@@ -52,21 +52,21 @@ export interface InvitingHost {
   readonly needs?: (region: RegionName) => Promise<HostNeeds | null>;
 }
 
-const lookEveryMs = 1000;
+const pollEveryMs = 1000;
 const bytesMax = 65_536;
 const etcdWithinMs = 1500;
 
 export function startJoinServer({ every, signal }: Runtime, host: InvitingHost): void {
   let server: Server | null = null;
   let at = "";
-  every("preventing this host's etcd from starting without its data", lookEveryMs, () => {
+  every("preventing this host's etcd from starting without its data", pollEveryMs, () => {
     const member = localEtcdMember(host.topology, host.region);
     if (member === null) return;
     const settings = join(dirname(host.secretsDir), "etcd");
     bindToData(settings, host.stateDir, member);
     setTiming(settings, host.topology.profile.name);
   });
-  every("listening for invited hosts", lookEveryMs, async () => {
+  every("listening for invited hosts", pollEveryMs, async () => {
     const [first] = readInvitations(invitationsIn(host.stateDir), Date.now());
     const wanted = first === undefined ? "" : formatAddress(first.listen);
     if (wanted === at) return;
@@ -80,8 +80,8 @@ export function startJoinServer({ every, signal }: Runtime, host: InvitingHost):
 async function listen(host: InvitingHost, address: Address): Promise<Server> {
   const pem = await inviterCertificate(host.stateDir, host.topology.name, host.region);
   const server = createServer({ key: pem, cert: pem, minVersion: "TLSv1.3" }, (request, response) => {
-    const reply = (status: number, answer: JoinResponse): void => {
-      response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(answer));
+    const reply = (status: number, payload: JoinResponse): void => {
+      response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(payload));
     };
     if (bytesMax < Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY)) {
       reply(413, { kind: "refused", because: "this is not a valid join request" });
@@ -89,16 +89,16 @@ async function listen(host: InvitingHost, address: Address): Promise<Server> {
     }
     text(request)
       .then(async (body) => {
-        const asked = joinRequestSchema.parse(JSON.parse(body));
-        const said = await answer(host, asked);
-        if (said.kind !== "seen") return reply(200, said);
-        if (asked.step === "load") return await sendLoad(response);
+        const joinRequest = joinRequestSchema.parse(JSON.parse(body));
+        const result = await handleJoinRequest(host, joinRequest);
+        if (result.kind !== "seen") return reply(200, result);
+        if (joinRequest.step === "load") return await sendBandwidthTest(response);
         // A host may join while the control store has no majority without it.
         const [needs, etcdVersion] = await Promise.all([
-          host.needs?.(said.region).catch(() => null),
+          host.needs?.(result.region).catch(() => null),
           clusterVersion(host).catch(() => undefined),
         ]);
-        reply(200, { ...said, ...(needs && { needs }), ...(etcdVersion && { etcdVersion }) });
+        reply(200, { ...result, ...(needs && { needs }), ...(etcdVersion && { etcdVersion }) });
       })
       .catch((error: Error) => {
         host.log("warning", "could not respond to a joining host", { error: error.message });
@@ -134,7 +134,7 @@ async function clusterVersion({
 const loadForMs = 2000;
 const loadMaxBytes = 256 * 2 ** 20;
 
-async function sendLoad(response: ServerResponse): Promise<void> {
+async function sendBandwidthTest(response: ServerResponse): Promise<void> {
   const piece = randomBytes(2 ** 18);
   const until = performance.now() + loadForMs;
   response.writeHead(200, { "content-type": "application/octet-stream" });
@@ -147,20 +147,20 @@ async function sendLoad(response: ServerResponse): Promise<void> {
   response.end();
 }
 
-async function answer(
+async function handleJoinRequest(
   host: InvitingHost,
   { secret, guest, step, version: installed, addresses }: JoinRequest,
 ): Promise<JoinResponse> {
   const { stateDir, secretsDir, region, log } = host;
-  const folder = invitationsIn(stateDir);
+  const directory = invitationsIn(stateDir);
   const refuse = (because: string): JoinResponse => ({
     kind: "refused",
     because: `${because}; to create a new invitation, run on ${region}: holdfast invite ${invitation?.region ?? "REGION"}`,
   });
-  const invitation: Invitation | null = findInvitation(folder, secret);
+  const invitation: Invitation | null = findInvitation(directory, secret);
   if (invitation === null) return refuse(`${region} does not know this invitation`);
   const now = Date.now();
-  const before = readInvitationClaim(folder, secret);
+  const before = readInvitationClaim(directory, secret);
   if (before !== null && before.guest !== guest)
     return refuse(`this invitation was used at ${timeOf(before.at)}, and can be used only once`);
   if (invitation.until < now) return refuse(`this invitation was valid until ${timeOf(invitation.until)}`);
@@ -173,11 +173,14 @@ async function answer(
     };
   if (step !== "take")
     return {
-      ...{ kind: "seen", region: invitation.region, version, topology: host.topologyText },
+      kind: "seen",
+      region: invitation.region,
+      version,
+      topology: host.topologyText,
       hasOwnEtcd: hasManagedEtcd(secretsDir),
       requirements: host.requirements?.(),
     };
-  if (claimInvitation(folder, secret, guest, now).guest !== guest)
+  if (claimInvitation(directory, secret, guest, now).guest !== guest)
     return refuse("another host has just used this invitation, which can be used only once");
   log("info", `a host has joined as ${invitation.region}`, {});
   const bundle = readSecretsBundleFor(host.topology, invitation.region, secretsDir);
