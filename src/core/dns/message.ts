@@ -98,13 +98,13 @@ export function readQuery(message: string): ParsedQuery {
   };
   const before = readU16(message, 6) + readU16(message, 8);
   const count = before + readU16(message, 10);
-  const base = { id: readU16(message, 0), flags, question, asked: message.slice(headerBytes, end) };
+  const base = { id: readU16(message, 0), flags, question, rawQuestion: message.slice(headerBytes, end) };
   if (count === 0) return { kind: "query", query: { ...base, edns: null, authority: [], tsig: null } };
   return recordsMax < count ? malformed : readRecords(message, end, { base, before, count });
 }
 
 interface Head {
-  readonly base: Pick<Query, "id" | "flags" | "question" | "asked">;
+  readonly base: Pick<Query, "id" | "flags" | "question" | "rawQuestion">;
   readonly before: number;
   readonly count: number;
 }
