@@ -1,4 +1,4 @@
-/** Errors as RFC 9457 has them: what was tried, what is known, what to do next. */
+/** API errors as RFC 9457 problem details. */
 import { type ErrorCode, errorCodes } from "../core/model/error-code.ts";
 import type { Problem } from "../core/model/status.ts";
 

@@ -1,7 +1,7 @@
 /** What the route tables of the API and of the features have in common. */
 import { z } from "zod";
 
-/** A route that shows something to every user who may look. */
+/** Defaults for a read-only route, open to every user with the `see` permission. */
 export const readRoute = {
   method: "get",
   needs: ["see"],

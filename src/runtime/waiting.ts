@@ -16,7 +16,7 @@ export function sleep(clock: Clock, ms: SpanMs, signal?: AbortSignal): Promise<v
   });
 }
 
-/** Repeats `attempt` until it returns a value. undefined: the signal aborted first. */
+/** Repeats `attempt` until it returns a value. Returns undefined if the signal aborts first. */
 export async function retry<T>(
   clock: Clock,
   pauseMs: SpanMs,

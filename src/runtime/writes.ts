@@ -11,7 +11,10 @@ export const storeTimeoutMs = 2000;
 /** Concurrent writers cause a conflict or two. More mean that the store does not work. */
 const conflictsMax = 5;
 
-/** Repeats the same write until its outcome is known, or the signal aborts. It takes effect once, whichever attempt arrives. null: deletes. */
+/**
+ * Repeats the same write until its outcome is known, or the signal aborts. It takes effect once, whichever
+ * attempt arrives. A null value deletes the record.
+ */
 export async function writeUntilKnown(
   { clock, store }: StorePorts,
   key: string,
@@ -73,7 +76,7 @@ export async function updateRecord<R extends object>(
   return await untilNoConflict(() => change(found), write, attemptsMax);
 }
 
-/** Why a write or an update did not succeed, for an operator; empty: it did, or the record existed. */
+/** Describes why a write or update failed. Returns an empty string on success or if the record existed. */
 export function failureOf(outcome: Update<unknown> | CasOutcome): string {
   if (outcome.kind === "unknown") return `the control store has not confirmed the write: ${outcome.because}`;
   return "because" in outcome ? outcome.because : "";

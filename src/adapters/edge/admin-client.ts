@@ -4,7 +4,7 @@ import type { Address } from "../../core/model/topology.ts";
 import { Pool } from "../../host/network/undici.ts";
 import type { Connector } from "../../host/trust/connector.ts";
 
-/** The edge did not answer, or its answer is not valid. What it did is unknown. */
+/** The edge sent no valid response, so the outcome of the request is unknown. */
 export class EdgeError extends Error {
   override readonly name = "EdgeError";
   readonly code: "HOLDFAST_EDGE_UNREACHABLE" | "HOLDFAST_EDGE_UNAUTHORIZED" | "HOLDFAST_EDGE_ANSWER";
@@ -21,7 +21,7 @@ export interface EdgeClientOptions {
   readonly admin: Address;
   /** Read at each call, because it may change. */
   readonly token: string;
-  /** Opens connections over TLS. Absent: plain text. */
+  /** Opens TLS connections. Without it, connections are unencrypted. */
   readonly connector?: Connector;
 }
 
@@ -45,7 +45,7 @@ export class AdminClient {
     });
   }
 
-  /** Rejects with `EdgeError`. `undefined` as body: none is sent. */
+  /** Rejects with `EdgeError`. Sends no body if `body` is undefined. */
   async call(
     method: "GET" | "POST" | "PUT",
     path: string,

@@ -1,4 +1,4 @@
-/** Reads from the metrics of an edge what it has answered, and from where. */
+/** Parses an edge's metrics into request counts by service and region. */
 import type { TrafficCounts, VersionCounts } from "../../core/model/traffic/data-plane.ts";
 
 /** Service and region cannot contain a quote (`id.ts`). */

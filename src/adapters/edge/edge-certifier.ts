@@ -1,11 +1,11 @@
-/** Brings an edge its certificate, for the key that the edge keeps to itself. */
+/** Delivers a certificate to an edge. The private key never leaves the edge. */
 import { createHash, X509Certificate } from "node:crypto";
 import type { SignedTrust } from "../../core/model/secrets.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import { AdminClient, type EdgeClientOptions } from "./admin-client.ts";
 
 const withinMs: SpanMs = 2000;
-/** To ask an edge again that has refused the same before. */
+/** The delay before repeating a request that the edge refused. */
 const againAfterMs: SpanMs = 60_000;
 
 interface Certified {
@@ -14,7 +14,7 @@ interface Certified {
 }
 
 export interface EdgeTrustBundle {
-  /** Of the last change of the shared secrets: an edge takes no older one. */
+  /** The number of the last change of the shared secrets. An edge rejects older bundles. */
   readonly number: number;
   readonly authorities: string;
   readonly revoked: string;
@@ -31,14 +31,17 @@ interface Held {
 
 export class EdgeCertifier {
   readonly #client: AdminClient;
-  /** What the edge refused last. To issue a certificate takes a quarter of a second of a core. */
+  /** Cached because issuing a certificate takes 250 ms of CPU time. */
   #refused: { readonly wanted: string; readonly until: number; readonly answer: Certified } | null = null;
 
   constructor(options: EdgeClientOptions) {
     this.#client = new AdminClient(options);
   }
 
-  /** `because`: why the edge has no current certificate; empty: it has. `issue`: PEM, for a public key; null: people put certificates beside their edges. */
+  /**
+   * Renews the edge's certificate and trust bundle if needed. The result's `because` is empty on success.
+   * `issue` returns a PEM certificate for a public key, and is null if operators provide the certificates.
+   */
   async certify(
     trusts: EdgeTrustBundle,
     issue: ((publicKey: string) => Promise<string>) | null,
@@ -60,7 +63,7 @@ export class EdgeCertifier {
     const refused = this.#refused;
     if (refused?.wanted === wanted && performance.now() < refused.until) return refused.answer;
     let answer = await this.#bring(held, trusts, issue, sign);
-    // Its key was revoked, and it has made another one.
+    // The edge generates a new key if its key was revoked.
     const next = answer.because === "" ? null : await this.#held();
     if (next !== null && next.publicKey !== held.publicKey)
       answer = await this.#bring(next, trusts, issue, sign);
@@ -69,7 +72,7 @@ export class EdgeCertifier {
     return answer;
   }
 
-  /** null: an older version. */
+  /** Returns null if the edge is too old to support certificates. */
   async #held(): Promise<Held | null> {
     const signal = AbortSignal.timeout(withinMs);
     const { status, body } = await this.#client.call("GET", "/v1/certificate", undefined, signal);
@@ -98,7 +101,7 @@ export class EdgeCertifier {
   }
 }
 
-/** Two thirds of its time are over. */
+/** True after two thirds of the certificate's lifetime. */
 function isDue({ beganAt, endsAt }: Held, at: WallMs): boolean {
   return beganAt === null || endsAt === null || beganAt + ((endsAt - beganAt) * 2) / 3 <= at;
 }

@@ -12,7 +12,7 @@ import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
 
 /** A drain is requested in short parts, so that the last count is known when the caller gives up. */
 const drainPieceMs: SpanMs = 100;
-/** More than a gate takes (`session-group.ts`). */
+/** Longer than the gate's own timeout (`session-group.ts`). */
 const prepareTimeoutMs: SpanMs = 10_000;
 
 /** Requests in flight, by edge. A response lists the sessions of all members, so later callers share it, and its deadline. */
@@ -41,11 +41,11 @@ export class EdgeGate implements Gate {
   }
 
   async orderReaders(order: ReadersOrder): Promise<boolean> {
-    // Those that are to leave have a moment for it.
+    // Readers get extra time to disconnect.
     const within = AbortSignal.timeout(order.leave ? 2 * orderTimeoutMs : orderTimeoutMs);
     try {
       const { status } = await this.#client.call("POST", "/v1/gate/readers", order, within);
-      // 404: an edge of an older version.
+      // An older edge responds with 404.
       return status === 200 || status === 404;
     } catch (error) {
       // The main process is gone. A frozen worker outlives it with its sessions, and then still has the gate's port.

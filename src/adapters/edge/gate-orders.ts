@@ -49,7 +49,7 @@ export class GateOrders {
     return batch;
   }
 
-  /** JSON writes an instant that never comes as null, which is what the edge expects. */
+  /** JSON encodes an infinite deadline as null, which the edge expects. */
   async #post(path: string, body: unknown): Promise<AdminResponse> {
     // The timer of `AbortSignal.timeout` cannot be cancelled, and would wake the agent once more for each renewal.
     const call = new AbortController();

@@ -1,4 +1,7 @@
-/** What HAProxy, with the configuration from `layout.ts`, can do of a routing table, and what happens instead of the rest. */
+/**
+ * The routing features that HAProxy supports with the configuration of `layout.ts`, and its behaviour for the
+ * others.
+ */
 import type { Capabilities } from "../../core/model/traffic/data-plane.ts";
 
 const yes = (how: string) => ({ can: "yes", how }) as const;

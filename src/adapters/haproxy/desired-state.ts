@@ -21,7 +21,7 @@ export type OrderTargets = (table: RoutingTable, service: ServiceRoute) => reado
 /** Places the instances of a target in its slots. */
 export type AssignSlots = (target: Target, slots: readonly Slot[]) => ReadonlyMap<Slot, Instance>;
 
-/** A string: why this HAProxy cannot serve the table. */
+/** Returns the desired state, or an error message if this HAProxy cannot serve the table. */
 export function desiredStateOf(
   layout: HaproxyLayout,
   table: RoutingTable,

@@ -2,7 +2,7 @@
  * The port `router`, implemented by HAProxy through its runtime socket: about a millisecond, without a reload or a reset
  * connection.
  *
- * - TABLE-1, TABLE-2. HAProxy cannot judge a table. This adapter does, for all clients of the same folder one after another.
+ * - TABLE-1, TABLE-2. HAProxy cannot judge a table. This adapter does, for all clients of the same directory one after another.
  * - TABLE-3: The table is on disk before HAProxy receives it. The map and the server states are written afterwards, for
  *   HAProxy's next start.
  * - HAPROXY-1. Servers that are to serve are enabled before others are disabled, so that a service always has one.
@@ -36,7 +36,7 @@ import { commandMaxBytes, HaproxyError, RuntimeSocket } from "./runtime-socket.t
 
 /** The core's rules, passed in because adapters import only the model. */
 export interface TableRules {
-  /** Empty: the signature is valid. */
+  /** Returns an error message, or an empty string if the signature is valid. */
   readonly verify: (signed: SignedTable) => string;
   readonly accept: (
     current: SignedTable["table"] | null,
@@ -196,7 +196,8 @@ export class HaproxyRouter implements Router {
       if (state.kind !== "maint") return [];
       // The slot of an instance keeps its requests in maintenance, and is not checked there.
       if (!state.cut && slot.source) return [`set server ${nameOf(slot)} state maint`];
-      // In maintenance another server would lose what is under way, as one that is down (`layout.ts`).
+      // In maintenance, other servers would lose their in-flight requests, as if they were down
+      // (`layout.ts`).
       if (!state.cut) return [`set server ${nameOf(slot)} state drain`];
       return [`set server ${nameOf(slot)} state maint`, `shutdown sessions server ${nameOf(slot)}`];
     });
@@ -308,7 +309,7 @@ async function movedServers(
   return [...discovered, ...named];
 }
 
-/** Empty: the name was not resolved in time. */
+/** Returns no addresses if the lookup fails or times out. */
 function addressesOf(host: string, signal: AbortSignal): Promise<readonly string[]> {
   return new Promise((resolve) => {
     const give = (addresses: readonly string[]) => {

@@ -21,7 +21,7 @@ export interface HaproxyLayout {
   /** The router's own region, whose servers come first. */
   readonly region: RegionName;
   readonly bind: Address;
-  /** The folder for the runtime socket, the map and the server states. It must exist, and its path must not contain spaces. */
+  /** The directory for the runtime socket, the map and the server states. It must exist, and its path must not contain spaces. */
   readonly folder: string;
   readonly services: readonly ServiceLayout[];
 }
@@ -30,7 +30,7 @@ export interface ServiceLayout extends Routed {
   readonly checks?: Pick<CheckRules, "path" | "timeoutMs">;
   /** Every target that a table of this topology may name, each with its own slot. */
   readonly targets: readonly Target[];
-  /** How long a silent server is asked, and how long an answer may take to begin. */
+  /** The timeouts for an unresponsive server and for the start of a response. */
   readonly tryTimeoutMs: number;
   readonly answerTimeoutMs?: number;
 }
@@ -39,13 +39,13 @@ export interface Slot {
   readonly backend: string;
   readonly server: string;
   readonly target: Target;
-  /** Absent: `target` has a single instance. */
+  /** Omitted if `target` has a single instance. */
   readonly source?: InstanceSource;
 }
 
 /** Slots for the instances of one DNS name. */
 const discoveredMax = 64;
-/** Lots in the map, of which a request draws one to find its instance. */
+/** The number of map entries ("lots") from which a request picks one at random to select its instance. */
 export const drawsMax = 256;
 
 export const socketPathOf = (layout: HaproxyLayout): string => `${layout.folder}/haproxy.sock`;

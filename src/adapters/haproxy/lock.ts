@@ -1,5 +1,5 @@
 /**
- * A lock for the processes that share a folder: they apply tables one after another, because each table is judged against the
+ * A lock for the processes that share a directory: they apply tables one after another, because each table is judged against the
  * one before it.
  */
 import { readFileSync, rmSync, statSync } from "node:fs";

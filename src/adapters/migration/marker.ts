@@ -1,4 +1,4 @@
-/** The mark in a control store whose records are moving to another store, or have moved. */
+/** The marker in a control store whose records are being migrated, or have been. */
 
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Revision } from "../../core/model/id.ts";
@@ -13,20 +13,20 @@ import type { Store, StoredRecord } from "../../ports/store.ts";
  */
 export interface MigrationMarker {
   readonly schema: 1;
-  /** The id of the move, the same in both stores. */
+  /** The migration's ID, the same in both stores. */
   readonly id: string;
   /**
-   * The id of the command that wrote the mark last. A second command takes over by rewriting the mark, and the first can then
-   * complete nothing.
+   * The ID of the last command that wrote the marker. A second command takes over by rewriting it, which
+   * makes the first one fail.
    */
   readonly run: string;
   readonly state: "leaving" | "left" | "arriving";
-  /** The other store, for people and for a repeated command: `etcd at http://a:2379`. */
+  /** The other store's name, for messages and for resuming: `etcd at http://a:2379`. */
   readonly other: string;
   readonly at: WallMs;
 }
 
-/** A parcel: a lease on its way, as it was in its old store. Agents do not know this key, and leave it alone. */
+/** A transfer copy of a lease, as it was in the source store. Agents ignore its key. */
 export interface MigratingLease {
   readonly schema: 1;
   readonly revision: Revision;
@@ -37,7 +37,7 @@ export interface MigratingLease {
 export const markerKey = "migration";
 export const migratingLeasePrefix = "migration/lease/";
 
-/** null: the store takes part in no move. Throws on a mark of another version, whose meaning is unknown. */
+/** Returns null if the store is not part of a migration. Throws on a marker of an unknown version. */
 export function readMigrationMarker(record: StoredRecord | null | undefined): MigrationMarker | null {
   if (!record) return null;
   const mark = jsonIfAny(record.value) as MigrationMarker | null;
@@ -48,7 +48,7 @@ export function readMigrationMarker(record: StoredRecord | null | undefined): Mi
   );
 }
 
-/** null: not a parcel of this version. */
+/** Returns null unless the text is a transfer copy of this version. */
 export function readMigratingLease(text: string): MigratingLease | null {
   const parcel = jsonIfAny(text) as MigratingLease | null;
   return parcel?.schema === 1 && typeof parcel.value === "string" ? parcel : null;

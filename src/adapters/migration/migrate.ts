@@ -1,19 +1,20 @@
 /**
- * Moves all records of a topology from one control store to another, so that agents can never act on both.
+ * Migrates all records of a topology to another control store, so that agents can never act on both.
  *
- * MOVE-1. A lease is never in both stores at once. A compare-and-swap on exactly the copied revision takes it out of the
- *     source, and only then is it put into the target. If its holder renews it before that, the compare-and-swap fails, and
- *     the move is undone. A later renewal fails by LEASE-3, and an agent that finds no lease claims none (LEASE-2).
- * MOVE-2. A lease that was taken out is kept as a parcel in both stores until it is in the target. So a kill, a power cut or
- *     the loss of either store loses nothing at any step, and the same command continues the move.
- * - Both stores have a mark until the target is complete, and the source keeps it for ever. An agent that starts on a
- *     marked store refuses to act (`marker.ts`).
- * MOVE-4. All records are read back and compared before the first lease is taken out, and again before the target's mark is
- *     removed.
- * MOVE-5. After an unknown outcome, the record is read again.
+ * - MOVE-1. A lease is never in both stores at once. A compare-and-swap on exactly the copied revision
+ *   removes it from the source, and only then is it written to the target. If its holder renews it first, the
+ *   compare-and-swap fails and the migration is undone. A later renewal fails by LEASE-3, and an agent that
+ *   finds no lease claims none (LEASE-2).
+ * - MOVE-2. Both stores keep a transfer copy of a removed lease until it is in the target. So a kill, a power
+ *   cut or the loss of either store loses nothing at any step, and the same command resumes.
+ * - Both stores have a marker until the target is complete, and the source keeps it permanently. An agent
+ *   that starts on a marked store refuses to act (`marker.ts`).
+ * - MOVE-4. All records are read back and compared before the first lease is removed, and again before the
+ *   target's marker is removed.
+ * - MOVE-5. After an unknown outcome, the record is read again.
  *
- * The move first checks that no agent is writing, for longer than a running agent is ever silent. Its safety does not depend on
- * that check.
+ * The migration first checks that no agent is writing, for longer than a running agent is ever silent. Its
+ * safety does not depend on that check.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
@@ -47,7 +48,7 @@ export interface MoveOptions {
 
 export interface MigrationStore {
   readonly name: string;
-  /** null: the store does not exist yet, and a dry run creates none. */
+  /** Null if the store does not exist yet, because a dry run does not create it. */
   readonly store: Store | null;
 }
 
@@ -117,8 +118,8 @@ export async function migrate(options: MoveOptions): Promise<MoveOutcome> {
 }
 
 /**
- * Undoes a move that has put no lease into the target yet. `to.store` null: the target is unreachable, and keeps its mark.
- * Resolves with what was done, or why nothing was.
+ * Undoes a migration that has written no lease to the target yet. If `to.store` is null, the target is
+ * unreachable and keeps its marker. Resolves with what was done, or why nothing was.
  */
 export async function undo(
   options: Pick<MoveOptions, "from" | "to" | "id">,
@@ -189,7 +190,10 @@ function expected(plan: MovePlan): Map<string, string> {
   return wanted;
 }
 
-/** MOVE-2: writes parcels to both stores and everything else to the target, and removes records that the source lacks. */
+/**
+ * MOVE-2: writes transfer copies to both stores and everything else to the target, and removes records that
+ * the source lacks.
+ */
 async function copy(from: Store, to: Store, plan: MovePlan, say: (text: string) => void): Promise<void> {
   const wanted = expected(plan);
   const here = byKey((await from.list("", deadline())).records);
@@ -208,7 +212,7 @@ async function copy(from: Store, to: Store, plan: MovePlan, say: (text: string) 
   await together(extra, ({ key, revision }) => must(to, key, revision, null));
 }
 
-/** `apart`: raises the target's revisions if they would soon reach the last ones of the source. */
+/** Raises the target's revisions if they would soon reach the last ones of the source. */
 async function raiseRevision(to: Store, beyond: Revision, say: (text: string) => void): Promise<void> {
   const { revision } = await to.list("", deadline());
   const missing = beyond - revision;
@@ -224,7 +228,7 @@ async function raiseRevision(to: Store, beyond: Revision, say: (text: string) =>
   });
 }
 
-/** MOVE-1. null: all leases are out; otherwise the data store whose lease was renewed in the meantime. */
+/** MOVE-1. Returns null when all leases are removed, or a message if one was renewed meanwhile. */
 async function takeLeases(from: Store, plan: MovePlan, say: (text: string) => void): Promise<string | null> {
   for (const { dataStore, revision, standing, epoch, holder } of plan.leases) {
     if (!standing) continue;
@@ -259,7 +263,7 @@ async function finish(to: MigrationStore, plan: MovePlan): Promise<void> {
 async function verify(place: MigrationStore, wanted: ReadonlyMap<string, string>): Promise<void> {
   const found = byKey((await sight(place)).records);
   const wrong = [...wanted].filter(([key, text]) => found.get(key)?.value !== text).map(([key]) => key);
-  // A continued move may already have put leases into the target and removed parcels.
+  // A resumed migration may already have written leases and removed their transfer copies.
   const mayBe = (key: string) =>
     key === markerKey || key.startsWith(migratingLeasePrefix) || key.startsWith("lease/");
   const extra = [...found.keys()].filter((key) => !wanted.has(key) && !mayBe(key));
@@ -270,7 +274,7 @@ async function verify(place: MigrationStore, wanted: ReadonlyMap<string, string>
   );
 }
 
-/** Which agent or record still changes either store, as a sentence for people; null: none. */
+/** Describes an agent or record that still changes either store, or returns null. */
 async function whoWrites({ from, to, quietMs }: MoveOptions): Promise<string | null> {
   const places = [from, to];
   const before = await Promise.all(places.map(sight));
@@ -316,8 +320,8 @@ function setMark(store: Store, expect: Revision, mark: MigrationMarker | null): 
 }
 
 /**
- * null: another process has written the record. A record that already has the new value counts as a success, because an earlier
- * attempt may have written it.
+ * Returns null if another process has written the record. A record that already has the new value counts as a
+ * success, because an earlier attempt may have written it.
  */
 async function swap(
   store: Store,

@@ -1,15 +1,23 @@
 /**
- * Plans the next move between two control stores from their current contents, or lists everything that prevents it.
+ * Plans the next move between two control stores from their current contents, or lists everything that
+ * prevents it.
  *
  * Some values depend on the revisions of a store, which the other store counts differently:
  *
- * MOVABLE-1. Votes (`expired` in an agent's record) name the revision of a lease. In the other store, that number would mean
- *     another lease, so votes are not copied. Each agent votes again, a full lease after it has started (LEASE-2).
- * MOVABLE-2. Seals name the revision of the last renewal. They lie on the members' disks, where the move cannot change them, so
- *     nothing is moved while one is reported. `apart` in `migrate.ts` prevents a seal that was never reported from counting.
- * MOVABLE-3. The `basis` of a lease is such a revision too, unless it is 0. Only leases with 0 are moved, and their basis in
- *     the new store is the revision that they get there. Seals for it are made there, and any renewal there makes them void.
- * - Epochs, positions, incarnations, generations, and everything on the disks of members and edges do not depend on
+ * MOVABLE-1. Votes (`expired` in an agent's record) name the revision of a lease. In the other store, that
+ *   number would mean
+ * another lease, so votes are not copied. Each agent votes again, a full lease after it has started
+ * (LEASE-2).
+ * MOVABLE-2. Seals name the revision of the last renewal. They lie on the members' disks, where the move
+ *   cannot change them, so
+ * nothing is moved while one is reported. `revisionGap` in `migrate.ts` prevents a seal that was never
+ * reported from counting.
+ * MOVABLE-3. The `basis` of a lease is such a revision too, unless it is 0. Only leases with 0 are moved, and
+ *   their basis in
+ * the new store is the revision that they get there. Seals for it are made there, and any renewal there makes
+ * them void.
+ * - Epochs, positions, incarnations, generations, and everything on the disks of members and edges do not
+ *   depend on
  *     revisions.
  */
 
@@ -27,7 +35,7 @@ import {
 } from "./marker.ts";
 
 export interface StoreSnapshot {
-  /** The name of the store, for people and for comparison: `etcd at http://a:2379`. */
+  /** The name of the store, for messages and for comparison: `etcd at http://a:2379`. */
   readonly place: string;
   readonly records: readonly StoredRecord[];
   readonly revision: Revision;
@@ -36,16 +44,16 @@ export interface StoreSnapshot {
 export interface MoveFacts {
   readonly from: StoreSnapshot;
   readonly to: StoreSnapshot;
-  /** Data store -> its members, according to the topology for the new store. */
+  /** The members of each data store, according to the new topology. */
   readonly members: ReadonlyMap<StoreName, readonly MemberName[]>;
 }
 
 export interface MovePlan {
-  /** The id of a move that was begun before; null: a new move begins. */
+  /** The ID of the migration to resume, or null for a new one. */
   readonly id: string | null;
   /** `put`: all leases have left the source, and only the target has to be completed. */
   readonly from: "copy" | "put";
-  /** Leases that are still in the source, and parcels of those that were taken out before. */
+  /** Leases that are still in the source, and transfer copies of those already removed. */
   readonly leases: readonly MovingLease[];
   /** Key -> text of the records that the target needs besides the leases. */
   readonly others: ReadonlyMap<string, string>;
@@ -108,7 +116,7 @@ export function planMove(facts: MoveFacts): MoveVerdict {
       const dataStore = record.key.slice(migratingLeasePrefix.length);
       const parcel = readMigratingLease(record.value);
       if (parcel === null) because.push(`${record.key} in ${from.place} cannot be read`);
-      // A lease that is still there may have been renewed since its parcel was made, so the lease counts.
+      // A lease in the source takes precedence, because it may have been renewed since it was copied.
       else if (!leases.has(dataStore))
         takeLease(facts, { ...parcel, dataStore, standing: false }, leases, because);
     } else if (room === "lease")
@@ -138,7 +146,7 @@ export function planMove(facts: MoveFacts): MoveVerdict {
   };
 }
 
-/** Checks the marks of both stores; null: they allow the move. */
+/** Returns null if the markers of both stores allow the migration. */
 function whyNotBetween(
   facts: MoveFacts,
   leaving: MigrationMarker | null,
@@ -192,7 +200,7 @@ function takeLease(
   if (!parsed.success) return void because.push(`${where} is unreadable: ${parsed.error.issues[0]?.message}`);
   const { epoch, phase, holder, basis, primary, handover } = parsed.data;
   leases.set(dataStore, { dataStore, epoch, phase, holder, text: value, revision, standing });
-  // Nobody leads it, and its data store may be gone from the topology.
+  // A released lease has no primary, and its data store may have left the topology.
   if (phase === "released") return;
   if (!known?.includes(holder))
     because.push(

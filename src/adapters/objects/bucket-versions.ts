@@ -14,7 +14,7 @@ export class OldestVersions implements Objects {
   readonly title: string;
   readonly #client: S3Client;
   readonly #prefix: string;
-  /** Name -> id of its oldest version, from the listings so far. */
+  /** The ID of each listed object's oldest version, by name. */
   readonly #versions = new Map<string, string>();
 
   constructor(bucket: ArchiveBucket, below: string, outage?: OutagePolicy) {

@@ -7,7 +7,7 @@ import { elementsIn, fieldIn } from "./s3-xml.ts";
 
 const probe = Buffer.from("Whether this store keeps the first of two objects with one name.\n");
 
-/** What the keys of a data store's objects begin with. */
+/** The key prefix of a data store's objects. */
 export const keyPrefix = ({ prefix }: ArchiveBucket, below: string) =>
   prefix === "" ? `${below}/` : `${prefix}/${below}/`;
 
@@ -15,7 +15,7 @@ export class BucketObjects implements Objects {
   readonly title: string;
   readonly #client: S3Client;
   readonly #prefix: string;
-  /** Whether the store obeys `If-None-Match`; null: not probed yet. */
+  /** Whether the store supports `If-None-Match`. Null until it has been probed. */
   #isConditional: boolean | null = null;
 
   constructor(bucket: ArchiveBucket, below: string, outage?: OutagePolicy) {
@@ -25,7 +25,8 @@ export class BucketObjects implements Objects {
   }
 
   async put(name: string, content: Buffer, signal: AbortSignal): Promise<"stored" | "there" | "differs"> {
-    // With a small object: a store that refuses the condition may reset the connection in the middle of a large one.
+    // Probe with a small object, because a store that refuses the condition may reset the connection in the
+    // middle of a large one.
     const isConditional = this.#isConditional ?? !(await this.replaces(signal));
     if (!isConditional) {
       const found = await this.#compare(name, content, signal);
@@ -119,7 +120,10 @@ export class BucketObjects implements Objects {
   }
 }
 
-/** null: the entry of a listing is not below `prefix`, or is a folder that a console or gateway has created. */
+/**
+ * Parses a listing entry. Returns null if it is outside `prefix`, or is a directory marker from a console or
+ * gateway.
+ */
 export function objectInfoOf(entry: string, prefix: string): ObjectInfo | null {
   const key = fieldIn(entry, "Key");
   if (!key.startsWith(prefix) || key.endsWith("/")) return null;

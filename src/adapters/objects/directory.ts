@@ -1,4 +1,4 @@
-/** Objects as files below a folder. A file appears whole and synced, or not at all. */
+/** Stores objects as files in a directory. Writes are atomic and synced. */
 
 import { link, mkdir, open, readdir, readFile, rm, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -9,7 +9,7 @@ import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 
 const codeOf = (error: unknown) => String((error as NodeJS.ErrnoException).code);
 
-/** Files are written here before they get their name. Those of a process that was killed are removed after `abandonedMs`. */
+/** The directory of temporary files. Those left by a killed process are removed after `abandonedMs`. */
 const unfinished = ".unfinished";
 const abandonedMs = 3_600_000;
 
@@ -17,12 +17,15 @@ export class DirectoryObjects implements Objects {
   readonly title: string;
   readonly #base: string;
   readonly #root: string;
-  /** The disk that `base` was on, and the call that is under way. */
+  /** The device and inode of `base` at the last check. */
   #disk = "";
   #last: Promise<unknown> = Promise.resolve();
   #sweptAt = 0;
 
-  /** `base` must exist, so that a disk that is not mounted is no empty archive. `below`: made in it. */
+  /**
+   * `base` must exist, so that an unmounted disk is not mistaken for an empty archive. The subdirectory
+   * `below` is created on demand.
+   */
   constructor(base: string, below: string) {
     this.#base = base;
     this.#root = join(base, below);
@@ -48,7 +51,8 @@ export class DirectoryObjects implements Objects {
         () => true,
         () => false,
       );
-      // The folder of a base backup or a timeline goes with its last file: empty, it would look like one that is there.
+      // Remove the directory of a base backup or timeline with its last file, or it would still appear to
+      // exist.
       if (name.split("/").length > 2) await rmdir(dirname(path)).catch(() => undefined);
       return isGone;
     };
@@ -56,8 +60,8 @@ export class DirectoryObjects implements Objects {
   }
 
   /**
-   * One call at a time. A mount whose server is gone keeps each call for ever, and with it one of the four threads that do everything with
-   * files in a process: also in that of an agent, which holds a lease.
+   * Runs one call at a time. A call to an unresponsive network mount blocks one of libuv's four threads
+   * indefinitely, and an agent that holds a lease needs the others.
    */
   async #inTurn<T>(work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
@@ -92,7 +96,7 @@ export class DirectoryObjects implements Objects {
       } finally {
         await file.close();
       }
-      // Unlike a rename, a link replaces nothing.
+      // Unlike a rename, a link never overwrites.
       await link(temporary, path);
       await sync(dirname(path));
       await this.#requireBase();
@@ -162,7 +166,7 @@ export class DirectoryObjects implements Objects {
     if (found instanceof Error) throw this.#failure(found);
     const [before, disk] = [this.#disk, `${found.dev} ${found.ino}`];
     this.#disk = disk;
-    // A writer has to look first whether it still has what it had.
+    // After a change of disk, the writer must check which objects still exist.
     if (before !== "" && before !== disk)
       throw new HoldfastError(
         "HOLDFAST_ARCHIVE_PLACE",

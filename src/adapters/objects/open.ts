@@ -1,4 +1,4 @@
-/** Opens one place of an archive, with its keys. */
+/** Opens an archive destination with its encryption keys. */
 
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { StoreName } from "../../core/model/id.ts";
@@ -13,7 +13,7 @@ import { PackedObjects } from "./packed.ts";
 import type { OutagePolicy } from "./s3-client.ts";
 
 interface OpenOptions {
-  /** Absent: a request to a bucket fails after three attempts. */
+  /** By default, a request to a bucket fails after three attempts. */
   readonly outage?: OutagePolicy;
   /** Read-only, and with the objects of a versioned bucket that were deleted or overwritten. */
   readonly includeDeleted?: boolean | undefined;
@@ -22,7 +22,7 @@ interface OpenOptions {
 /** For base backups and restores, which lose hours of work if one request fails. */
 export const longJobOutagePolicy: OutagePolicy = { retryForMs: 15 * 60_000 };
 
-/** `keyFile`: read at each use, so that a new key needs no restart; absent: nothing is encrypted. */
+/** `keyFile` is read at each use, so a new key needs no restart. Without it, objects are not encrypted. */
 export function openDestination(
   { to }: ArchiveDestination,
   store: StoreName,

@@ -1,6 +1,6 @@
 /**
- * Objects that are packed on their way: compressed with zstd where Node has it, else with gzip, and encrypted if there is a key. The endings
- * of the stored name say how, so that the programs zstd, gzip and age read them.
+ * Compresses objects with zstd if Node supports it, otherwise with gzip, and encrypts them if there is a key.
+ * Stored names have the standard extensions, so the programs zstd, gzip and age can read them.
  */
 import { promisify } from "node:util";
 import * as zlib from "node:zlib";
@@ -15,22 +15,25 @@ type Packer = (
   done: (error: Error | null, packed: Buffer) => void,
 ) => void;
 
-/** Node 20 has none of it, nor do its types. */
+/** Node 20 and its types lack zstd. */
 const { zstdCompress, zstdDecompress } = zlib as { zstdCompress?: Packer; zstdDecompress?: Packer };
 const zstd =
   zstdCompress && zstdDecompress
     ? { pack: promisify(zstdCompress), unpack: promisify(zstdDecompress) }
     : null;
 /**
- * Of zstd.h. `ZSTD_c_compressionLevel`: on digits the usual 3 takes five times the CPU time of 1, and makes text a tenth smaller.
- * `ZSTD_c_checksumFlag`: an altered object is known then.
+ * Parameters from zstd.h. 100 is `ZSTD_c_compressionLevel`: the default of 3 takes five times the CPU time of
+ * 1 on digits, and makes text only a tenth smaller. 201 is `ZSTD_c_checksumFlag`, which detects corruption.
  */
 const params = { 100: 1, 201: 1 };
-/** Room for all that comes out: Node else goes to a thread and back for each 16 KB, and then copies the whole. */
+/**
+ * Sizes one chunk for the whole output. Otherwise Node switches threads every 16 KB, and then copies the
+ * result.
+ */
 const roomFor = ({ length }: Buffer) => ({ chunkSize: length < 2 ** 16 ? 2 ** 18 : 17 * 2 ** 20 });
 const [gzip, gunzip] = [promisify(zlib.gzip), promisify(zlib.gunzip)];
 
-/** Small ones that people read, without rows. */
+/** Small metadata files contain no table data, and stay human-readable. */
 const isPlain = (name: string) => /\.(json|history)$/.test(name);
 
 export class PackedObjects implements Objects {
@@ -38,7 +41,7 @@ export class PackedObjects implements Objects {
   readonly #place: Objects;
   readonly #readKeys: () => Promise<AgeKeys | null>;
 
-  /** `readKeys`: null: nothing is encrypted. */
+  /** Objects are not encrypted if `readKeys` returns null. */
   constructor(place: Objects, readKeys: () => Promise<AgeKeys | null> = async () => null) {
     this.#place = place;
     this.#readKeys = readKeys;
@@ -63,7 +66,7 @@ export class PackedObjects implements Objects {
     }
   }
 
-  /** `stored`: with its ending, as `list` has it. */
+  /** `stored` includes the extensions, as returned by `list`. */
   async get(stored: string, signal: AbortSignal): Promise<Buffer | null> {
     const bytes = await this.#place.get(stored, signal);
     if (bytes === null) return null;

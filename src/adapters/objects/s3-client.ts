@@ -1,4 +1,4 @@
-/** Signs and sends requests to one S3 bucket, and retries those that failed for a passing reason. */
+/** Signs and sends requests to one S3 bucket, and retries transient failures. */
 import { createHash, getFips } from "node:crypto";
 import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
@@ -15,7 +15,7 @@ export interface S3Request {
   /** For messages: `store NAME`. */
   readonly what: string;
   readonly method: "GET" | "PUT" | "DELETE";
-  /** Absent: the bucket itself. */
+  /** Omitted for requests about the bucket itself. */
   readonly key?: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly headers?: Readonly<Record<string, string>>;
@@ -24,7 +24,7 @@ export interface S3Request {
 
 export interface S3Response {
   readonly status: number;
-  /** S3's error code, such as `NoSuchKey`; empty: none. */
+  /** S3's error code, such as `NoSuchKey`, or an empty string. */
   readonly code: string;
   readonly body: Buffer;
 }
@@ -35,11 +35,11 @@ export interface OutagePolicy {
   readonly retryForMs: SpanMs;
   /** Called before each pause after the first three attempts. */
   readonly onWait?: (reason: string) => void;
-  /** Absent: real time passes. */
+  /** Replaces the real timer in tests. */
   readonly pause?: (ms: SpanMs, signal: AbortSignal) => Promise<unknown>;
 }
 
-/** For a response, besides the time that its content needs at `slowBytesPerSecond`. */
+/** The response timeout, in addition to the transfer time at `slowBytesPerSecond`. */
 const responseWithinMs = 15_000;
 const slowBytesPerSecond = 500_000;
 /** No object is larger. */
@@ -130,7 +130,7 @@ export class S3Client {
       method,
       dispatcher,
       signal: AbortSignal.any([signal, AbortSignal.timeout(responseWithinMs + 1000 * seconds)]),
-      // A store that has gone silent is not waited for as long as a slow one.
+      // An unresponsive store times out sooner than a slow one.
       ...(content ? { body: content } : { headersTimeout: responseWithinMs, bodyTimeout: responseWithinMs }),
       headers: signForAws(
         { method, url, headers, payload, region, service: "s3", at: new Date() },
@@ -154,7 +154,7 @@ export class S3Client {
     if (code === "AccessDenied") return `; allow it for ${title}`;
     if (code === "NoSuchBucket") return "; create the bucket, or correct its name in the topology";
     if (code === "SecondLevelDomainForbidden") return "; set addressing: virtual-hosted in the topology";
-    // For a listing: the store has taken the name of the bucket for that of an object.
+    // In a listing, this means that the store mistook the bucket's name for an object key.
     if (code === "NoSuchKey") return "; remove the name of the bucket from the endpoint";
     if (code === "InvalidObjectState")
       return "; a lifecycle rule has moved the object to cold storage: restore it there, and remove the rule";

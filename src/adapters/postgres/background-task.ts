@@ -1,4 +1,4 @@
-/** Looks that take their time beside an inspection: one at a time, and none before it is due. */
+/** Runs a slow check in the background, one at a time and no more often than its interval. */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 
 export class BackgroundTask {
@@ -10,7 +10,7 @@ export class BackgroundTask {
     this.#now = now;
   }
 
-  /** `everyMs`: from the beginning of one look to the next. Whatever `task` cannot do, the next one tries again. */
+  /** `everyMs` is measured between starts. Errors are ignored, because the next run retries. */
   run(everyMs: SpanMs, task: () => Promise<unknown>): void {
     const now = this.#now();
     if (this.#isBusy || now < this.#dueAt) return;
@@ -23,7 +23,7 @@ export class BackgroundTask {
       });
   }
 
-  /** The next look is due in so long. */
+  /** Makes the next run due after `spanMs`. */
   scheduleIn(spanMs: SpanMs): void {
     this.#dueAt = this.#now() + spanMs;
   }

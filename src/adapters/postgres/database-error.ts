@@ -1,4 +1,4 @@
-/** Codes of what the PostgreSQL adapter could not do. Each message says what a person can do next. */
+/** Errors of the PostgreSQL adapter. Each message says what the operator can do next. */
 
 export type DatabaseErrorCode =
   | "HOLDFAST_BACKUP_NOT_FOUND"
@@ -20,12 +20,15 @@ export type DatabaseErrorCode =
   | "HOLDFAST_PG_SEED"
   | "HOLDFAST_PG_TOOL";
 
-/** An error after which certainly nothing has changed for good. It stays inside this room; outcomes carry its message. */
+/**
+ * An error that is known to have left no lasting change. It does not leave the adapter; outcomes carry its
+ * message.
+ */
 export class DatabaseError extends Error {
   override readonly name = "DatabaseError";
   readonly code: DatabaseErrorCode;
   readonly retryable: boolean;
-  /** The copy can never follow that upstream as it is. */
+  /** True if the member cannot follow that upstream with its current data. */
   readonly mustRejoin: boolean;
 
   constructor(

@@ -1,4 +1,4 @@
-/** What a member needs between the orders of its agent: each look at it may show something to mend. */
+/** Performs the maintenance that a member's inspections call for, between the agent's operations. */
 
 import { managedSettingReason } from "../../core/model/database/postgres.ts";
 import type { Epoch } from "../../core/model/id.ts";
@@ -47,7 +47,7 @@ export class Housekeeping {
     this.#operations = operations;
   }
 
-  /** To be called after each look, while no operation is under way. */
+  /** Call this after each inspection, while no operation is running. */
   tend(seen: MemberInspection): void {
     if (seen.state === "primary" && this.#repairedEpoch < seen.epoch) this.#repair(seen.epoch);
     if (this.#copyOfOld.isDue) this.#tendCopy();
@@ -61,7 +61,7 @@ export class Housekeeping {
     if (seen.sealedBasis !== 0 && seen.replay && seen.replay.heldBy !== "") this.#letReplayGo();
   }
 
-  /** Brings the settings and certificates of now into a server that runs. */
+  /** Reloads the current settings and certificates into a running server. */
   renewSettings(): void {
     this.#inspector.keptWal.isLimitOutdated = false;
     if (this.#file.state.unfinished !== "" || !this.#server.hasProcesses()) return;
@@ -83,7 +83,7 @@ export class Housekeeping {
     setTimeout(() => void repairReplicatorPreloads(this.#server).catch(retry), settleAfterMs).unref();
   }
 
-  /** What people may set stays as it is. */
+  /** Reverts changes to managed settings, and leaves user settings alone. */
   #restoreSettings(): void {
     const { settings } = this.#inspector;
     const { changed } = settings;
@@ -118,7 +118,7 @@ export class Housekeeping {
     this.#settling = setTimeout(begin, settleAfterMs).unref();
   }
 
-  /** The standby gets another role, or none. */
+  /** Cancels the delayed write, because the standby's role is changing. */
   forgetRole(): void {
     clearTimeout(this.#settling);
   }

@@ -64,8 +64,9 @@ interface Row {
 }
 
 /**
- * A receiver calls itself `streaming` before it has asked for WAL, so one that is refused again and again would seem to stream now and
- * then. Its two times are the same until the first message, and later by chance. That may be long in coming; a refusal is not.
+ * A WAL receiver reports `streaming` before it has requested WAL, so one that is repeatedly refused would
+ * sometimes appear to stream. Its two timestamps are equal until the first message, and later only by chance.
+ * The first message may take long, but a refusal is immediate.
  */
 const isHeard = `(select last_msg_send_time <> last_msg_receipt_time or last_msg_receipt_time < clock_timestamp() - interval '2 s'
   from pg_stat_wal_receiver)`;
@@ -128,7 +129,10 @@ export class Inspector {
   readonly tails: RetainedData;
   readonly #ends = new RecordEnds();
   #lastPosition: Lsn = 0;
-  /** In which state the last look found it without a stream; empty: it had one. Its next receiver counts only once it has heard something. */
+  /**
+   * The member's state when the last inspection found it not streaming, or empty if it was streaming. The
+   * next receiver counts only after it has received a message.
+   */
   #lostStream = "";
   #lastTimeline = 0;
   #stall: CommitStall | null = null;
@@ -136,7 +140,7 @@ export class Inspector {
   #askSettingsAt: number;
   #askPasswordsAt = 0;
   #letInAt = Number.NEGATIVE_INFINITY;
-  /** Settings for which this standby has to restart; empty: none. */
+  /** The settings that require a restart of this standby, or an empty string. */
   toRaise = "";
 
   constructor(server: Server, file: MemberFile, clock: ClockReadings) {
@@ -162,7 +166,7 @@ export class Inspector {
     this.#askSettingsAt = performance.now() + settingsApartMs * (turn + 1);
   }
 
-  /** `activity`: what an operation is doing to the member; empty: none. Never rejects. */
+  /** `activity` describes the running operation, if any. Never rejects. */
   async inspect(timeoutMs: number, activity: string): Promise<MemberInspection> {
     try {
       this.#looks += 1;
@@ -277,7 +281,7 @@ export class Inspector {
     if (row.standby) this.#ends.reset();
     else this.#ends.add(inserted);
     this.#lastPosition = row.standby ? parseLsn(row.position) : this.#ends.upTo(parseLsn(row.position));
-    // PostgreSQL has no function for the timeline of a standby; the files in its data folder show it.
+    // PostgreSQL has no function for the timeline of a standby; the files in its data directory show it.
     this.#lastTimeline = row.timeline ?? this.#timeline.at(this.#lastPosition);
     const isFrozen = !row.standby && row.names === blockAllCommitsNames;
     const replicas = onePerMember((row.replicas ?? []).flatMap((each) => this.#replica(each)));
@@ -344,13 +348,13 @@ export class Inspector {
     return this.#known(`PostgreSQL refuses the agent's login: ${messageOf(error)}`);
   }
 
-  /** As good as hung: no client can log in. */
+  /** Reported as hung, because no client can log in. */
   #shutOut(): MemberInspection {
     const problem = `PostgreSQL may not use its data directory: correct owner and mode of ${this.#server.dataDir}`;
     return { ...this.#blank(), state: "hung", problem };
   }
 
-  /** The member as its own file knows it, for a server that answers and tells nothing. */
+  /** Falls back to the member file for a server that responds but cannot be queried. */
   #known(problem: string): MemberInspection {
     const { role, epoch } = this.#file.state;
     return { ...this.#blank(), state: role, epoch, streaming: role === "standby", problem };

@@ -1,4 +1,4 @@
-/** What the port `database` needs to know of a member and its host. */
+/** The options for opening a PostgreSQL member. */
 import type { ArchiveDestination, DataStore, Member } from "../../core/model/topology.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import type { ClockReadings } from "../../ports/clock.ts";
@@ -18,7 +18,7 @@ export interface OpenRequest {
   /** The application's database and role; the role may make tables of its own in it. */
   readonly database?: string;
   readonly appRole?: string;
-  /** Folder of PostgreSQL's programs; see `discover`. */
+  /** Directory of PostgreSQL's programs; see `discover`. */
   readonly binDir?: string | undefined;
   /** The user that PostgreSQL runs as, if the agent runs as root. */
   readonly runAs?: string | undefined;
@@ -27,16 +27,16 @@ export interface OpenRequest {
    * refused.
    */
   readonly settings?: Settings;
-  /** Memory that this member may reckon with. Absent: little. */
+  /** The memory available to this member. By default, settings assume little memory. */
   readonly memoryBytes?: number;
-  /** The member's certificate, for replication. Absent: in plain text. */
+  /** The member's certificate. Without it, replication is unencrypted. */
   readonly trust?: LiveTrust;
   /** Further CIDR ranges from which members replicate. */
   readonly replicationFrom?: readonly string[];
   /** Passwords of the roles that the topology names; read from time to time. */
   readonly rolePasswords?: ReadPasswords;
-  /** Opens a place of the data store's archive. Absent: new copies come from the primary alone. */
+  /** Opens an archive destination. Without it, standbys are seeded only from the primary. */
   readonly openPlace?: (place: ArchiveDestination) => Objects;
-  /** Receives a line for each act on the server that no person ordered, such as an ended reader or a raised setting. */
+  /** Logs each automatic action on the server, such as terminating a reader or raising a setting. */
   readonly note?: (text: string) => void;
 }

@@ -1,4 +1,6 @@
-/** Opens one PostgreSQL member on this host: finds its programs, judges its settings, and reads what is known of it. */
+/**
+ * Opens one PostgreSQL member on this host: finds its programs, validates its settings and loads its state.
+ */
 
 import { createHash } from "node:crypto";
 import { tmpdir } from "node:os";
@@ -27,7 +29,10 @@ export function isDiskFailure(error: unknown): boolean {
   return error instanceof DatabaseError && error.code === "HOLDFAST_PG_DISK";
 }
 
-/** The programs of a member, and what they say of its settings. It changes nothing, but starts processes: seconds on a busy host. */
+/**
+ * Finds a member's programs and checks its settings with them. It changes nothing, but starts processes,
+ * which takes seconds on a busy host.
+ */
 export async function inspectPrograms(
   request: Pick<OpenRequest, "member" | "store" | "binDir" | "runAs" | "settings">,
 ) {
@@ -89,7 +94,7 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
     account,
     isUserManaged: isTlsUserManaged(conf),
   });
-  // An agent that ended while it removed replaced data has left some of it, which may fill the disk.
+  // An agent that died while removing replaced data leaves some behind, which may fill the disk.
   if (file.state.unfinished === "" && (await file.hasData()))
     void removeStaging(member.dataDir).catch(() => undefined);
   const server = new Server({
@@ -106,7 +111,7 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
   return new PostgresMember(server, file, request);
 }
 
-/** The path of a socket may have 107 bytes at most, and a data folder may have a long path. */
+/** The path of a socket may have 107 bytes at most, and a data directory may have a long path. */
 function socketFolder(stateDir: string, member: Member): string {
   const plain = join(stateDir, "socket");
   if (plain.length + "/.s.PGSQL.65535.lock".length <= 100) return plain;

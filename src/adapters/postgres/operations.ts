@@ -14,9 +14,9 @@ export class Operations {
   /** Runs before each operation, when its turn has come. Throws if the member may not be changed. */
   readonly #begin: (what: string, signal: AbortSignal) => Promise<void>;
   #queue: Promise<unknown> = Promise.resolve();
-  /** Those that run or wait for their turn. */
+  /** Running and queued operations. */
   readonly #open = new Set<{ readonly what: string; readonly control: AbortController }>();
-  /** What takes long now, as `status` shows it; empty: nothing does. */
+  /** Describes the current long-running work for `status`. Empty if there is none. */
   activity = "";
 
   constructor(begin: (what: string, signal: AbortSignal) => Promise<void>) {
@@ -27,12 +27,12 @@ export class Operations {
     return this.#open.size === 0;
   }
 
-  /** Resolves when all that were requested so far are over. */
+  /** Resolves when all operations requested so far have finished. */
   get over(): Promise<unknown> {
     return this.#queue;
   }
 
-  /** DATABASE-2, DATABASE-4. `only`: the operations to abort; absent: all. */
+  /** DATABASE-2, DATABASE-4. Aborts the operations named in `only`, or all by default. */
   abort(because: string, only?: readonly string[]): void {
     for (const { what, control } of this.#open)
       if (only === undefined || only.includes(what)) control.abort(new Error(because));
@@ -64,7 +64,7 @@ export class Operations {
     return done;
   }
 
-  /** `run` with a text for people while it lasts. */
+  /** Sets `activity` while the action runs. */
   async telling<T>(activity: string, act: () => Promise<T>): Promise<T> {
     this.activity = activity;
     try {

@@ -1,4 +1,4 @@
-/** Whose cluster the folder of a member holds. Holdfast changes only its own (ADOPT-2). */
+/** Determines who manages the cluster in a member's directory. Holdfast changes only its own (ADOPT-2). */
 import type { ExternalStandby } from "./adopt/external-standby.ts";
 import { type Adoption, readAdoption } from "./server/storage/adoption.ts";
 import type { MemberFile } from "./server/storage/member-file.ts";
@@ -12,7 +12,7 @@ export class Ownership {
     this.#copyOfOld = copyOfOld;
   }
 
-  /** null: Holdfast made the cluster, or there is none. */
+  /** Null if Holdfast created the cluster, or there is none. */
   get adoption(): Adoption | null {
     return readAdoption(this.#file.stateDir);
   }
@@ -23,7 +23,7 @@ export class Ownership {
     return this.#file.state.incarnation !== null && (adoption === null || adoption.phase === "adopted");
   }
 
-  /** Whether the folder holds a cluster that Holdfast does not manage: one that is not yet adopted, or was released. */
+  /** Whether the directory holds a cluster that Holdfast does not manage: one that is not yet adopted, or was released. */
   isOthers(): boolean {
     const phase = this.adoption?.phase;
     return (phase !== undefined && phase !== "adopted") || this.#copyOfOld.handover !== null;

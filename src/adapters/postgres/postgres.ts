@@ -78,7 +78,7 @@ export class PostgresMember implements Database {
   readonly checkpoints: MemberCheckpoints;
   readonly majorUpgrade: PostgresUpgrade;
   readonly lostVersions: LostVersions | undefined;
-  /** null: its tables are its own. */
+  /** Set only for active-active data stores. */
   readonly #sharedTables: SharedTables | null;
 
   constructor(server: Server, file: MemberFile, request: OpenRequest) {
@@ -220,7 +220,7 @@ export class PostgresMember implements Database {
           backoff: this.#seedBackoff,
           archive: this.#archive,
           missingWal: this.#missingWal,
-          // A list that cannot be read keeps no member from coming back.
+          // A failed scan must not prevent the rejoin.
           refreshRetainedData: () => this.#inspector.tails.scan().catch(() => undefined),
         };
         const { replace = false, neighbour } = request;
@@ -452,7 +452,7 @@ export class PostgresMember implements Database {
     this.#server.close();
   }
 
-  /** Each operation, when its turn has come. */
+  /** Runs before each operation. */
   async #begin(what: string, signal: AbortSignal): Promise<void> {
     await this.#server.cleanup;
     signal.throwIfAborted();

@@ -5,7 +5,7 @@ import type { Failure, Request } from "./protocol.ts";
 /** The most calls that may wait at once; an agent has a dozen. */
 export const pendingMax = 1000;
 
-/** Failure of a request with a key or value outside the store's limits; null: the request is valid. */
+/** Returns a failure if the key or value exceeds the store's limits, or null. */
 export function limitFailure(request: Request): Failure | null {
   // The empty prefix stands for all keys.
   if (request.kind === "list" && request.prefix === "") return null;

@@ -3,9 +3,10 @@ import { type FSWatcher, watch } from "node:fs";
 import { setSignalled, type WakeSignal, wakeThread } from "./protocol.ts";
 
 /**
- * Rings the bell at each commit. SQLite writes the file itself last, under a lock that the thread then waits for, and inotify
- * reports that within 1 ms. Its folder would also report each of the many writes to the journal before. Polling takes 5 ms, and
- * keeps an idle agent awake; the thread polls if this returns null or fails later. It follows the file, not its path.
+ * Wakes the database thread at each commit. SQLite writes the file itself last, under a lock that the thread
+ * then waits for, and inotify reports that within 1 ms. Its directory would also report each of the many writes
+ * to the journal before. Polling takes 5 ms, and keeps an idle agent awake; the thread polls if this returns
+ * null or fails later. It follows the file, not its path.
  */
 export function wakeOnCommits(path: string, bell: WakeSignal): FSWatcher | null {
   if (process.platform !== "linux") return null;

@@ -324,7 +324,7 @@ export class ControlFile implements Disposable {
 
 const nobody = new Int32Array(new SharedArrayBuffer(4));
 
-/** Identifies the file that a path currently leads to; null: there is none. */
+/** Returns the device and inode at a path, or null if there is no file. */
 function identityOf(path: string): string | null {
   const stats: BigIntStats | undefined = statSync(path, { bigint: true, throwIfNoEntry: false });
   return stats === undefined ? null : `${stats.dev}:${stats.ino}`;

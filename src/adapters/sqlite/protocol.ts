@@ -77,7 +77,7 @@ export function newTicket(): Ticket {
   return new Int32Array(new SharedArrayBuffer(4));
 }
 
-/** False: the caller has given up the request. */
+/** Returns false if the caller has abandoned the request. */
 export function claimTicket(ticket: Ticket): boolean {
   return Atomics.compareExchange(ticket, 0, WAITING, BEGUN) === WAITING;
 }
@@ -87,7 +87,7 @@ export function releaseTicket(ticket: Ticket): void {
   Atomics.compareExchange(ticket, 0, BEGUN, WAITING);
 }
 
-/** True: the request was not begun, and never will be. */
+/** Returns true if the request has not started, and now never will. */
 export function abandonTicket(ticket: Ticket): boolean {
   return Atomics.compareExchange(ticket, 0, WAITING, GIVEN_UP) === WAITING;
 }
@@ -96,7 +96,6 @@ export function isAbandoned(ticket: Ticket): boolean {
   return Atomics.load(ticket, 0) === GIVEN_UP;
 }
 
-/** Options for the start of the thread. */
 /** Node's own SQLite, or the npm package. */
 export type EngineName = "node" | "libsql";
 
@@ -112,8 +111,8 @@ export interface ThreadOptions {
 }
 
 /**
- * The bell that wakes the thread, which has no event loop. The first word counts the rings. The second is 1 while the kernel's
- * reports of other processes' writes ring it too.
+ * Shared memory that wakes the thread, which has no event loop. The first word counts wake-ups. The second is
+ * 1 while inotify also wakes it for other processes' writes.
  */
 export type WakeSignal = Int32Array;
 

@@ -30,7 +30,7 @@ import {
 import { Subscription } from "./subscription.ts";
 
 export interface SqliteStoreOptions {
-  /** Path of the file, which is created if it is missing. Its folder must exist. */
+  /** Path of the file, which is created if it is missing. Its directory must exist. */
   readonly path: string;
   /**
    * Name of the topology that the file belongs to. It is written when the file is created, and checked each time it is opened.
@@ -48,9 +48,9 @@ export interface SqliteStoreOptions {
   readonly engine?: EngineName;
 }
 
-/** After this silence, the watch reports `lost`. The thread sends a sign of life every 400 ms. */
+/** After this silence, the watch reports `lost`. The thread sends a heartbeat every 400 ms. */
 const SILENCE_MAX_MS = 1000;
-/** How often a silence is checked that has lasted for half of that. */
+/** The check interval once a silence has lasted half that long. */
 const SILENCE_CHECK_MS = 100;
 /** How long the thread may take to close before it is ended by force, for example when a disk hangs. */
 const CLOSE_TIMEOUT_MS = 2000;

@@ -19,7 +19,7 @@ export interface Feed {
 
 export class Subscription implements AsyncIterableIterator<WatchEvent, undefined> {
   readonly prefix: string;
-  /** When the store last gave this subscription a sign of life. */
+  /** When this subscription last received an event or heartbeat. */
   heardAt: number;
   readonly #feed: Feed;
   readonly #signal: AbortSignal;
@@ -27,7 +27,7 @@ export class Subscription implements AsyncIterableIterator<WatchEvent, undefined
   readonly #readers: ((result: IteratorResult<WatchEvent, undefined>) => void)[] = [];
   /** The revision up to which all events are queued or read. */
   #cursor: Revision;
-  /** Id at the thread; null: not subscribed, because the reader is behind or the watch has ended. */
+  /** The subscription's ID in the thread. Null while the reader is behind, or after the watch has ended. */
   #id: number | null = null;
   #lost = false;
   #ended = false;
@@ -56,7 +56,7 @@ export class Subscription implements AsyncIterableIterator<WatchEvent, undefined
     return this.#id !== null;
   }
 
-  /** Queues an event with a revision, which is also a sign of life. */
+  /** Queues an event, which also counts as a heartbeat. */
   hear(event: Exclude<WatchEvent, { kind: "lost" }>, now: number): void {
     if (this.#ended) return;
     this.heardAt = now;
@@ -68,7 +68,7 @@ export class Subscription implements AsyncIterableIterator<WatchEvent, undefined
     this.#id = null;
   }
 
-  /** Reports a lost store once, until its next sign of life. */
+  /** Reports a lost store once, until the next heartbeat. */
   lose(because: string): void {
     if (this.#ended || this.#lost) return;
     this.#lost = true;
@@ -113,7 +113,7 @@ export class Subscription implements AsyncIterableIterator<WatchEvent, undefined
       reader({ done: false, value: event });
       return;
     }
-    // A newer sign of life replaces an unread older one.
+    // A newer heartbeat replaces an unread one.
     if (event.kind === "progress" && this.#queue.at(-1)?.kind === "progress") this.#queue.pop();
     this.#queue.push(event);
   }

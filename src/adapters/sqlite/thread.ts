@@ -1,7 +1,7 @@
 /**
  * The thread that holds the database. A slow disk may block it, but never the agent's own thread.
  *
- * - It has no event loop. It sleeps on a bell that the caller rings, so a request costs one wake-up. A check for
+ * - It has no event loop. It sleeps until the caller signals it, so a request costs one wake-up. A check for
  *     other processes' writes costs a futex and a `PRAGMA data_version`, and needs no timer.
  * - No request waits behind another one's lock. SQLite itself never waits (timeout 0). A request that meets a
  *     lock is put back, and tried again a millisecond or two later, until its caller gives up.
@@ -33,7 +33,7 @@ const POLL_BUSY_MS = 5;
 /** ... and how often after a second without changes. A check costs 40 to 100 microseconds, including its wake-up. */
 const POLL_IDLE_MS = 10;
 const IDLE_AFTER_MS = 1000;
-/** The port promises a sign of life each second. */
+/** The port promises a heartbeat each second. */
 const PROGRESS_MS = 400;
 /** The pause before a locked request is tried again. Its random part prevents two processes from retrying in step. */
 const RETRY_MIN_MS = 0.5;
@@ -216,7 +216,7 @@ function perform(open: ControlFile, request: Request): ThreadResponse {
   }
 }
 
-/** Serves every subscription if there was a write since the last time, and sends a sign of life. */
+/** Serves every subscription if there was a write since the last time, and sends a heartbeat. */
 function serveSubscriptions(): void {
   if (subscriptions.size === 0) return;
   const now = performance.now();
@@ -250,7 +250,7 @@ function serveSubscriptions(): void {
   }
 }
 
-/** True: there are more events than one answer can hold. */
+/** Returns true if there are more events than one response can hold. */
 function serve(open: ControlFile, id: number, subscription: Subscription): boolean {
   const since = open.changesSince(subscription.prefix, subscription.cursor);
   subscription.cursor = since.revision;

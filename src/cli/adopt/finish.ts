@@ -1,4 +1,4 @@
-/** `holdfast adopt --finish`: hand the writes of a primary that others run over to the member that copies it. */
+/** `holdfast adopt --finish`: moves writes from an external primary to the member that replicates from it. */
 
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -98,7 +98,7 @@ async function findObstacles(
 
 const phaseEveryMs = 20;
 
-/** `notes`: what the old primary's consumers need from then on. */
+/** Waits for the handover, then prints `notes` for the old primary's consumers. */
 async function awaitWrites(
   place: AdoptTarget,
   before: Handover,
@@ -150,7 +150,7 @@ async function awaitWrites(
   );
 }
 
-/** What a person still has to do, so that nothing leads there again. */
+/** Returns the manual steps that keep the old cluster from accepting writes again. */
 function keepEnded({ from, manager }: Handover, { oldIsGone }: FromOptions): readonly string[] {
   if (manager !== "")
     return [
@@ -162,7 +162,7 @@ function keepEnded({ from, manager }: Handover, { oldIsGone }: FromOptions): rea
   ];
 }
 
-/** Resolves with what went wrong; empty: nothing. */
+/** Resolves with an error message, or an empty string on success. */
 function runCommand(command: string): Promise<string> {
   return new Promise((resolve) => {
     const child = spawn("sh", ["-c", command], { stdio: ["ignore", process.stderr, process.stderr] });
@@ -173,7 +173,7 @@ function runCommand(command: string): Promise<string> {
   });
 }
 
-/** Longer than service managers take to start a server again. */
+/** Longer than a service manager takes to restart a server. */
 const watchedForMs = 3000;
 
 /** Resolves with a problem if the old primary accepts writes again. */

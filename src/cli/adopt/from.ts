@@ -1,4 +1,4 @@
-/** `holdfast adopt --from` and `--cancel`: copy a primary that others run, or stop that. */
+/** `holdfast adopt --from` and `--cancel`: start or stop replicating from an external primary. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { InvalidArgumentError } from "commander";
@@ -21,7 +21,7 @@ import { finish } from "./finish.ts";
 import type { AdoptTarget, FromOptions } from "./options.ts";
 import { copyReportLines } from "./report.ts";
 
-/** For the command line. */
+/** Validates the URL of `--from`. */
 export function readFrom(url: string): string {
   try {
     parseOldPrimary(url);
@@ -31,7 +31,7 @@ export function readFrom(url: string): string {
   }
 }
 
-/** `others`: obstacles that the topology or the data store has, whatever is adopted. */
+/** `others` returns the obstacles of the topology or data store that apply to any adoption. */
 export async function adoptFrom(
   place: AdoptTarget,
   options: FromOptions,

@@ -1,4 +1,4 @@
-/** What the parts of `holdfast adopt` share: options, the place in the topology, output. */
+/** Options and helpers shared by the forms of `holdfast adopt`. */
 
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
@@ -23,7 +23,7 @@ export interface AdoptTarget {
   readonly member: Member;
 }
 
-/** Where clients connect when Holdfast runs the member: the edge of its region, if it has one for them. */
+/** Describes where clients connect after the adoption, preferring the edge in the member's region. */
 export function clientAddressOf({ topology, store, member }: AdoptTarget): string {
   const edges = topology.edges.filter(({ tcp }) => store.name in tcp);
   const edge = edges.find(({ region }) => region === member.region) ?? edges[0];

@@ -1,4 +1,4 @@
-/** The report of `holdfast adopt` on a cluster, as text for people. */
+/** Formats the report of `holdfast adopt` on a cluster. */
 
 import { hostname } from "node:os";
 import type { ClusterInspection, Obstacle, RemoteInspection, Survey } from "../../adapters/adapters.ts";
@@ -35,7 +35,7 @@ export function reportLines(
   ];
 }
 
-/** Jobs of this host fail without a word where they use the old one. */
+/** Local jobs that use the old socket would fail silently. */
 function socketLine(
   { socketDir, port }: ClusterInspection["adoption"]["former"],
   { address, dataDir }: Member,
@@ -43,7 +43,7 @@ function socketLine(
   return `${socketDir}, port ${port} -> ${dataDir}.holdfast/socket, port ${address.port}, accessible only to the owner of the data directory: change jobs that use it, such as pg_dump by cron`;
 }
 
-/** The same for a primary on another host, which the member copies first. */
+/** Formats the report for a primary on another host, which the member copies first. */
 export function copyReportLines(
   place: AdoptTarget,
   { address, survey, later }: RemoteInspection,
@@ -85,7 +85,7 @@ export function obstacleLines(obstacles: readonly Obstacle[], what: string, pain
   ];
 }
 
-/** `entrance`: where clients connect afterwards. `changes`: lines about the old cluster. */
+/** `changes` are the lines about the old cluster. */
 function surveyLines(
   survey: Survey,
   paint: Paint,

@@ -1,4 +1,4 @@
-/** Differences between two topologies, as lines for people. */
+/** Formats the differences between two topologies. */
 import { parseAllDocuments, stringify } from "yaml";
 import type { Change } from "../../core/config/diff.ts";
 import { formatDuration } from "../../core/model/primitives/describe.ts";
@@ -11,7 +11,7 @@ const marks: Readonly<Record<Change["kind"], readonly [mark: string, ink: Colour
   reordered: ["~", "yellow"],
 };
 
-/** What changes, with its warning below it; a count at the end. `text`: the file with the new topology. */
+/** Lists each change with its warning, then the totals. `text` is the new topology file. */
 export function changeLines(changes: readonly Change[], paint: Paint, text: string): readonly string[] {
   const parts = changes.some(({ kind }) => kind === "added") ? partsIn(text) : new Map<string, object>();
   const lines = changes.flatMap((change) => {
@@ -28,7 +28,7 @@ export function changeLines(changes: readonly Change[], paint: Paint, text: stri
   return [...lines, "", `${count("added")} added, ${changed} changed, ${count("removed")} removed`];
 }
 
-/** Names of a compiled topology -> those of the file. */
+/** Maps field names of the compiled topology to those of the file. */
 const fields = [
   [/ capacityRps$/, " capacity.requestsPerSecond"],
   [/ demandRps$/, " demand.requestsPerSecond"],
@@ -40,7 +40,10 @@ function asWritten(path: string): string {
   return fields.reduce((text, [name, word]) => text.replace(name, word), path);
 }
 
-/** A new field as its author wrote it, without the defaults and the names that it has inside. null: it is another change. */
+/**
+ * Formats an added field as its author wrote it, without defaults or internal names. Returns null for other
+ * changes.
+ */
 function addedIn(parts: ReadonlyMap<string, object>, { kind, path }: Change): string | null {
   const [part = "", field = ""] = asWritten(path).split(" ");
   const value = field
@@ -52,7 +55,7 @@ function addedIn(parts: ReadonlyMap<string, object>, { kind, path }: Change): st
   return kind === "added" && value !== undefined ? written(value, "") : null;
 }
 
-/** In one line, as in a topology file. */
+/** Formats the old and new value on one line, in the syntax of a topology file. */
 function valuesOf({ path, before, after }: Change): string {
   return [before, after]
     .flatMap((value) => (value === null ? [] : [written(JSON.parse(value), path)]))
@@ -63,7 +66,7 @@ function written(value: unknown, path: string): string {
   return stringify(inWords(value, path), { collectionStyle: "flow", lineWidth: 0 }).trimEnd();
 }
 
-/** `keepMs: 3600000` is `keep: 1h` at any depth, and what is not set is left out. */
+/** Recursively converts `keepMs: 3600000` to `keep: 1h`, and omits unset fields. */
 function inWords(value: unknown, name: string): unknown {
   if (typeof value === "number" && name.endsWith("Ms")) return formatDuration(value);
   if (Array.isArray(value)) return value.map((one) => inWords(one, ""));
@@ -72,12 +75,12 @@ function inWords(value: unknown, name: string): unknown {
   return Object.fromEntries(set.map(([key, inside]) => [asWritten(key), inWords(inside, key)]));
 }
 
-/** `Service/billing`, and none of its fields. */
+/** Matches a resource such as `Service/billing`, but not its fields. */
 const isPart = /^[A-Z]\w+\/\S+$/;
 
 const isNew = ({ path, after }: Change) => isPart.test(path) && after !== null;
 
-/** `Service/billing` -> its spec, as it stands in the file. */
+/** Maps each resource's path to its spec as written in the file. */
 function partsIn(text: string): ReadonlyMap<string, object> {
   const parts = parseAllDocuments(text).map((each) => each.toJS() as WrittenPart | null);
   return new Map(parts.map((part) => [`${part?.kind}/${part?.metadata?.name}`, part?.spec ?? {}]));

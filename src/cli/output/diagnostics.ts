@@ -19,7 +19,7 @@ export function countOf(all: readonly Diagnostic[], severity: Severity, noun: st
   return `${length} ${noun}${length === 1 || noun === "ok" ? "" : "s"}`;
 }
 
-/** With the line of the topology file that declares the subject. */
+/** Renders a diagnostic with the line of the topology file that declares its subject. */
 export function sourceFrame(
   { code, severity, subject, text, advice }: Diagnostic,
   loaded: { readonly file: string; readonly text: string; readonly places: ReadonlyMap<string, SourceSpan> },

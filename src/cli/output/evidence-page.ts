@@ -1,4 +1,4 @@
-/** The evidence of a period as one HTML page: it needs no server, no script and no Holdfast, and prints on paper. */
+/** Renders the evidence of a period as one self-contained, printable HTML page. */
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { DrillObjective } from "../../core/model/review/drill.ts";
 import { articles } from "../../core/review/articles.ts";
@@ -8,7 +8,7 @@ import { style } from "../../host/page-style.ts";
 
 export interface Evidence {
   readonly topology: string;
-  /** Days, the last one included. */
+  /** The first and last day, both inclusive. */
   readonly from: string;
   readonly to: string;
   readonly madeAt: string;

@@ -58,7 +58,7 @@ export function frameProblem(problem: Problem, text: string, paint: Paint): stri
 /** Longest part of a line that is shown: a minified file must not flood the terminal. */
 const shownMax = 110;
 
-/** The part of the line around the place, with start and length of the mark in it. */
+/** Returns the excerpt around the span, and the marker's offset and length in it. */
 function window(
   line: string,
   { column, length }: SourceSpan,

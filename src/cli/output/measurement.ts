@@ -1,4 +1,4 @@
-/** One result of doctor: what was measured, what would be good, and what to do. */
+/** A result of `holdfast doctor`: the measured value, the expected value and advice. */
 
 import type { Verdict } from "../../core/config/analysis/ratings.ts";
 import { type Diagnostic, diagnostic } from "../../core/model/diagnostic.ts";
@@ -22,7 +22,7 @@ export interface Summary {
   readonly numbers: Readonly<Record<string, number>>;
 }
 
-/** null: nothing was measured. */
+/** Returns null if there are no samples. */
 export function summarize(ms: readonly number[]): Summary | null {
   const sorted = ms.toSorted((a, b) => a - b);
   const [median, p99] = [percentile(sorted, 0.5), percentile(sorted, 0.99)];

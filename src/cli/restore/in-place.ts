@@ -27,7 +27,7 @@ import {
 } from "./from-archive.ts";
 import type { Options, RestoreJob } from "./options.ts";
 
-/** Rejects if the archive does not have that moment. */
+/** Prints the plan. Rejects if the archive does not cover the target time. */
 export async function planInPlace(job: RestoreJob): Promise<void> {
   const status = await statusOf(job.topology, join(job.options.secretsDir, "token"));
   const store = reachedByPrimary(job, status);
@@ -55,7 +55,10 @@ function checkVersion({ store, options }: RestoreJob, plan: RestorePlan, status:
   if (from !== to) printProgress(refusal?.because ?? describeVersionChange(change));
 }
 
-/** With the places that the host of the primary reaches. Whether it has mounted a folder of another region can be seen only there. */
+/**
+ * Keeps only the archive destinations that the primary's host can reach. Only that host can tell whether
+ * another region's directory is mounted.
+ */
 function reachedByPrimary({ store, options }: RestoreJob, status: StatusView | null): DataStore {
   const primary = status?.dataStores.find(({ name }) => name === store.name)?.primary;
   const leader = primary ? hostOf(primary) : undefined;
@@ -71,7 +74,7 @@ function reachedByPrimary({ store, options }: RestoreJob, status: StatusView | n
   throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", wanted.map(whyNot).join("; "));
 }
 
-/** The agents carry it out, whether or not this command goes on. */
+/** Submits the restore. The agents complete it even if this command exits. */
 export async function requestInPlace(
   { name }: DataStore,
   to: WallMs | null,

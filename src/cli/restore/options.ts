@@ -32,14 +32,14 @@ export interface Options {
 export interface RestoreJob {
   readonly topology: Topology;
   readonly store: DataStore;
-  /** null: the end of the archive. */
+  /** The target time, or null for the end of the archive. */
   readonly to: WallMs | null;
   readonly options: Options;
   readonly signal: AbortSignal;
 }
 
-/** What reading an archive needs. */
+/** The options needed to read an archive. */
 export type ArchiveOptions = Pick<Options, "topology" | "from" | "includeDeleted">;
 
-/** Where copies go. */
+/** The default parent directory of restored copies. */
 export const defaultDirectory = "/var/lib/holdfast/restored";

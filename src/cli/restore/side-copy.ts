@@ -1,4 +1,4 @@
-/** A copy of a data store as it was at a moment, which runs beside the real one until it is removed. */
+/** A point-in-time copy of a data store, which runs beside the live one until it is removed. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { rmdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
@@ -9,7 +9,7 @@ import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { chooseDestination, executeRestore, printPlan, printProgress } from "./from-archive.ts";
 import { defaultDirectory, type RestoreJob } from "./options.ts";
 
-/** Beside the restored data, for the commands that come after. */
+/** Saved with the restored data, for later commands. */
 interface Beside {
   readonly store: string;
   readonly to: string;
@@ -47,7 +47,7 @@ export async function restoreSideCopy(job: RestoreJob, folder: string): Promise<
   );
 }
 
-/** How a command begins that means the copy in `folder`, which has the name of its data store. */
+/** Returns the command prefix that selects this copy. The directory is named after its data store. */
 function commandFor(folder: string): string {
   const above = dirname(folder);
   return `holdfast restore ${basename(folder)}${above === defaultDirectory ? "" : ` --folder ${above}`}`;
@@ -68,7 +68,7 @@ export async function removeSideCopy(folder: string): Promise<void> {
   await terminateServer(join(folder, "data"));
   for (const name of ["data", "wal", "socket", ...dumpFiles, besideFile, "restore.json"])
     rmSync(join(folder, name), { recursive: true, force: true });
-  // It stays if it holds more, or is a mount.
+  // The directory remains if it has other files or is a mount point.
   await rmdir(folder).catch(() => undefined);
   process.stdout.write(`the copy in ${folder} is removed\n`);
 }

@@ -1,4 +1,7 @@
-/** `holdfast backup verify`, also `holdfast restore --verify`: reads all that a restore could need, of each place that this host reaches. */
+/**
+ * `holdfast backup verify`, also `holdfast restore --verify`: reads everything a restore could need, from
+ * each destination that this host can reach.
+ */
 import { verifyArchive } from "../../adapters/adapters.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
 import type { DataStore } from "../../core/model/topology.ts";

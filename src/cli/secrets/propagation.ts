@@ -1,4 +1,4 @@
-/** Asks all regions which secrets they have, until a change has reached them. */
+/** Polls the secrets of all regions until a change has propagated. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { type Connection, type ConnectOptions, connect } from "../connect.ts";
@@ -41,12 +41,12 @@ export async function requireSurvey(connection: Connection): Promise<Survey> {
   fail(`no agent could report its secrets:\n${each}`, exit.unreachable);
 }
 
-/** `--agent` chooses where a change is sent. Whether it has arrived is still asked of every agent. */
+/** `--agent` selects the agent that receives a change, but propagation is checked on every agent. */
 export function connectToAll({ agent: _agent, ...options }: ConnectOptions): Connection {
   return connect(options);
 }
 
-/** `pendingIn`: what the change still waits for. */
+/** Waits until `pendingIn` reports nothing pending. */
 export async function awaitPropagation(connection: Connection, pendingIn = describeLagging): Promise<Survey> {
   const until = Date.now() + waitMaxMs;
   const tell = progress();

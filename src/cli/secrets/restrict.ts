@@ -1,4 +1,4 @@
-/** Takes the CA keys and the admin's rights from the witnesses of an existing installation. */
+/** Removes the CA keys and admin rights from the witnesses of an existing installation. */
 import { join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -10,7 +10,7 @@ import { type ConnectOptions, connect } from "../connect.ts";
 import { awaitPropagation, connectToAll, surveyOf } from "./propagation.ts";
 import { describeLagging, numberOf, type Survey } from "./survey.ts";
 
-/** Can be repeated. Resolves with the obstacles; then nothing was changed. */
+/** Idempotent. Returns the obstacles; if there are any, nothing was changed. */
 export async function restrictSecrets(options: ConnectOptions): Promise<readonly string[]> {
   const [connection, allAgents] = [connect(options), connectToAll(options)];
   const survey = await surveyOf(allAgents);

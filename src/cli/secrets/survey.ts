@@ -1,4 +1,7 @@
-/** What all regions say of their secrets, put side by side: who has which, and what a change still waits for. */
+/**
+ * Compares the secrets that the regions report, to show which region has which and what a change is waiting
+ * for.
+ */
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import {
   roleOf,
@@ -13,27 +16,27 @@ import { columns } from "../output/columns.ts";
 
 export interface RegionSecrets {
   readonly region: string;
-  /** null: it did not say, see `because`. */
+  /** Null if the agent did not report; `because` has the reason. */
   readonly view: SecretsView | null;
   readonly because: string;
-  /** Its agent does not know this command. */
+  /** True if the agent is too old to support this command. */
   readonly isOutdated?: boolean;
 }
 
 export type Survey = readonly RegionSecrets[];
 
-/** The newest that any region has heard of. */
+/** Returns the newest change that any region knows. */
 export function newestOf(survey: Survey): NonNullable<SecretsView["last"]> | null {
   const all = survey.flatMap(({ view }) => view?.last ?? []);
   return all.sort((a, b) => b.number - a.number)[0] ?? null;
 }
 
-/** Number of the last change, also where the control store has lost its record. */
+/** Returns the number of the last change, even if the control store has lost its record. */
 export function numberOf(survey: Survey): number {
   return Math.max(0, ...survey.map(({ view }) => view?.number ?? 0), newestOf(survey)?.number ?? 0);
 }
 
-/** One sentence for each region or data store that does not go by the newest secrets yet. */
+/** Returns one sentence for each region or data store that does not use the newest secrets yet. */
 export function describeLagging(survey: Survey): readonly string[] {
   const number = numberOf(survey);
   const regions = survey.flatMap(({ region, view, because }) => {
@@ -61,7 +64,7 @@ export function describePendingPassword(survey: Survey): readonly string[] {
   return [...describeLagging(survey), ...[...withoutPrimary].map((name) => `${name} has no primary`)];
 }
 
-/** Regions by the secret that they have. */
+/** Groups regions by the digest of their secret. */
 export function groupsOf(survey: Survey, name: SecretName): readonly (readonly string[])[] {
   const groups = new Map<string, string[]>();
   for (const { region, view } of survey) {
@@ -75,13 +78,13 @@ function sightOf(view: SecretsView | null, name: SecretName): SecretMetadata | u
   return view?.secrets.find((sight) => sight.name === name);
 }
 
-/** False: every database was adopted, and its services have roles of their own. */
+/** False if every database was adopted, so that services use their own roles. */
 export function hasAppRole(survey: Survey): boolean {
   const members = survey.flatMap(({ view }) => view?.members ?? []);
   return members.length === 0 || members.some(({ sessions }) => sessions !== null);
 }
 
-/** The login that services should use, and the other one. `name`: `app`, or a role of the topology. */
+/** Returns the current and previous login of `app` or of a role in the topology. */
 export function loginsOf(
   name: SecretName,
   survey: Survey,
@@ -92,7 +95,7 @@ export function loginsOf(
   return { login, before: login === role ? secondLoginOf(role) : role };
 }
 
-/** On all members. */
+/** Counts the login's sessions on all members. */
 export function sessionsAs(survey: Survey, login: string): number {
   const members = survey.flatMap(({ view }) => view?.members ?? []);
   return members.reduce(
@@ -105,7 +108,7 @@ export function sessionsAs(survey: Survey, login: string): number {
 export function renderSurvey(survey: Survey, now: number): string {
   const rows = secretNames.map((name) => {
     const groups = groupsOf(survey, name);
-    // A folder that was copied later has younger files.
+    // Use the oldest time, because a directory that was copied later has newer files.
     const changes = survey.flatMap(({ view }) => sightOf(view, name)?.changedAt ?? []);
     const age = changes.length === 0 ? "not known" : ageOf(now - Math.min(...changes));
     const where = groups.map((regions) => regions.join(", ")).join("; another in ");

@@ -1,4 +1,7 @@
-/** Which topology a process starts with: the file of its host, or the last one that `holdfast apply` brought (`stored-topology.ts`). */
+/**
+ * Selects the topology that a process starts with: the host's file, or the last one from `holdfast apply`
+ * (`stored-topology.ts`).
+ */
 import { basename, dirname, join, resolve } from "node:path";
 import {
   compileInPlace,
@@ -28,8 +31,8 @@ function hostOf(file: string): Host {
 }
 
 /**
- * For commands that work on what runs. `holdfast apply` leaves the hosts' files as they are, so the file of this host may be outdated;
- * any other file counts as it is.
+ * Loads the running topology. `holdfast apply` does not update the hosts' files, so this host's file may be
+ * outdated. Any other file is used as given.
  */
 export function runningTopology(named: string, options: LoadOptions = {}) {
   const file = resolve(fileFor(named));
@@ -38,7 +41,10 @@ export function runningTopology(named: string, options: LoadOptions = {}) {
   return effectiveTopology(host.file, host.stateDir, options).loaded;
 }
 
-/** The same for commands that act by the file itself, and not through an agent: an old copy names other places and folders. */
+/**
+ * Like `runningTopology`, for commands that act without an agent. Warns about an outdated file, which may
+ * name other destinations and directories.
+ */
 export function topologyForCommand(named: string) {
   const loaded = runningTopology(named);
   warnIfRunningDiffers(named, loaded.topology);

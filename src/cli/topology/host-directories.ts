@@ -1,4 +1,7 @@
-/** `holdfast init` and `join` may be given other folders than the usual ones. Later commands find them without being told again. */
+/**
+ * Finds the custom directories that were passed to `holdfast init` or `join`, so that later commands need no
+ * options.
+ */
 import { statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Command } from "commander";
@@ -6,10 +9,10 @@ import { readEnvironment } from "../../host/files/text-file.ts";
 import { loadHostNetwork } from "./host-network.ts";
 import { defaultFile, fileFor } from "./topology-file.ts";
 
-/** The state folder that was noted beside the topology in `configDir`; null: none was. */
+/** Returns the state directory recorded in `configDir`, or null. */
 export const recordedStateDir = (configDir: string) => noteIn(configDir).HOLDFAST_STATE_DIR || null;
 
-/** The region of the host that has this topology file; null: none was noted beside it. */
+/** Returns the region recorded beside this topology file, or null. */
 export const recordedRegion = (file: string) => noteIn(dirname(resolve(fileFor(file)))).REGION || null;
 
 function noteIn(configDir: string): Readonly<Record<string, string | undefined>> {
@@ -17,7 +20,7 @@ function noteIn(configDir: string): Readonly<Record<string, string | undefined>>
     const note = join(configDir, "region");
     return statSync(note).isFile() ? readEnvironment(note) : {};
   } catch {
-    // It is no folder of a host, or not for this user to read.
+    // This is not a host's configuration directory, or this user cannot read it.
     return {};
   }
 }

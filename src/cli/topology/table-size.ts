@@ -4,7 +4,7 @@ import type { Problem, SourceSpan } from "../../core/config/decoding/problem.ts"
 import { firstTable } from "../../core/machine/routing.ts";
 import type { Topology } from "../../core/model/topology.ts";
 
-/** Share of the limit from which on `validate` warns. */
+/** `validate` warns above this fraction of the limit. */
 const nearlyFull = 0.8;
 
 export interface TableSize {
@@ -12,7 +12,7 @@ export interface TableSize {
   readonly bytesMax: number;
 }
 
-/** `digest`: SHA-256 of a text, hexadecimal. */
+/** `digest` returns the hexadecimal SHA-256 of a text. */
 export function tableSizeWarnings(
   read: {
     readonly topology: Topology;
@@ -22,7 +22,7 @@ export function tableSizeWarnings(
   digest: (text: string) => string,
 ): { readonly room: TableSize; readonly doubts: readonly Problem[] } {
   const table = firstTable(read.topology, digest);
-  // A key's id and a signature are as long as these.
+  // Placeholders with the length of a real key ID and signature.
   const text = encodeTable({ table, keyId: "0".repeat(16), signature: "0".repeat(88) });
   const room = { bytes: Buffer.byteLength(text), bytesMax: tableBytesMax };
   const path = `Topology/${read.topology.name}`;

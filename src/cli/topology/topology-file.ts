@@ -19,17 +19,17 @@ import { zoneFileWarnings } from "./zone-file-warnings.ts";
 
 /** Default topology file of all commands. */
 export const defaultFile = "holdfast.yaml";
-/** Read instead on a host of Holdfast, in a folder without a topology file. */
+/** The fallback on a Holdfast host, if the current directory has no topology file. */
 export const hostFile = "/etc/holdfast/holdfast.yaml";
 
 export type LoadedTopology =
   | {
       readonly kind: "valid";
       readonly topology: Topology;
-      /** `DataStore/orders-db` -> where its name stands. */
+      /** The source location of each resource, by path such as `DataStore/orders-db`. */
       readonly places: ReadonlyMap<string, SourceSpan>;
       readonly doubts: readonly Problem[];
-      /** Only where `isStrict` asked for it. */
+      /** Set only with `isStrict`. */
       readonly room?: TableSize;
       readonly file: string;
       readonly text: string;
@@ -47,7 +47,7 @@ export interface LoadOptions {
   readonly json?: boolean;
   /** Also refuses files that are valid but cannot work. For `validate` and `check`; agents must still start with such a file. */
   readonly isStrict?: boolean;
-  /** Where relative paths in the text begin: the folder of the file, or the current one for standard input. */
+  /** The base of relative paths. Defaults to the file's directory, or the current one for standard input. */
   readonly baseDir?: string;
 }
 
@@ -70,11 +70,11 @@ export function fileFor(named: string): string {
 interface Unreadable {
   readonly kind: "unreadable";
   readonly because: string;
-  /** The file could be read, but its bytes are no text. */
+  /** The file is readable, but is not text. */
   readonly isUndecodable?: true;
 }
 
-/** A character of UTF-16 has two bytes, and one of UTF-8 mostly one. */
+/** UTF-16 needs two bytes per character. */
 const bytesMax = 2 * textMax;
 
 type ReadText = { readonly kind: "read"; readonly text: string } | Unreadable;
@@ -92,13 +92,13 @@ function readTextOf(file: string): ReadText {
     : { kind: "read", text: decoded.text };
 }
 
-/** The text of a file that is no topology. */
+/** Reads a text file other than a topology, or exits. */
 export function requireText(file: string): string {
   const read = readTextOf(file);
   return read.kind === "read" ? read.text : fail(complaint({ ...read, file }), exit.invalid);
 }
 
-/** The folder that relative paths in a topology file start from. */
+/** The directory that relative paths in a topology file start from. */
 export function baseDirOf(file: string): string {
   return file === "-" ? process.cwd() : dirname(resolve(file));
 }
@@ -116,7 +116,7 @@ export function requireTopology(file: string, options: LoadOptions = {}) {
   fail("", exit.invalid);
 }
 
-/** The topology of a text that is in no file yet. */
+/** Compiles a topology that has not been written to a file yet, or exits. */
 export function requireValid(text: string, file: string): Topology {
   const compiled = compileTopology({ text, file, baseDir: dirname(file) }, digest);
   if (compiled.kind === "valid") return compiled.topology;
@@ -156,7 +156,7 @@ export function logWarnings({ doubts }: { readonly doubts: readonly Problem[] })
     process.stderr.write(`${severity}: ${file}:${line}:${column}: ${message}; ${hint}\n`);
 }
 
-/** Problems that are printed at most: the file may not be a topology at all. */
+/** Limits the printed problems, because the file may not be a topology at all. */
 const shownMax = 100;
 
 function complaint(loaded: Exclude<LoadedTopology, { kind: "valid" }>): string {

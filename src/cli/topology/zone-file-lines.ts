@@ -1,4 +1,4 @@
-/** The zone file of a domain, if it is on this machine. */
+/** Checks a domain's zone file, if it exists on this host. */
 
 import { surveyZoneFile, type ZoneFileSurvey } from "../../adapters/client.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";

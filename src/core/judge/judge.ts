@@ -13,11 +13,11 @@ import type { Observation } from "../observe/window.ts";
 
 export interface VantagePoint {
   readonly region: RegionName;
-  /** Heard from within the time that a living agent beats in. */
+  /** True if its last heartbeat is recent enough for a live agent. */
   readonly fresh: boolean;
-  /** Target -> what it sees. */
+  /** Its observations, by target. */
   readonly sees: Readonly<Record<string, Observation>>;
-  /** What it sees of all other targets. Absent: nothing, or there are no others. */
+  /** The observation for all targets that `sees` omits, if any. */
   readonly unlisted?: "up";
 }
 
@@ -30,12 +30,12 @@ export function judge(target: string, vantages: readonly VantagePoint[]): Combin
   return combineObservations(target, credibleVantagePoints(vantages), vantages.length);
 }
 
-/** Those of `vantages` that can be believed at all: for who judges many targets, and finds them once. */
+/** Returns the trusted vantage points, so that a caller with many targets can filter once. */
 export function credibleVantagePoints(vantages: readonly VantagePoint[]): readonly VantagePoint[] {
   return vantages.filter((vantage) => vantage.fresh && !isCutOff(vantage));
 }
 
-/** `existing`: how many vantage points there are, believed or not. */
+/** `existing` counts all vantage points, trusted or not. */
 export function combineObservations(
   target: string,
   trusted: readonly VantagePoint[],
@@ -60,7 +60,7 @@ export function combineObservations(
   return { kind: "up", because: `${target} is up for ${names(credible)}` };
 }
 
-/** VERDICT-2: with one target only, that one counts as everything; a single failing target is then believed. */
+/** VERDICT-2 needs at least two targets, so the failure of a single target is believed. */
 function isCutOff({ sees, unlisted }: VantagePoint): boolean {
   if (unlisted !== undefined) return false;
   const sights = Object.values(sees);

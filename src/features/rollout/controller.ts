@@ -1,4 +1,7 @@
-/** Takes the topology that `holdfast apply` brings, and moves the rollout on: see `features/rollout/decisions/progress.ts`. */
+/**
+ * Applies the topology from `holdfast apply` and advances the rollout. The rules are in
+ * `features/rollout/decisions/progress.ts`.
+ */
 
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ObservedRecord } from "../../core/model/decision.ts";
@@ -40,20 +43,29 @@ export interface RolloutOptions {
   readonly state: () => AgentState;
   readonly inForce: () => TopologyInForce;
   readonly seal: RecordSigner;
-  /** Compiles a text as if it stood in the file of this host; a sentence: why it cannot be used. Rejects if another try may tell. */
+  /**
+   * Compiles a text as if it were this host's file. Returns an error message if it is invalid, and rejects on
+   * a transient failure.
+   */
   readonly compile: (text: string) => Promise<Topology | string>;
-  /** Goes over to another topology. Rejects if the agent goes on with the one before. */
+  /** Switches to another topology. Rejects if the agent keeps the previous one. */
   readonly change: (next: TopologyInForce) => Promise<void>;
-  /** Remembers what this agent runs, for its next start. */
+  /** Saves the running topology for the next start. */
   readonly keep: () => void;
-  /** Why agents could not use the control store of `next`, as far as it can be seen from here; empty: they can. */
+  /**
+   * Checks the control store of `next` from this host. Returns an error message, or an empty string if it is
+   * usable.
+   */
   readonly whyNoStore: (next: Topology) => Promise<string>;
-  /** What this agent does for a plan at this moment, and could not tell the outcome of afterwards; empty: nothing. Absent: nothing ever. */
+  /**
+   * Describes the running plan steps, whose outcome a switch would lose. Returns an empty string if there are
+   * none.
+   */
   readonly runningSteps?: () => string;
   readonly healthProblems?: () => ReadonlyMap<string, string>;
-  /** What this host lacks for the members that `next` gives it. */
+  /** Returns the requirements that this host does not meet for its members in `next`. */
   readonly lacks: (next: Topology) => Promise<UnmetRequirements>;
-  /** A topology is in force in all regions. Called at least once for the last one. */
+  /** Called when a topology is active in all regions, at least once for the latest one. */
   readonly settled: (before: Topology, now: Topology) => void;
 }
 
@@ -67,9 +79,9 @@ export interface Rollout {
 }
 
 const key = recordKeys.topology;
-/** A change of primary is over by then, or will not end. */
+/** A change of primary that takes longer is considered stuck. */
 const busyMaxMs = 15_000;
-/** A change that failed may have stopped the agent for a moment: its lease must be renewed in between. */
+/** A failed switch may have paused the agent, which must renew its lease before the next attempt. */
 const againAfterMs = 5000;
 
 export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout {
@@ -103,7 +115,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     return null;
   };
 
-  /** The topology that this agent is to switch to now. */
+  /** Returns the topology that this agent should switch to now, or null. */
   const adoptable = async ({ record, revision }: ObservedRecord<RolloutRecord>) => {
     const { topology, overrides } = options.inForce();
     const wanted = wantedIn(record, region, {
@@ -112,7 +124,8 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
       overrides,
     });
     if (wanted === null) {
-      // The file of this host may be the one that was taken back: the next start must not take it for a change.
+      // This host's file may be the topology that was rolled back. The next start must not treat it as a
+      // local edit.
       if (record.ended !== null && overrides === null && keptFor !== revision) options.keep();
       // A file that was changed on this host says nothing of the other regions.
       if (record.ended?.how === "kept" && record.next.digest === topology.digest && keptFor !== revision) {
@@ -127,7 +140,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     const [state, now, steps] = [options.state(), clock.now(), options.runningSteps?.() ?? ""];
     const busy = whyBusy(state) || (steps && `this agent is running a step of a plan: ${steps}`);
     busySince = busy === "" ? null : (busySince ?? now);
-    // What was taken back may be the reason.
+    // The topology that was rolled back may be the reason why the agent is busy.
     const isUrgent = wanted === record.before && now - (busySince ?? now) >= busyMaxMs;
     const facts = { number: wanted.number, now, busy: isUrgent ? "" : busy };
     const because = whyNotAdopted(state, record, typeof next === "string" ? next : next.topology, facts);
@@ -149,7 +162,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     const watchedNames = await watchedBefore(record);
     const agents = agentsOf(options.state(), clock.now());
     const troubles = problemsOf(agents, record, watchedNames, record.next);
-    // Only an agent with the new topology asks the new endpoints, and it forgets their answers when that is taken back.
+    // Only agents with the new topology probe the new endpoints, and they discard the results on rollback.
     for (const target of Object.keys(troubles)) {
       const got = options.healthProblems?.().get(target);
       if (got !== undefined && watch?.troubles[target] === undefined && !record.known.includes(target))
@@ -170,11 +183,11 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     ...{ name: "the rollout of a topology", everyMs: 500, write: records.write, decide: decideRollout },
     async *observe(tasks) {
       const [seen, task] = [records.seen.get(key), tasks.get(key)];
-      // While the agent is being replaced, its view of the others stands still.
+      // While the agent is being replaced, its view of the others is not updated.
       if (!seen || task?.isRunning) return;
       const step = await nextStep(seen.record);
       const next = step || task ? null : await adoptable(seen);
-      // Something else may be wanted by now.
+      // The record may have changed meanwhile.
       if (seen === records.seen.get(key)) yield { revision: seen.revision, step, next, task };
     },
     async perform(next) {
@@ -224,7 +237,10 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     };
   };
 
-  /** Without what this host lacks already: the status names that, and it must not prevent another change. */
+  /**
+   * Omits requirements that are already unmet. The status reports those, and they must not block another
+   * change.
+   */
   const lacksFor = async (next: Topology): Promise<UnmetRequirements> => {
     const { refused, missing } = await options.lacks(next);
     if (refused.length + missing.length === 0) return { refused, missing };

@@ -1,4 +1,4 @@
-/** The record `topology` of the control store as text, and the topologies in it. Each text is compiled once. */
+/** Encodes and decodes the control store's `topology` record and the topologies in it. */
 
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { z } from "zod";
@@ -7,7 +7,10 @@ import type { Topology } from "../../core/model/topology.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { RecordSigner } from "../../ports/secrets.ts";
 
-/** Of the text of a topology. With thousands of services it has some megabytes, and a tenth of that in the control store. */
+/**
+ * Limits a topology's text. Thousands of services need a few megabytes, compressed to a tenth in the control
+ * store.
+ */
 export const topologyBytesMax = 16 * 2 ** 20;
 
 const whole = z.number().int().nonnegative();
@@ -46,7 +49,7 @@ const record = z.looseObject({
     .nullable(),
 });
 
-/** null: the text is no such record. */
+/** Returns null if the text is not a valid record. */
 export const decodeRollout = (text: string) => readAs<RolloutRecord>(record, text);
 
 export function packTopology(
@@ -59,7 +62,7 @@ export function packTopology(
   return { number, digest, packed, ...seal.sign(signedText({ number, digest, packed })) };
 }
 
-/** Throws if it is not the work of `packTopology`, with a key that is accepted. */
+/** Throws unless the topology was signed by a trusted key. */
 export function unpackTopology(stored: StoredTopology, seal: RecordSigner): string {
   if (!seal.verify(signedText(stored), stored.keyId, stored.signature, stored.adminSignature))
     throw new Error("it is not signed by a key that this region accepts; apply it again");
@@ -80,19 +83,19 @@ function signedText({
 export interface TopologyInForce {
   readonly topology: Topology;
   readonly text: string;
-  /** Of the rollout that it came with; 0: it is the file of this host. */
+  /** The number of its rollout, or 0 if it comes from this host's file. */
   readonly number: number;
   /** ROLLOUT-4. */
   readonly overrides: number | null;
 }
 
 export function createTopologyReader(options: {
-  /** A string says why the text cannot be used. Rejects if another attempt may tell. */
+  /** Returns an error message if the text is invalid, and rejects on a transient failure. */
   readonly compile: (text: string) => Promise<Topology | string>;
   readonly seal: RecordSigner;
 }) {
   let last: { readonly text: string; readonly compiled: Promise<Topology | string> } | null = null;
-  /** Each text once: one of thousands of services takes seconds. */
+  /** Caches the last result, because compiling thousands of services takes seconds. */
   const compile = (text: string): Promise<Topology | string> => {
     if (text === last?.text) return last.compiled;
     const compiled = options.compile(text);
@@ -103,7 +106,7 @@ export function createTopologyReader(options: {
     return compiled;
   };
 
-  /** A string says why it cannot be used here. */
+  /** Returns the topology, or an error message if this agent cannot use it. */
   const open = async (stored: StoredTopology): Promise<TopologyInForce | string> => {
     const { number, digest } = stored;
     try {

@@ -1,10 +1,10 @@
-/** What the routes of the topology take and give. */
+/** Request and response schemas of the topology routes. */
 
 import { z } from "zod";
 import { by, readRoute, text, why, writeRoute } from "../../runtime/routes.ts";
 import { topologyBytesMax } from "./record.ts";
 
-/** A day: a topology that is on its way for longer was forgotten. */
+/** A rollout that is unconfirmed for more than a day is considered abandoned. */
 const confirmMaxMs = 86_400_000;
 
 const topologyBodySchema = z.discriminatedUnion("act", [

@@ -1,4 +1,4 @@
-/** Orders to drain a region, or one service of it, and to end that (ORDER-1, ORDER-2). */
+/** Starts and ends drains of a region, or of one service in it (ORDER-1, ORDER-2). */
 
 import { decideDrain } from "../../core/machine/drains.ts";
 import type { AgentState } from "../../core/machine/state.ts";
@@ -37,16 +37,16 @@ export function orderDrain(
 const invalid = (detail: string) => problem("HOLDFAST_REQUEST_INVALID", detail);
 const refusal = (detail: string) => problem("HOLDFAST_DRAIN_REFUSED", detail);
 
-/** null: it may be ordered. */
+/** Returns the problem that prevents the drain, or null. */
 export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBody): Problem | null {
   const { topology, drains = {} } = state;
   const { service, percent } = body;
   const place = topology.regions.find(({ name }) => name === regionOfScope(region));
   const serving = topology.regions.filter(({ role }) => role !== "witness").map(({ name }) => name);
-  // In maintenance it counts as absent, although it has no requests to lose.
+  // A witness serves no requests, but can be put into maintenance, where it counts as absent.
   if (place?.role === "witness" && !body.maintenance)
     return invalid(`${region} only votes and serves no requests; regions that serve: ${serving.join(", ")}`);
-  // What was drained before a region or service left the topology can still be ended.
+  // A drain can still be ended after its region or service has left the topology.
   const known = drains[drainName({ region, service })]?.record;
   const isKnown = known !== undefined && isActiveDrain(known.order);
   if (percent === 0 && isKnown) return whyNotEnded(region, body, known?.order);
@@ -104,7 +104,7 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
   );
 }
 
-/** `standing`: the order that it would replace. */
+/** `existing` is the order that the trial would replace. */
 function whyNoTrial(
   state: AgentState,
   region: RegionName,
@@ -172,7 +172,7 @@ function ordered(
   );
 }
 
-/** Begun again, it still knows what was led there at first. */
+/** Records the data stores whose primary is here. A repeated order keeps those of the first. */
 function maintenanceOf(before: DrainRecord | null, state: AgentState, region: RegionName): Maintenance {
   const known = before !== null && isActiveDrain(before.order) ? (before.order.maintenance?.led ?? []) : [];
   const now = Object.values(state.dataStores).flatMap(({ dataStore, lease }) => {

@@ -1,10 +1,12 @@
 /**
- * Orders of people that stand for a while: degradation levels, and drained regions. The agent that receives an order writes it to the control
- * store. The first agent that sees its time expire ends it.
+ * Timed operator orders: degradation levels, and drained regions. The agent that receives an order writes it
+ * to the control store. The first agent that sees its time expire ends it.
  *
- * - ORDER-1. Each subject has one record, which agents change only by compare-and-swap. So a late end never ends the next order.
- * - ORDER-2. The time of an order does not depend on wall clocks. Each agent counts from when it first saw the order, by its own monotonic
- *   clock. An agent that restarts begins to count again, but the others end the order in time.
+ * - ORDER-1. Each subject has one record, which agents change only by compare-and-swap. So a late end never
+ *   ends the next order.
+ * - ORDER-2. The time of an order does not depend on wall clocks. Each agent counts from when it first saw
+ *   the order, by its own monotonic clock. An agent that restarts begins to count again, but the others end
+ *   the order in time.
  */
 
 import type { z } from "zod";
@@ -16,7 +18,7 @@ import { readAs } from "../../host/files/read-as.ts";
 import type { Ports } from "../../runtime/runtime.ts";
 import { type StorePorts, type Update, updateRecord, writeUntilKnown } from "../../runtime/writes.ts";
 
-/** `next`: the record with the new order, given the present one; null: there is none, or it cannot be read. */
+/** `next` builds the new record from the current one, which is null if it is missing or unreadable. */
 export function placeOrder<R extends OrderRecord<TimedOrder>>(
   ports: StorePorts,
   key: string,

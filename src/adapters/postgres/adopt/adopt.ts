@@ -1,4 +1,7 @@
-/** The steps of `holdfast adopt`: inspect a cluster, mark it for its agent, remove the mark. */
+/**
+ * The steps of `holdfast adopt`: inspect a cluster, write the adoption marker for its agent, or remove the
+ * marker.
+ */
 import { mkdir, readdir, readFile, realpath, rm, rmdir, stat, symlink } from "node:fs/promises";
 import { connect } from "node:net";
 import { basename, dirname, join } from "node:path";
@@ -15,7 +18,7 @@ import { type Survey, surveyCluster } from "./survey.ts";
 
 export interface AdoptRequest {
   readonly member: Member;
-  /** The cluster's data folder. If it is not the member's, the member's folder becomes a link to it. */
+  /** The cluster's data directory. If it is not the member's, the member's directory becomes a link to it. */
   readonly dataDir: string;
   /** A superuser of the cluster; default: the name of the user that owns its files. */
   readonly superuser?: string | undefined;
@@ -33,7 +36,7 @@ export function stateDirectoryOf({ dataDir }: Member): string {
   return join(dirname(dataDir), `${basename(dataDir)}.holdfast`);
 }
 
-/** The adoption mark; null: there is none. */
+/** Returns the adoption marker, or null. */
 export function adoptionOf(member: Member): Adoption | null {
   return readAdoption(stateDirectoryOf(member));
 }
@@ -74,13 +77,13 @@ function accountOf(uid: number, folder: string, runAs: string | undefined): OsUs
   );
 }
 
-/** The user of this host's agent, by its systemd unit; null: it has none. */
+/** Returns the user in the agent's systemd unit, or null if there is no unit. */
 export async function findAgentUser(): Promise<string | null> {
   const unit = await readFile("/etc/systemd/system/holdfast-agent.service", "utf8").catch(() => null);
   return unit === null ? null : (/^User=(.+)$/m.exec(unit)?.[1] ?? "root");
 }
 
-/** `oldPort`: the port of a cluster on this host that will have ended by then. */
+/** `oldPort` is the port of a local cluster that the adoption will stop. */
 export async function findHostObstacles(
   { name, address }: Member,
   oldPort: number | null,
@@ -141,7 +144,8 @@ export async function markForAdoption(
   const before = readAdoption(stateDir);
   // The agent may be about to write the next phase.
   if (before !== null && !["failed", "released"].includes(before.phase)) return;
-  // The first checkpoint takes long on a server with much memory. Made now, it delays no agent.
+  // The first checkpoint is slow on a server with much memory. Running it now keeps it from delaying the
+  // agent.
   await checkpointFormer(adoption.former, account);
   if (adoption.isLinked) {
     await mkdir(dirname(member.dataDir), { recursive: true, mode: 0o755 });
@@ -157,8 +161,9 @@ export async function markForAdoption(
 }
 
 /**
- * Removes a mark that no agent has acted on yet. False: it is too late, or there is no mark. The file itself stays with the
- * phase `released`: without it, a running agent would take the cluster for its own unresponsive member, and end it.
+ * Withdraws a marker that no agent has acted on. Returns false if it is too late or there is none. The file
+ * remains with the phase `released`, or a running agent would mistake the cluster for its own unresponsive
+ * member and kill it.
  */
 export async function removeAdoptionMarker(member: Member, runAs?: string): Promise<boolean> {
   const adoption = adoptionOf(member);

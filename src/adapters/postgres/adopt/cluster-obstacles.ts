@@ -1,4 +1,4 @@
-/** What in a cluster itself would break its adoption. */
+/** Finds conditions in a cluster or on its host that would break its adoption. */
 
 import { existsSync, lstatSync, readdirSync } from "node:fs";
 import { statfs } from "node:fs/promises";
@@ -43,7 +43,7 @@ export function findObstacles(
       what: "its fsync is off: what it has written may be in memory only, and a power cut would destroy it, even with Holdfast",
       command: `${place.psql} -c 'alter system set fsync = on' -c 'select pg_reload_conf()' && sync`,
     });
-  // Patroni calls its own role replicator too. Nobody needs that role when the old primary has ended.
+  // Patroni also has a role named replicator, which is unused once the old primary has stopped.
   const taken = isElsewhere ? [] : reservedRoles;
   for (const role of taken.filter((one) => roles.some((found) => found.name === one)))
     found.push({
@@ -72,8 +72,8 @@ export async function findUnsafe(client: Client, place: ClusterConnection): Prom
 }
 
 /**
- * A server whose files have an error goes on with what it had read before, which is in no file. One unknown setting makes it pass
- * over all others of `postgresql.conf`.
+ * A server with errors in its files keeps running with settings that may no longer be in any file. One
+ * unknown setting makes it ignore all of `postgresql.conf`.
  */
 export async function findConfigErrors(
   client: Client,
@@ -92,18 +92,17 @@ export async function findConfigErrors(
   }));
 }
 
-/** What keeps Holdfast from taking a cluster over. */
+/** A condition that prevents an adoption. */
 export interface Obstacle {
   readonly what: string;
   /** The command that removes the obstacle. */
   readonly command: string;
 }
 
-/** What on the cluster's own host would break its adoption: a full disk, and a manager that starts it again. */
 
-/** The WAL that a primary keeps for its copies by default, and as much again to write on. */
+/** Twice the WAL that a primary retains for its standbys by default, to leave space for new writes. */
 const walBytes = 512 * 2 ** 20;
-/** Marks and configuration have some kilobytes. Where they cannot be written, neither server would start. */
+/** Markers and configuration need a few kilobytes. Without space for them, neither server would start. */
 const filesBytes = 2 ** 20;
 
 export async function findClusterObstacles(
@@ -134,11 +133,13 @@ export async function findClusterObstacles(
   return found;
 }
 
-/** Only PostgreSQL writes there, and they may have a million files. */
+/** Only PostgreSQL writes to these, and they may contain a million files. */
 const ownFolders = ["base", "pg_wal", "pg_tblspc"];
 const unreadableMax = 3;
 
-/** A copy takes every file of the data folder, and fails at one that PostgreSQL may not read, such as a backup that root has made. */
+/**
+ * Finds files that PostgreSQL cannot read, such as a backup made by root. They would fail every base backup.
+ */
 export function findUnreadable(
   dataDir: string,
   { name, uid, gid }: Pick<OsUser, "name" | "uid" | "gid">,
@@ -149,7 +150,7 @@ export function findUnreadable(
       const found = lstatSync(path, { throwIfNoEntry: false });
       if (found === undefined || found.isSymbolicLink() || (folder === dataDir && ownFolders.includes(entry)))
         return [];
-      // It may be in further groups, though hardly in that of root.
+      // Assume that the user may be in any supplementary group except root's.
       const mayRead = found.uid === uid ? 0o400 : found.gid === gid || found.gid !== 0 ? 0o044 : 0o004;
       if ((found.mode & mayRead) === 0) return [path];
       return found.isDirectory() ? below(path) : [];
@@ -162,14 +163,20 @@ export function findUnreadable(
     }));
 }
 
-/** Bytes that its user may still write there; null: the file system does not say. A folder that is to be made counts as the one above. */
+/**
+ * Returns the bytes available to an unprivileged user, or null if unknown. Uses the parent of a directory
+ * that does not exist yet.
+ */
 export async function freeIn(folder: string): Promise<number | null> {
   const found = await statfs(folder).catch(() => null);
   if (found !== null) return found.blocks === 0 ? null : found.bavail * found.bsize;
   return folder === dirname(folder) ? null : freeIn(dirname(folder));
 }
 
-/** Each leaves a file in the data folder. One that was removed since has no process. */
+/**
+ * Each manager leaves a file in the data directory, even after it is uninstalled, so its process is checked
+ * too.
+ */
 const managers = [
   { name: "Patroni", file: "patroni.dynamic.json", program: /(^|\/)patroni$/ },
   { name: "pg_auto_failover", file: "postgresql-auto-failover.conf", program: /(^|\/)pg_autoctl$/ },
@@ -182,7 +189,7 @@ function findManager(dataDir: string): string | null {
   return left.find(({ program }) => words.some((word) => program.test(word)))?.name ?? null;
 }
 
-/** The program, and the script that it runs. Empty for a process that has ended. */
+/** Returns an empty list if the process has exited. */
 function wordsOf(pid: string): readonly string[] {
   return commandLineOf(pid).slice(0, 2);
 }

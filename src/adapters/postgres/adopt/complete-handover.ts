@@ -1,15 +1,16 @@
 /**
- * Hands the writes of an old primary over to the member that copies it. The member's `initialize` calls this once its agent holds the
- * lease.
+ * Moves writes from an old primary to the member that replicates from it. The member's `initialize` calls
+ * this once its agent holds the lease.
  *
- * TAKEWRITES-1. The copy is promoted only after the old primary can write no more, and the copy has all its WAL. Either the WAL ends with
- *     the record of an orderly shutdown, and no server accepts writes there; or the old primary runs as a standby, and has nothing
- *     that the copy lacks.
- * TAKEWRITES-2. Before it is stopped, the old primary gets a file with which it starts as a standby, under any manager.
- * TAKEWRITES-3. If the old primary still writes after a while, it goes on as before, and the member follows it again. If it has
- *     ended, the next call continues.
- * TAKEWRITES-4. Writes pause from the end of the old primary until the lease is committed. The slow parts, a checkpoint and what the copy
- *     lacks, come before.
+ * - TAKEWRITES-1. The standby is promoted only when the old primary can no longer write and the standby has
+ *   all its WAL. Either the WAL ends with a clean shutdown record and no server there accepts writes, or the
+ *   old primary runs as a standby and has nothing that this one lacks.
+ * - TAKEWRITES-2. Before it is stopped, the old primary gets a file that makes it start as a standby under
+ *   any manager.
+ * - TAKEWRITES-3. If the old primary still accepts writes after a timeout, it continues as before and the
+ *   member follows it again. If it has stopped, the next call resumes the handover.
+ * - TAKEWRITES-4. Writes pause from the old primary's stop until the lease is committed. The slow steps, a
+ *   checkpoint and catching up, come first.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -39,10 +40,10 @@ import {
 import { dropWatchRoles } from "./old-primary-watch.ts";
 import { createOwnRoles } from "./own-roles.ts";
 
-/** What a copy may lack when the old primary is stopped: sent in some ten milliseconds. */
+/** The lag allowed when the old primary is stopped. It is sent within tens of milliseconds. */
 const nearBytes = 1024 * 1024;
 const nearWithinMs = 30_000;
-/** How long a person's command may take to stop the old primary. */
+/** How long the operator's command may take to stop the old primary. */
 const endsWithinMs = 60_000;
 const lookWithinMs = 500;
 
@@ -58,7 +59,7 @@ export async function completeHandover(
     throw new DatabaseError("HOLDFAST_PG_STATE", `${member} has no standby yet that could take over`);
   const handover = orderOf(copy);
   if (!server.hasProcesses()) {
-    // A copy that has never run has only the label of its backup.
+    // A standby that has never run has only its backup label.
     const isCopy = ["standby.signal", "backup_label"].some((name) => existsSync(join(server.dataDir, name)));
     if (isCopy) await copy.start(signal);
     else await startPromoted(server, signal);
@@ -90,7 +91,7 @@ export async function completeHandover(
   return incarnation;
 }
 
-/** A person may take the order back until the old primary is to be stopped. */
+/** The operator may cancel the request until the old primary is about to be stopped. */
 function orderOf({ handover }: ExternalStandby): Handover {
   if (handover !== null && ["ready", "taken", "fenced"].includes(handover.phase)) return handover;
   throw new DatabaseError("HOLDFAST_PG_STATE", "the request to take over writes was cancelled");
@@ -137,16 +138,16 @@ async function endOld(
         (error: Error) => server.log(`${where} was told to stop: ${error.message}`),
       );
   } else if (phase !== "fenced" && !(await isFenced(handover))) {
-    // The person who stopped it may have let another server lead in its place.
+    // Whoever stopped it may have promoted another server.
     const because = `${where} accepts no writes (${"because" in seen ? seen.because : "no primary runs there"}): start it, or, if it is gone for good and no other server has replaced it as primary, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
     if (phase === "ready") return goBack(copy, handover, because);
-    // It may start as a standby from now on, and would then lead no more.
+    // It may already be set to start as a standby, so the handover cannot be cancelled.
     throw new DatabaseError("HOLDFAST_PG_UPSTREAM", because, { retryable: true });
   }
   await awaitEnd(server, copy, signal);
 }
 
-/** SQLSTATE of a program that failed, and of one that the user may not start. */
+/** The SQLSTATEs for a failed program and for insufficient privilege. */
 const runsNothing = ["38000", "42501"];
 
 /** TAKEWRITES-3, for a server that could never be fenced. */
@@ -156,7 +157,7 @@ async function giveUpFencing(
   error: Error & { readonly code?: string },
 ): Promise<never> {
   if (!runsNothing.includes(error.code ?? "")) throw error;
-  // The file may be there all the same.
+  // The file may have been created despite the error.
   await withWriter(handover.from, (client) => runOnOldPrimary(client, "allow")).catch(() => undefined);
   const because = `the old primary cannot be made to refuse writes at its next start (${error.message}): stop it, make sure that nothing starts it again, and run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
   return goBack(copy, handover, because);
@@ -192,7 +193,7 @@ async function awaitEnd(server: Server, copy: ExternalStandby, signal: AbortSign
       const fenced = fencedAt && isQuiet ? await inspectAddress(from, fencedAt, lookWithinMs) : seen;
       if (fenced.kind === "reads" && fenced.end !== null) {
         if (fenced.end <= end) return;
-        // It has crashed, and has something that it had not sent.
+        // The old primary crashed with WAL that it had not sent.
         if (!isAttached) await copy.followAt(fenced.address);
         isAttached = true;
       }
@@ -200,7 +201,7 @@ async function awaitEnd(server: Server, copy: ExternalStandby, signal: AbortSign
       if (patience < performance.now()) return giveUp(copy, handover, fenced, end);
       lookAt = performance.now() + lookEveryMs;
     }
-    // To read the end of the WAL costs more than to ask whether more arrives.
+    // Reading the end of the WAL is more expensive than checking whether it still streams.
     await pause(isStreaming ? 5 : 50);
   }
 }
@@ -215,7 +216,8 @@ async function giveUp(
 ): Promise<never> {
   const where = addressesOf(handover.from);
   if (seen.kind === "writes") {
-    // HANDOVER-1: if this agent ends after the next step, the old primary may lead at its next start.
+    // HANDOVER-1: if this agent dies after the next step, the old primary may accept writes at its next
+    // start.
     await copy.write({ phase: "taken" });
     await withWriter(handover.from, (client) => runOnOldPrimary(client, "allow"));
     return goBack(copy, handover, failure);
@@ -256,7 +258,8 @@ async function awaitNear(server: Server, { from }: Handover, signal: AbortSignal
           "select pg_wal_lsn_diff(pg_current_wal_lsn(), $1)::text as bytes",
           [formatLsn(position)],
         );
-        // Otherwise the record of an earlier shutdown could be its last, and be taken for that of the next.
+        // Otherwise the WAL could end with an earlier shutdown record, which would be mistaken for the coming
+        // one.
         const isFollowing = row.receiver_status === "streaming" && checkpointed <= position;
         if (isFollowing && Number(rows[0]?.bytes) < nearBytes) return true;
         if (giveUpAt < performance.now())
@@ -273,13 +276,12 @@ async function awaitNear(server: Server, { from }: Handover, signal: AbortSignal
   });
 }
 
-/**
- * Finds out from its WAL whether a primary has shut down cleanly. The record of the shutdown is the last that it writes, after all
- * commits, and it waits until its standbys have received it.
- */
 const pageBytes = 8192;
 
-/** `end`: the end of the WAL that a standby has received. */
+/**
+ * Checks whether the WAL that a standby has received up to `end` shows a clean shutdown. A primary writes the
+ * shutdown record last, after all commits, and waits until its standbys have received it.
+ */
 export function endsWithShutdown(dataDir: string, end: Lsn): boolean {
   if (end === 0) return false;
   const source = openWalSource(join(dataDir, "pg_wal"), readLocalHistory(dataDir, end));

@@ -1,4 +1,4 @@
-/** The settings and access rules that a cluster brings along, and what becomes of each. */
+/** Reads a cluster's existing settings and access rules, and decides which settings to keep. */
 import type { Client } from "pg";
 import { managedSettingReason } from "../../../core/model/database/postgres.ts";
 import { rowsOf } from "./facts.ts";
@@ -7,7 +7,7 @@ import { type HbaRule, quoteHbaToken } from "./hba.ts";
 export interface ClassifiedSetting {
   readonly name: string;
   readonly value: string;
-  /** Why Holdfast changes the setting; empty: it stays. */
+  /** Why Holdfast changes the setting. Empty if it is kept. */
   readonly because: string;
 }
 
@@ -22,7 +22,7 @@ const ofService: Readonly<Record<string, string>> = {
   wal_log_hints: "pg_rewind needs it",
   logging_collector: readsLog,
   update_process_title: "its agent reads the titles of its processes",
-  // What follows is without effect on this primary, and would have one on its copies.
+  // The following have no effect on this primary, but would affect its standbys.
   restore_command: "a standby gets its WAL from the primary, and a promotion would wait for this command",
   archive_cleanup_command: "each standby would remove WAL from the archive",
   recovery_end_command: "it would run at each change of primary",
@@ -60,7 +60,10 @@ function whyReplaced(name: string, value: string): string {
   return needed !== undefined && Number(value) < needed ? `standbys need ${needed}` : "";
 }
 
-/** In the order in which PostgreSQL tries them. From 16 on they may stand in several files, each with a line 1. */
+/**
+ * Returns the rules in matching order. Since PostgreSQL 16 they may span several files, so line numbers are
+ * not unique.
+ */
 export async function findRules(client: Client): Promise<readonly HbaRule[]> {
   return rowsOf<HbaRule>(
     client,
@@ -69,14 +72,14 @@ export async function findRules(client: Client): Promise<readonly HbaRule[]> {
   );
 }
 
-/** The lines that are not comments. Those of included files stand in a view only. */
+/** Returns the user name maps. Those in included files are available only through a view. */
 export async function findIdent(client: Client, major: number): Promise<readonly string[]> {
   const [row] = await rowsOf<{ text: string | null }>(
     client,
     "select pg_read_file(current_setting('ident_file'), 0, 1000000, true) as text",
   );
   const lines = (row?.text ?? "").split("\n").filter((line) => /^\s*[^#\s]/.test(line));
-  // Before, such a word is the name of a map.
+  // Before PostgreSQL 16, `include` is an ordinary map name.
   if (major < 16 || !lines.some((line) => /^\s*include(_dir|_if_exists)?\s/.test(line))) return lines;
   const mappings = await rowsOf<{ map: string; system: string; role: string }>(
     client,

@@ -1,8 +1,10 @@
 /**
- * Keeps a member's copy of a primary that others run: makes it, starts it, and measures how far it is behind.
+ * Runs a member as a standby of an external primary: seeds it, starts it and measures its lag.
  *
- * COPY-1. A slot on the old primary keeps the WAL that the copy still needs. It is made again if somebody there has dropped it.
- * COPY-2. A copy that can no longer follow, because WAL is missing or the old primary has another history, is replaced.
+ * - COPY-1. A slot on the old primary retains the WAL that the standby still needs. It is recreated if it was
+ *   dropped.
+ * - COPY-2. A standby that can no longer follow, because WAL is missing or the histories diverge, is
+ *   replaced.
  */
 
 import { rm } from "node:fs/promises";
@@ -52,7 +54,7 @@ interface Row {
   readonly replayed: string | null;
 }
 
-/** `latest_end_lsn` is the end of the old primary's WAL as it said last, with each message. */
+/** `latest_end_lsn` is the old primary's WAL end, as reported in its last message. */
 const look: PreparedQuery = {
   name: "copy-of-old",
   text: `select r.status, r.latest_end_lsn::text as sent, pg_last_wal_replay_lsn()::text as replayed
@@ -65,13 +67,13 @@ const mendAfterMs = 5000;
 const retryEveryMs = 5000;
 const samplesMax = 600;
 
-/** With the password of the old primary's superuser. */
+/** Contains the password of the old primary's superuser. */
 export const oldPrimaryPassFile = "handover.pgpass";
 
 export class ExternalStandby {
   readonly #server: Server;
   readonly #file: MemberFile;
-  /** When the old primary's WAL ended where, oldest first. */
+  /** Timestamped samples of the old primary's WAL end, oldest first. */
   #samples: readonly { readonly at: InstantMs; readonly end: Lsn }[] = [];
   #lag: Pick<ExternalPrimary, "behindBytes" | "behindMs"> = { behindBytes: null, behindMs: null };
   readonly #beside = new BackgroundTask();
@@ -84,7 +86,7 @@ export class ExternalStandby {
     this.#file = file;
   }
 
-  /** null: the lease applies to the member, as to any other. */
+  /** The pending handover, or null if the member is governed by the lease like any other. */
   get handover(): Handover | null {
     const handover = readHandover(this.#file.stateDir);
     // When the copy is removed, the member is empty like any other.
@@ -97,7 +99,7 @@ export class ExternalStandby {
     if (before) await writeHandover(this.#file.stateDir, { ...before, ...change }, this.#file.account);
   }
 
-  /** Carries the order out from now on. Rejects if a person has taken it back. */
+  /** Commits to the handover request. Rejects if the operator has cancelled it. */
   async carryOut(): Promise<void> {
     const { handover } = this;
     const isOrdered = handover !== null && ["ready", "taken", "fenced"].includes(handover.phase);
@@ -107,18 +109,18 @@ export class ExternalStandby {
     )
       return;
     const now = this.handover;
-    // The person's command may have written more since: that the copy is cancelled, or another order.
+    // The operator may have cancelled replication or made a new request meanwhile.
     if (now?.phase === "ready" && now.order === handover?.order)
       await this.write({ phase: "following", stop: "agent" });
     throw new DatabaseError("HOLDFAST_PG_STATE", "the request to take over writes was cancelled");
   }
 
-  /** Why a person's command did not stop the old primary; empty: no failure is known. */
+  /** Returns why the operator's command failed to stop the old primary, or an empty string. */
   stopFailure(): Promise<string> {
     return readStopFailure(this.#file.stateDir);
   }
 
-  /** The lease applies to the member from now on, and nobody logs in to the old primary any more. */
+  /** Completes the handover: the lease governs the member, and the old primary's password is deleted. */
   async end(): Promise<void> {
     const { handover } = this;
     if (handover === null) return;
@@ -127,7 +129,10 @@ export class ExternalStandby {
     await removeRequestFiles(this.#file.stateDir);
   }
 
-  /** To be called before the member gets other data: a copy that was cancelled and removed means nothing for that. */
+  /**
+   * Deletes the handover of a standby that was cancelled and removed. Call it before the member gets other
+   * data.
+   */
   async forgetRemoved(): Promise<void> {
     const isCancelled = readHandover(this.#file.stateDir)?.phase === "cancelled";
     if (!isCancelled || this.#server.hasData()) return;
@@ -171,7 +176,7 @@ export class ExternalStandby {
     const [end, replayed] = [parseLsn(row.sent), parseLsn(row.replayed)];
     if (this.#samples.at(-1)?.end !== end)
       this.#samples = [...this.#samples, { at: now, end }].slice(-samplesMax);
-    // It has everything that the old primary had at that moment.
+    // The lag is the age of the oldest sample that has not been replayed.
     const missing = this.#samples.find((sample) => replayed < sample.end);
     this.#lag = {
       behindBytes: Math.max(0, end - replayed),
@@ -200,10 +205,10 @@ export class ExternalStandby {
         const kept = withWriter(handover.from, (client) => keepSlot(client, this.#slot));
         if (this.#server.hasProcesses()) {
           await kept;
-          // A person may have named another address or password since.
+          // The operator may have changed the address or password.
           await this.#follow(handover.from);
         } else {
-          // It also starts, and can be asked, while the old primary is away.
+          // The standby can start and answer queries while the old primary is unreachable.
           await kept.catch(() => undefined);
           await this.start(signal);
         }

@@ -1,4 +1,4 @@
-/** Asks a running cluster what it is and what it holds, before anything about it is judged. */
+/** Queries a running cluster for the facts that the adoption checks need. */
 import type { Client } from "pg";
 import { quoteIdentifier } from "../server/quote.ts";
 import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
@@ -7,9 +7,9 @@ import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 export interface ClusterConnection {
   readonly major: number;
   readonly superuser: string;
-  /** The command that runs a statement there, from a person's shell. */
+  /** The shell command with which an operator runs a statement on the cluster. */
   readonly psql: string;
-  /** It runs on another host, from where the member copies it. */
+  /** True if the cluster runs on another host. */
   readonly isElsewhere: boolean;
   connect(database: string): Promise<Client>;
 }
@@ -20,25 +20,25 @@ export interface FoundDatabase {
   readonly locale: string;
   readonly extensions: readonly string[];
   readonly policies: number;
-  /** How many tables have no WAL, and are empty on each new primary. */
+  /** The number of unlogged tables, which are empty after each change of primary. */
   readonly unlogged: number;
-  /** Foreign servers, to which it connects by itself. */
+  /** The foreign servers that it connects to. */
   readonly servers: readonly string[];
 }
 
 export interface ObjectCounts {
   readonly version: string;
   readonly sessions: number;
-  /** How long the oldest of their transactions has been open; null: none is. */
+  /** The age of the oldest open transaction, or null if there is none. */
   readonly openForMs: number | null;
   readonly tls: number;
   readonly standbys: number;
   readonly slots: readonly string[] | null;
   readonly logical: readonly string[] | null;
   readonly subscriptions: readonly string[];
-  /** What archives its WAL: a command, or the name of a library. */
+  /** The archive command or archive library. */
   readonly archiver: string | null;
-  /** Its last attempt failed. */
+  /** True if the last archiving attempt failed. */
   readonly archiverFails: boolean;
   readonly checksums: boolean;
   readonly fsync: boolean;
@@ -68,7 +68,7 @@ export async function rowsOf<T>(client: Client, statement: string): Promise<read
   return (await client.query(statement)).rows as T[];
 }
 
-/** `database`: if it has to be another one than `postgres`. */
+/** Builds a shell command for the statement. `database` defaults to `postgres`. */
 export function commandFor({ psql }: ClusterConnection, statement: string, database?: string): string {
   const statements =
     database === undefined ? [statement] : [`\\connect ${quoteIdentifier(database)}`, statement];

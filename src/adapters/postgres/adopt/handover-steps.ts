@@ -1,4 +1,4 @@
-/** What a person's command does to hand the writes of an old primary over: begin to copy it, order the handover, cancel it. */
+/** The CLI's side of a handover from an old primary: start replicating, request the handover, or cancel. */
 import { randomUUID } from "node:crypto";
 import { mkdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -26,14 +26,14 @@ import { findRestartRisks, noteOnConsumers, type RemoteInspection, roleComment }
 import { addressesOf } from "./old-primary.ts";
 import { createWatchRole, endWatch, unwatchableReason, watchRoleOf } from "./old-primary-watch.ts";
 
-/** null: the member has never copied a primary of others. */
+/** Returns null if the member has never replicated from an external primary. */
 export function handoverOf(member: Member): Handover | null {
   return readHandover(stateDirectoryOf(member));
 }
 
 /**
- * From then on, the member's agent copies the old primary. Resolves with why that could not be watched after the handover; empty: it can
- * be.
+ * Makes the member's agent replicate from the old primary. Resolves with a reason if the old primary cannot
+ * be monitored after the handover, or an empty string.
  */
 export async function beginCopy(
   member: Member,
@@ -42,7 +42,7 @@ export async function beginCopy(
   await endOrder(member);
   const stateDir = stateDirectoryOf(member);
   let watch = "";
-  // The agent of each copy logs in to it as this role. Without a password, nobody can do so from afar.
+  // Each agent logs in to its standby as this role. It has no password, which prevents remote logins.
   const address = await withWriter(handover.from, async (client) => {
     watch = await createWatchRole(client, member.name);
     await client.query(
@@ -73,7 +73,7 @@ export async function findHandoverObstacles(handover: Handover): Promise<readonl
   return found;
 }
 
-/** What a person should know before the handover; also empty while the old primary does not answer. */
+/** Returns notes for the operator, or none if the old primary does not respond. */
 export async function findHandoverNotes(handover: Handover): Promise<readonly string[]> {
   let found: readonly string[] = [];
   const look = async (client: Client) => {
@@ -83,7 +83,7 @@ export async function findHandoverNotes(handover: Handover): Promise<readonly st
   return found;
 }
 
-/** From then on, the member's agent takes over the writes as soon as it can. */
+/** Asks the member's agent to take over writes as soon as it can. */
 export async function orderHandover(member: Member, stop: Handover["stop"]): Promise<void> {
   const handover = handoverOf(member);
   if (handover === null) return;
@@ -91,11 +91,12 @@ export async function orderHandover(member: Member, stop: Handover["stop"]): Pro
   if (["taken", "fenced"].includes(handover.phase))
     return stop === "gone" ? change(member, { stop }) : undefined;
   if (!["following", "ready"].includes(handover.phase)) return;
-  // The first checkpoint takes long on a server with much memory. Made now, it delays no agent.
+  // The first checkpoint is slow on a server with much memory. Running it now keeps it from delaying the
+  // agent.
   if (stop !== "gone")
     await withWriter(handover.from, async (client) => void (await client.query("checkpoint")));
   const stateDir = stateDirectoryOf(member);
-  // Meanwhile the agent may have carried an earlier order out, or another person may have cancelled the copy.
+  // Meanwhile the agent may have executed an earlier request, or another operator may have cancelled.
   const now = handoverOf(member);
   if (now?.phase === "following") await removeRequestFiles(stateDir);
   else if (now?.phase !== "ready" || now.stop === stop) return;
@@ -103,14 +104,14 @@ export async function orderHandover(member: Member, stop: Handover["stop"]): Pro
   await change(member, { phase: "ready", stop, problem: "", order: `order-${randomUUID()}` });
 }
 
-/** Reports that the person's own command could not stop the old primary. */
+/** Records that the operator's command could not stop the old primary. */
 export async function reportStopFailure(member: Member, problem: string): Promise<void> {
   const handover = handoverOf(member);
   if (handover?.phase === "fenced")
     await writeStopFailure(stateDirectoryOf(member), problem, findOsUser(handover.runAs));
 }
 
-/** Takes an order back that no agent has acted on. False: it is too late. */
+/** Cancels a request that no agent has acted on. Returns false if it is too late. */
 export async function cancelHandoverOrder(member: Member): Promise<boolean> {
   const handover = handoverOf(member);
   if (handover?.phase !== "ready") return false;
@@ -120,7 +121,7 @@ export async function cancelHandoverOrder(member: Member): Promise<boolean> {
   return true;
 }
 
-/** Rejects if an order is being carried out, or has been. */
+/** Cancels a pending request. Rejects if the handover has begun or finished. */
 async function endOrder(member: Member): Promise<void> {
   const handover = handoverOf(member);
   if (handover === null || ["following", "cancelled"].includes(handover.phase)) return;
@@ -134,8 +135,9 @@ async function endOrder(member: Member): Promise<void> {
 const endWithinMs = 30_000;
 
 /**
- * Ends the copy, and removes what it needed from the old primary. The data stays on disk. Resolves with what may be left there; empty:
- * nothing is. Then the mark has no password of the watching role any more, and another call has nothing to do.
+ * Stops the standby, keeps its data, and removes its slot and roles from the old primary. Resolves with a
+ * description of what may remain there, or an empty string. After a full cleanup the monitoring password is
+ * deleted, and further calls do nothing.
  */
 export async function cancelCopy(member: Member): Promise<string> {
   const handover = handoverOf(member);
@@ -167,7 +169,7 @@ export async function cancelCopy(member: Member): Promise<string> {
          end`)}`,
       );
     });
-    // Only a copy, or another try to remove the slot, would need them.
+    // The passwords are needed only to replicate or to retry this cleanup.
     await change(member, { from: { ...handover.from, password: "" }, watch: undefined });
     await rm(join(stateDirectoryOf(member), oldPrimaryPassFile), { force: true });
     return "";

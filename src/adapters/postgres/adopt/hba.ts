@@ -20,9 +20,9 @@ export interface HbaRule {
 export interface ConvertedRule {
   /** The original rule. */
   readonly was: string;
-  /** null: the rule is left out. */
+  /** The converted rule, or null if it is omitted. */
   readonly becomes: string | null;
-  /** Why the rule was changed or left out; empty: it means the same. */
+  /** Why the rule was changed or omitted. Empty if its meaning is unchanged. */
   readonly because: string;
 }
 
@@ -33,7 +33,10 @@ const byTransport = ["cert", "gss", "sspi"];
 /** Methods that let a role with an MD5 password in. `md5` also admits one with a SCRAM password, by SCRAM. */
 const oldAndNew = ["md5", "password", ...byAddress];
 
-/** `hasMd5`: some roles have MD5 passwords. All clients now meet the first rule, also those that came by a later one. */
+/**
+ * `hasMd5` is true if some roles have MD5 passwords. All clients now match the first rule, including those
+ * that used to match a later one.
+ */
 export function convertRulesForGate(rules: readonly HbaRule[], hasMd5 = false): readonly ConvertedRule[] {
   const said = new Set<string>();
   const admitsMd5 =
@@ -48,7 +51,6 @@ export function convertRulesForGate(rules: readonly HbaRule[], hasMd5 = false): 
   });
 }
 
-/** `password`: the method for clients with a password. */
 function judge(rule: HbaRule, password: string): ConvertedRule {
   const { type, method, address, netmask, options } = rule;
   const databases = rule.databases.filter((name) => name !== "replication");

@@ -37,9 +37,9 @@ export interface RemoteInspection {
   readonly handover: Handover;
   readonly address: Address;
   readonly survey: Survey;
-  /** What prevents the handover of writes, but not the copy. */
+  /** Obstacles to the handover that do not prevent replication. */
   readonly later: readonly Obstacle[];
-  /** Where the member's cancelled copy of another cluster is kept from then on; null: it has none. */
+  /** Where the member's cancelled standby of another cluster will be moved, or null if it has none. */
   readonly keepsIn: string | null;
 }
 
@@ -148,7 +148,7 @@ interface LogicalSlot {
   readonly database: string;
   /** `pgoutput`: subscriptions of PostgreSQL use it, and some other consumers. */
   readonly plugin: string;
-  /** As the consumer calls itself, a subscription by its name; null: none is connected. */
+  /** The consumer's application name, such as a subscription's name. Null if none is connected. */
   readonly consumer: string | null;
   readonly address: string | null;
 }
@@ -166,7 +166,7 @@ interface Facts {
   /** Logical slots, whose consumers read changes. */
   readonly logicalSlots: readonly LogicalSlot[];
   readonly keepsAll: boolean;
-  /** Comment of a role `holdfast`; null: it has none. */
+  /** The comment on the role `holdfast`, or null. */
   readonly role: string | null;
   readonly hasRole: boolean;
   readonly hbaFile: string;
@@ -277,7 +277,9 @@ async function findAccessObstacles(
   }
 }
 
-/** The address for which `pg_hba.conf` has no line (28000). The server names it in a sentence of its own language. */
+/**
+ * Extracts the client address from a "no pg_hba.conf entry" error (28000), whose message may be localized.
+ */
 function hostWithoutRule(error: (Error & { readonly code?: string }) | undefined): string | undefined {
   if (error?.code !== "28000") return undefined;
   return error.message.match(/[\da-f.:]+/gi)?.find((word) => isIP(word) !== 0);
@@ -293,7 +295,7 @@ async function findLocalObstacles(
   account: OsUser,
 ): Promise<readonly Obstacle[]> {
   const before = readHandover(stateDirectoryOf(member));
-  // The copy that it has already runs, or will.
+  // The member's existing standby is running or will be started.
   if (before !== null && before.phase !== "cancelled") return [];
   const { dataDir, name } = member;
   const found: Obstacle[] = [...(await findHostObstacles(member, null, account))];
@@ -316,7 +318,7 @@ async function findLocalObstacles(
   return found;
 }
 
-/** Whether the data is still the copy that was cancelled: a person may have put another cluster there. */
+/** Whether the data is still the copy that was cancelled: an operator may have put another cluster there. */
 async function hasCopyOf({ name, dataDir }: Member): Promise<boolean> {
   const text = await readFile(join(dataDir, markerFile), "utf8").catch(() => "{}");
   return (JSON.parse(text) as { readonly member?: string }).member === name;
@@ -331,13 +333,16 @@ function notesOn({ keepsAll, logicalSlots }: Facts, psql: string): readonly stri
   ];
 }
 
-/** What the handover does to consumers of changes. */
+/** Describes the handover's effect on logical replication consumers. */
 export async function noteOnConsumers(client: Client): Promise<readonly string[]> {
   const { logicalSlots } = await findFacts(client);
   return notesOnSlots(logicalSlots);
 }
 
-/** A new slot begins with what is written after it was made. What was written since the handover, its consumer would never see. */
+/**
+ * A new slot starts at its creation, so its consumer would miss the writes between the handover and that
+ * moment.
+ */
 function notesOnSlots(slots: readonly LogicalSlot[]): readonly string[] {
   if (slots.length === 0) return [];
   return [
@@ -357,7 +362,7 @@ function notesOnSlots(slots: readonly LogicalSlot[]): readonly string[] {
   ];
 }
 
-/** Who runs the old primary could start it again, or another member in its place. */
+/** Finds managers that could restart the old primary or promote another server. */
 export async function findRestartRisks(client: Client, facts?: Facts): Promise<readonly Obstacle[]> {
   const { patroni, autoFailover, cluster } = facts ?? (await findFacts(client));
   if (autoFailover)

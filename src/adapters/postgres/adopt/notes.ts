@@ -1,4 +1,4 @@
-/** What a person should know before an adoption, without having to act first. */
+/** Notes for the operator that do not block an adoption. */
 import type { Client } from "pg";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { Member } from "../../../core/model/topology.ts";

@@ -1,9 +1,9 @@
 /**
- * Watches a primary whose writes were handed over: somebody may start it again in a way that lets it accept writes, which Holdfast
- * would never have.
+ * Monitors an old primary after the handover. If it is restarted and accepts writes, those never reach
+ * Holdfast.
  *
- * The old primary has a role for that, which may do nothing but log in. Each copy makes its own before the handover, and the new
- * primary removes them from its data.
+ * The check uses a role that can only log in. Each standby creates its own before the handover, and the new
+ * primary drops them from its data.
  */
 
 import { randomBytes } from "node:crypto";
@@ -45,7 +45,7 @@ export const dropWatchRoles = `do ${quoteBody(`declare one name; begin
   loop execute format('drop role %I', one); end loop;
 end`)}`;
 
-/** Why the old primary could not be watched; empty: it can be. */
+/** Returns why the old primary cannot be monitored, or an empty string. */
 export async function unwatchableReason(
   from: OldPrimary,
   member: MemberName,
@@ -62,14 +62,14 @@ function loginOf(from: OldPrimary, member: MemberName, password: string): OldPri
 export class OldPrimaryWatch {
   readonly #file: MemberFile;
   readonly #beside = new BackgroundTask();
-  /** Where it accepts writes again; empty: nowhere, as far as is known. */
+  /** The address at which the old primary accepts writes again. Empty if none is known. */
   writesAt = "";
 
   constructor(file: MemberFile) {
     this.#file = file;
   }
 
-  /** Runs beside the inspection. */
+  /** Starts a check in the background, if one is due. */
   look(): void {
     this.#beside.run(lookEveryMs, async () => {
       const handover = readHandover(this.#file.stateDir);
@@ -82,7 +82,7 @@ export class OldPrimaryWatch {
   }
 }
 
-/** Ends the watch. False: there is none. */
+/** Stops monitoring. Returns false if it was not active. */
 export async function endWatch(
   stateDir: string,
   handover: Handover,

@@ -1,4 +1,4 @@
-/** Reaches a primary that others run: its address as people write it, connections, whether it accepts writes, its end. */
+/** Parses the URL of an external primary, connects to it, inspects it and stops it. */
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { ConnectionOptions } from "node:tls";
@@ -37,7 +37,7 @@ export function parseOldPrimary(url: string, environment: NodeJS.ProcessEnv = pr
     addresses,
     user: decode(user) || environment.PGUSER || "postgres",
     password: password === undefined ? (environment.PGPASSWORD ?? "") : decode(password),
-    // The agent and PostgreSQL read these files too, each from a folder of its own.
+    // The agent and PostgreSQL read these files from other working directories.
     tls: Object.fromEntries(
       parameters.map(([name, value]) => [name, name === "sslmode" ? value : resolve(value)]),
     ),
@@ -63,7 +63,7 @@ export function addressesOf({ addresses }: OldPrimary): string {
   return addresses.map(textOf).join(" or ");
 }
 
-/** For a person's shell, without the password. */
+/** Returns a `psql` command for the operator, without the password. */
 export function psqlFor({ user }: OldPrimary, address: Address): string {
   return `psql "postgres://${encodeURIComponent(user)}@${textOf(address)}/${maintenanceDatabase}"`;
 }
@@ -73,7 +73,7 @@ export function isTlsOptional({ sslmode = "prefer" }: OldPrimary["tls"]): boolea
   return ["allow", "prefer"].includes(sslmode);
 }
 
-/** For `pg`. Like libpq, it verifies a certificate only if asked to. */
+/** Returns TLS options for `pg`. As in libpq, the certificate is verified only on request. */
 export function tlsOf({ tls }: Pick<OldPrimary, "tls">): ConnectionOptions | false {
   const { sslmode = "prefer", sslrootcert, sslcert, sslkey } = tls;
   if (sslmode === "disable") return false;
@@ -120,21 +120,21 @@ export async function connectTo(
 
 export type OldPrimaryState =
   | { readonly kind: "writes"; readonly address: Address }
-  /** A standby. `end`: the end of its WAL, once it has replayed all of it and receives no more from anybody. */
+  /** A standby. `end` is its WAL end, set once it has replayed everything and receives no more. */
   | { readonly kind: "reads"; readonly address: Address; readonly end: Lsn | null }
   /** No server accepts connections there. */
   | { readonly kind: "ended" }
-  /** It starts or stops. */
+  /** The server is starting or stopping. */
   | { readonly kind: "changes" }
   /** It refuses this login, and may accept others: it is not gone. */
   | { readonly kind: "refuses"; readonly because: string }
-  /** Nobody knows what runs there. */
+  /** There is no response, so the state is unknown. */
   | { readonly kind: "silent"; readonly because: string };
 
-/** The state that matters most to a writer elsewhere comes first. */
+/** States that are most dangerous for a new primary come first. */
 const order = ["writes", "changes", "refuses", "silent", "reads", "ended"];
 
-/** The state of the old primary; of several addresses, the one that matters most. */
+/** Returns the state with the highest priority among the old primary's addresses. */
 export async function inspectOldPrimary(
   old: OldPrimary,
   withinMs = connectWithinMs,
@@ -214,7 +214,7 @@ function adviceOn({ code, message }: Error & { code?: string }, { user }: OldPri
   return message;
 }
 
-/** What PostgreSQL's own user runs in the data folder, without a change of its own. */
+/** Checks, without changing anything, that PostgreSQL can run the programs below. */
 const canRun = "cat > /dev/null && test -w postmaster.pid && command -v head && command -v sync";
 
 /**

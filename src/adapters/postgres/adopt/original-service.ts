@@ -2,7 +2,7 @@
  * Runs the cluster as its distribution does: with Debian's `pg_ctlcluster`, a systemd unit, or `pg_ctl`.
  *
  * FORMER-1. No server starts while a systemd unit is still stopping, because the unit's `ExecStop` stops any server in the data
- *     folder.
+ *     directory.
  */
 
 import { type ExecFileException, type ExecFileOptions, execFile } from "node:child_process";
@@ -24,12 +24,15 @@ import { until } from "../until.ts";
 
 const run = promisify(execFile);
 
-/** Files that Holdfast overwrites or removes in each data folder that it manages. */
+/** Files that Holdfast overwrites or removes in each data directory that it manages. */
 const overwritten = ["postgresql.conf", "pg_hba.conf", "pg_ident.conf", "postgresql.auto.conf"];
 
 const connectWithinMs = 5000;
 
-/** `pg_ctlcluster` refuses to start a cluster with this `start.conf`, both for systemd at boot and for a person. */
+/**
+ * `pg_ctlcluster` refuses to start a cluster with this `start.conf`, both for systemd at boot and for an
+ * operator.
+ */
 const disabled =
   "# Written by Holdfast, which runs this cluster: holdfast release gives it back.\ndisabled\n";
 
@@ -68,20 +71,20 @@ interface DebianCluster {
   readonly configDir: string;
 }
 
-/** `dataDir`: without links. */
+/** `dataDir` must have its symbolic links resolved. */
 async function findDebianCluster(dataDir: string): Promise<DebianCluster | null> {
   const { stdout } = await run("pg_lsclusters", ["--no-header"]).catch(() => ({ stdout: "" }));
   for (const line of stdout.split("\n")) {
     const [major, name, , , , folder] = line.trim().split(/\s+/);
     if (!folder || !major || !name) continue;
-    // Its configuration may name a link to the folder.
+    // Its configuration may name a link to the directory.
     if ((await realpath(folder).catch(() => folder)) !== dataDir) continue;
     return { major: Number(major), name, configDir: join("/etc/postgresql", major, name) };
   }
   return null;
 }
 
-/** The systemd unit of a process, from its cgroup; empty: it belongs to none. */
+/** Returns a process's systemd unit from its cgroup, or an empty string. */
 function unitOf(pid: number): string {
   if (!existsSync("/run/systemd/system")) return "";
   const text = readFileSync(`/proc/${pid}/cgroup`, "utf8");
@@ -119,7 +122,7 @@ export async function connectToFormer(
     await connected;
     return client;
   } catch (cause) {
-    // Where the client has given up for want of a password, the server waits for one for a minute.
+    // If the client gave up because it has no password, the server would wait a minute for one.
     destroy(client);
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
@@ -159,8 +162,8 @@ export async function disableAutostart(former: FormerCluster, account: OsUser): 
 }
 
 /**
- * Masks the unit for services that ignore `start.conf`; only root can do that. Resolves with the unit; null: there is none, or
- * this is not root.
+ * Masks the unit for services that ignore `start.conf`; only root can do that. Resolves with the unit, or
+ * null if there is none or this process is not root.
  */
 export async function maskUnit({ unit }: FormerCluster, isMasked: boolean): Promise<string | null> {
   if (unit === "" || process.getuid?.() !== 0) return null;
@@ -206,7 +209,7 @@ const startWithinMs = 60_000;
 /** Exit code of `pg_ctlcluster start` (its manual page). */
 const alreadyRuns = 2;
 
-/** Starts the cluster as before. Resolves when it accepts connections. No other server may run in the folder. */
+/** Starts the cluster as before. Resolves when it accepts connections. No other server may run in the directory. */
 export async function startFormer(former: FormerCluster, account: OsUser): Promise<void> {
   const { kind, major, name, unit, command, dataDir } = former;
   const [program = "", ...args] = command;
@@ -236,7 +239,7 @@ export async function startFormer(former: FormerCluster, account: OsUser): Promi
   );
 }
 
-/** Rejects with what PostgreSQL has logged since, or else with what the program said. */
+/** Rejects with PostgreSQL's new log lines, or else with the program's output. */
 async function runStart(
   log: string,
   program: string,
@@ -259,14 +262,14 @@ async function runStart(
 }
 
 /**
- * Removes the files that name the pid of a killed server. PostgreSQL does not start while any process has that pid: the killed one,
- * until its parent has seen its end, or a stranger.
+ * Removes the lock files of a killed server. PostgreSQL does not start while any process has the PID in them,
+ * be it a zombie or an unrelated process.
  */
 async function removeStaleLocks({ dataDir, socketDir, port }: FormerCluster): Promise<void> {
   if (findPostmaster(dataDir) !== null) return;
   await rm(join(dataDir, "postmaster.pid"), { force: true });
   const lock = join(socketDir, `.s.PGSQL.${port}.lock`);
-  // The second line is the data folder, or a link to it: another cluster may use the port by now.
+  // The second line is the data directory, or a link to it: another cluster may use the port by now.
   const folder = (await loadFileIfAny(lock))?.split("\n")[1];
   if (folder && (await realpath(folder).catch(() => folder)) === dataDir) await rm(lock, { force: true });
 }

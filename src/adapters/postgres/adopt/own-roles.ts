@@ -1,6 +1,6 @@
 /**
- * The objects that Holdfast adds to an adopted cluster, and removes at its release: its roles, a schema in the database
- * `postgres`, and what takes the changes of tables that every region writes.
+ * The objects that Holdfast adds to an adopted cluster and removes at its release: its roles, a schema in the
+ * database `postgres`, and the change capture of active-active tables.
  */
 import { reservedRoles } from "../../../core/model/database/postgres.ts";
 import { schema } from "../active-active/shared-table.ts";
@@ -15,7 +15,7 @@ import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import type { FormerCluster } from "../server/storage/adoption.ts";
 import { connectToFormer } from "./original-service.ts";
 
-/** An event trigger of the cluster may refuse all DDL, or write about it. In this role, a session fires none. */
+/** Disables the cluster's event triggers, which may reject or log DDL. */
 const withoutTriggers = "session_replication_role = replica";
 
 /** Connects as the cluster's own superuser, whom the socket admits without a password. */
@@ -55,15 +55,15 @@ export async function createOwnRoles(server: Server, superuser: string): Promise
 }
 
 /**
- * Removes them from the cluster after its own service has started it. What a person, or the agent for the topology, has made as
- * one of these roles stays, and belongs to the cluster's superuser.
+ * Removes the objects after the original service has started the cluster. Other objects that these roles own
+ * are reassigned to the cluster's superuser.
  */
 export async function removeOwnRoles(former: FormerCluster, account: OsUser): Promise<void> {
   const client = await connectToFormer(former, account, maintenanceDatabase);
   try {
     await client.query(`set ${withoutTriggers}`);
     await client.query("drop schema if exists holdfast cascade");
-    // Nobody would advance it any more, and its WAL would fill the disk.
+    // Nothing would advance the slot, so its WAL would fill the disk.
     await client.query(
       `select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = '${archiveSlot}'`,
     );
@@ -79,7 +79,7 @@ export async function removeOwnRoles(former: FormerCluster, account: OsUser): Pr
       for (const name of new Set([...databases, maintenanceDatabase])) {
         const inside = name === maintenanceDatabase ? client : await connectToFormer(former, account, name);
         try {
-          // With its triggers: nobody would shorten any more what they write.
+          // This drops the capture triggers too, whose log would otherwise grow without limit.
           await inside.query(
             `set ${withoutTriggers}; drop schema if exists ${schema} cascade; reassign owned by ${role} to ${heir}; drop owned by ${role}`,
           );

@@ -1,10 +1,10 @@
 /**
- * Releases an adopted cluster: its own service runs it again, with its own files, and everything of Holdfast is removed from
- * it.
+ * Releases an adopted cluster to its original service and files, and removes everything that Holdfast added.
  *
- * - The release begins when the lease says `released`. Then no other copy is primary, or will be. First, the server
- *     that ran under the lease is ended.
- * - The mark says `releasing` before the old service starts. From then on, the member's agent leaves the folder alone.
+ * - The release begins when the lease is `released`, so no other member is or will become primary. The server
+ *   that ran under the lease is stopped first.
+ * - The marker is set to `releasing` before the original service starts. From then on the agent leaves the
+ *   directory alone.
  */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -25,14 +25,15 @@ import { removeHoldfastFiles } from "./take-over.ts";
 /** Files of this member beside the data that are no longer needed. */
 const leftovers = ["member.json", "settings.json", "pgpass", "socket"];
 
-/** An agent that ends its member searches again until it finds no process. */
+/** An agent that kills its member keeps searching until it finds no process. */
 const quietMs = 300;
 const endWithinMs = 60_000;
 const removalsMax = 6;
 
 /**
- * Resolves with the running cluster. After an interruption, call it again. `letLive` stops the fencer from ending the cluster.
- * It is called before the stop, before the start and after it, since a last message of the agent may have armed the fencer in between.
+ * Resolves with the running cluster, and can be repeated after an interruption. `disarmFencer` is called
+ * before the stop and both before and after the start, because a late message from the agent may rearm the
+ * fencer.
  */
 export async function releaseCluster(
   member: Member,
@@ -58,7 +59,7 @@ export async function releaseCluster(
   await maskUnit(former, false);
   await letLive();
   await startFormer(former, account);
-  // The cluster is back in any case. To stop it again for what is left in it would help nobody.
+  // A failed cleanup is reported, but is no reason to stop the cluster again.
   const remove = () =>
     removeOwnRoles(former, account).then(
       () => "",

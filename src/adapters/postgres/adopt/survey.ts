@@ -33,7 +33,7 @@ export interface Survey {
   readonly rules: readonly ConvertedRule[];
   readonly sessions: number;
   readonly obstacles: readonly Obstacle[];
-  /** What a person should know before the adoption, without having to act. */
+  /** Notes for the operator that need no action. */
   readonly notes: readonly string[];
   readonly brings: AdoptedSettings;
 }

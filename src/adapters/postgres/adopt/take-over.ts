@@ -119,7 +119,7 @@ async function goBack(
   return new DatabaseError("HOLDFAST_PG_START", problem, { cause: because });
 }
 
-/** Removes Holdfast's files from a data folder that it did not make. */
+/** Removes Holdfast's files from a data directory that it did not make. */
 export async function removeHoldfastFiles(dataDir: string): Promise<void> {
   for (const name of [markerFile, adoptedFile, roleFile]) await rm(join(dataDir, name), { force: true });
 }

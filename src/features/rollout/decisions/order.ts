@@ -1,4 +1,4 @@
-/** Which region takes a topology when: the order of all, and whether this is a moment for this one. */
+/** Decides the order of regions in a rollout, and whether this agent can switch now. */
 
 import type { AgentState } from "../../../core/machine/state.ts";
 import { hostOfMember } from "../../../core/model/hosts.ts";
@@ -8,7 +8,10 @@ import type { InstantMs } from "../../../core/model/time.ts";
 import type { Topology } from "../../../core/model/topology.ts";
 import { votersOf } from "../../../core/model/voters.ts";
 
-/** Leading regions come last, and the one that publishes routing tables at the very end: by then all others have tried the endpoints. */
+/**
+ * Regions with a primary come last, and the publisher of routing tables at the very end, after all others
+ * have probed the endpoints.
+ */
 export function inOrder(
   { dataStores }: Topology,
   alive: readonly RegionName[],
@@ -21,7 +24,7 @@ export function inOrder(
   return [...alive.filter((name) => !last.includes(name)), ...last.filter((name) => alive.includes(name))];
 }
 
-/** Members that hold a lease. A cluster that was released is led by nobody any more, and may go. */
+/** Returns the members that hold a lease. A released cluster has no holder, and may be removed. */
 export function leaseHoldersOf({ dataStores }: Pick<AgentState, "dataStores">): readonly MemberName[] {
   return Object.values(dataStores).flatMap(({ lease }) =>
     lease === null || lease.record.phase === "released" ? [] : lease.record.holder,
@@ -29,8 +32,8 @@ export function leaseHoldersOf({ dataStores }: Pick<AgentState, "dataStores">): 
 }
 
 /**
- * Why `next` would leave a primary of this region without an agent; empty: it would not. The plan was checked before it set out, but a
- * failover may have come in between.
+ * Returns a reason if `next` would leave a local primary without an agent, or an empty string. This was
+ * checked before the rollout began, but a failover may have happened since.
  */
 export function whyAbandoned(state: Pick<AgentState, "dataStores">, next: Topology): string {
   const leaders = leaseHoldersOf(state);
@@ -43,7 +46,7 @@ export function whyAbandoned(state: Pick<AgentState, "dataStores">, next: Topolo
   return "";
 }
 
-/** Why the lease machine must not be restarted now; empty: it may. */
+/** Returns why the lease machine must not be restarted now, or an empty string. */
 export function whyBusy({ dataStores }: AgentState): string {
   for (const { dataStore, local, lease, tenure, overSince } of Object.values(dataStores)) {
     if (local.op && local.op.op.kind !== "follow")
@@ -62,7 +65,10 @@ export function whyBusy({ dataStores }: AgentState): string {
   return "";
 }
 
-/** Why this agent does not switch to `next` now; empty: it does. `busy`: from `whyBusy`, or a running step of a plan. */
+/**
+ * Returns why this agent cannot switch to `next` now, or an empty string. `busy` comes from `whyBusy` or a
+ * running plan step.
+ */
 export function whyNotAdopted(
   state: AgentState,
   { ended }: RolloutRecord,

@@ -1,13 +1,15 @@
 /**
- * Brings a new topology to all regions, one after the other, or takes it back.
+ * Rolls a new topology out to one region at a time, or rolls it back.
  *
- * - ROLLOUT-1. One region takes it first. The next one follows only when every agent that reports is without a new trouble, for
- *     `wellForMs` after that region runs it.
- * - ROLLOUT-2. It is taken back everywhere if a new trouble lasts for `wellForMs`, if a region does not take it, or if nobody confirms it in time.
- * - ROLLOUT-3. Every agent can write the next step, by compare-and-swap, so it ends although the command or an agent dies. Each agent
- *     times a step with its own monotonic clock, from when it first saw it.
- * - ROLLOUT-4. Before its end, and after it was taken back, regions that were not reached go on with what they have. A file that a person
- *     changed on a host after the last rollout counts there until the next one reaches it.
+ * - ROLLOUT-1. One region applies it first. The next follows only when no reporting agent has a new problem,
+ *   for `wellForMs` after that region runs it.
+ * - ROLLOUT-2. It is rolled back everywhere if a new problem lasts for `wellForMs`, if a region does not
+ *   apply it, or if it is not confirmed in time.
+ * - ROLLOUT-3. Every agent can write the next step by compare-and-swap, so the rollout finishes even if the
+ *   command or an agent dies. Each agent times a step with its own monotonic clock, from when it first saw
+ *   it.
+ * - ROLLOUT-4. During a rollout and after a rollback, regions that were not reached keep their topology. A
+ *   file that was edited on a host after the last rollout applies there until the next rollout reaches it.
  */
 
 import type { Decision, Task } from "../../../core/model/decision.ts";
@@ -46,11 +48,14 @@ export function decideRollout<Next>({
 export interface RunningTopology {
   readonly digest: string;
   readonly profile: string;
-  /** The last rollout before its host's file was changed by hand, and so counts (ROLLOUT-4). null: it was not. */
+  /**
+   * Set if the host's file was edited by hand: the number of the last rollout, which the file overrides
+   * (ROLLOUT-4).
+   */
   readonly overrides: number | null;
 }
 
-/** ROLLOUT-4: the topology that the agent of `region` must go over to; null: none. */
+/** ROLLOUT-4. Returns the topology that the agent of `region` must switch to, or null. */
 export function wantedIn(
   { next, before, regions, reached, ended }: RolloutRecord,
   region: RegionName,
@@ -67,16 +72,19 @@ export function wantedIn(
   return has || runsNext || 0 < before.number ? wanted : null;
 }
 
-/** Trouble -> a sentence for people. */
+/** Descriptions of problems, by subject. */
 export type Problems = Readonly<Record<string, string>>;
 
-/** An agent as another one last heard it. */
+/** An agent's last record, as seen by another agent. */
 export interface ObservedAgent {
   readonly record: AgentRecord;
   readonly silentForMs: SpanMs;
 }
 
-/** The targets (`service/region`) and copies of a topology: what can get worse. A new service may not run yet. */
+/**
+ * Returns the targets (`service/region`) and replicas to monitor for regressions. Pass the previous topology,
+ * because a new service may not be running yet.
+ */
 export function watchedIn({ services, dataStores }: Topology): ReadonlySet<string> {
   return new Set([
     ...services.flatMap(({ name, endpoints }) => endpoints.map(({ region }) => `${name}/${region}`)),
@@ -85,8 +93,8 @@ export function watchedIn({ services, dataStores }: Topology): ReadonlySet<strin
 }
 
 /**
- * What is wrong in `regions`. `watched`: what the topology before had. `next`: only agents that run it accuse endpoints, since the others
- * ask those of before. Null: all do.
+ * Finds problems in `regions`, for the `watched` targets and members. If `next` is given, only agents that
+ * run it report on endpoints, because the others still probe the previous ones.
  */
 export function problemsOf(
   agents: Readonly<Record<RegionName, ObservedAgent>>,
@@ -121,9 +129,9 @@ export function problemsOf(
 export interface RolloutWatch {
   readonly step: string;
   readonly since: InstantMs;
-  /** Since when the region of this step runs it; null: it does not yet. */
+  /** When this step's region began to run the topology, or null if it has not. */
   readonly runsSince: InstantMs | null;
-  /** New trouble -> since when it lasts. */
+  /** The start time of each new problem. */
   readonly troubles: Readonly<Record<string, InstantMs>>;
 }
 
@@ -132,18 +140,18 @@ export interface RolloutFacts {
   readonly wall: WallMs;
   readonly troubles: Problems;
   readonly agents: Readonly<Record<RegionName, ObservedAgent>>;
-  /** Why this agent has not taken the topology although it is its region's turn; empty: it has, or it is not. */
+  /** Why this agent has not applied the topology although it is its region's turn. Otherwise empty. */
   readonly because: string;
 }
 
-/** An agent takes a topology in less than a second, unless a member is being copied or promoted. */
+/** An agent applies a topology in less than a second, unless a member is being copied or promoted. */
 const takeWithinMs = 15_000;
-/** The agent that knows why it does not comes before the others, who do not know. */
+/** Shorter than the timeout, so that the agent that knows the reason writes the rollback. */
 const saysWhyAfterMs = 12_000;
 /** Twice the slowest heartbeat, and more than a change of the topology delays one. */
 const silentAfterMs = 6000;
 
-/** `write`: the next step, for the store; null: wait. */
+/** Returns the next record to store as `write`, or null there to wait. */
 export function watchRollout(
   before: RolloutWatch | null,
   record: RolloutRecord,
@@ -153,7 +161,7 @@ export function watchRollout(
   const { next, regions, reached, isWell, known, confirmedBy, confirmWithinMs, wellForMs } = record;
   const step = `${next.number}/${isWell ? "well" : reached}`;
   const same = before?.step === step ? before : { step, since: now, runsSince: null, troubles: {} };
-  // What was wrong in an earlier rollout may have ended since.
+  // Problems of an earlier rollout may have been resolved since.
   const lasted: RolloutWatch["troubles"] = before?.step.startsWith(`${next.number}/`) ? before.troubles : {};
   const region = regions[reached - 1] ?? "";
   const runs = facts.agents[region]?.record.topology === next.digest;
@@ -199,7 +207,7 @@ export function watchRollout(
     : { watch, write: null };
 }
 
-/** The agent itself has not said why. */
+/** Infers a reason when the agent has reported none. */
 function whyLate(agent: ObservedAgent | undefined): string {
   if (agent === undefined) return "its agent has never reported";
   const { record, silentForMs } = agent;
