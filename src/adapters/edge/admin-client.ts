@@ -31,15 +31,15 @@ export interface AdminResponse {
 }
 
 export class AdminClient {
-  readonly #where: string;
+  readonly #origin: string;
   readonly #options: EdgeClientOptions;
   readonly #pool: Pool;
 
   constructor(options: EdgeClientOptions) {
-    this.#where = urlOf(options.admin);
+    this.#origin = urlOf(options.admin);
     this.#options = options;
     const { connector } = options;
-    this.#pool = new Pool(this.#where, {
+    this.#pool = new Pool(this.#origin, {
       connections: 4,
       ...(connector ? { connect: connector } : { connectTimeout: 1000 }),
     });
@@ -52,21 +52,21 @@ export class AdminClient {
     body: unknown,
     signal: AbortSignal,
   ): Promise<AdminResponse> {
-    const { status, text } = await this.#ask(method, path, body, signal);
+    const { status, text } = await this.#request(method, path, body, signal);
     try {
       return { status, body: JSON.parse(text) as unknown };
     } catch (error) {
-      const message = `the edge at ${this.#where} answered ${method} ${path} with ${status} and no JSON`;
+      const message = `the edge at ${this.#origin} answered ${method} ${path} with ${status} and no JSON`;
       throw new EdgeError("HOLDFAST_EDGE_ANSWER", message, error);
     }
   }
 
   /** Rejects with `EdgeError`. */
   async text(path: string, signal: AbortSignal): Promise<string> {
-    return (await this.#ask("GET", path, undefined, signal)).text;
+    return (await this.#request("GET", path, undefined, signal)).text;
   }
 
-  async #ask(
+  async #request(
     method: string,
     path: string,
     body: unknown,
@@ -75,28 +75,28 @@ export class AdminClient {
     let status: number;
     let text: string;
     try {
-      const answer = await this.#pool.request({
+      const response = await this.#pool.request({
         method,
         path,
         headers: { authorization: `Bearer ${this.#options.token}`, "content-type": "application/json" },
         body: body === undefined ? null : JSON.stringify(body),
         signal,
       });
-      status = answer.statusCode;
-      text = await answer.body.text();
+      status = response.statusCode;
+      text = await response.body.text();
     } catch (error) {
-      const message = `no answer from the edge at ${this.#where} to ${method} ${path}: ${String(error)}`;
+      const message = `no answer from the edge at ${this.#origin} to ${method} ${path}: ${String(error)}`;
       throw new EdgeError("HOLDFAST_EDGE_UNREACHABLE", message, error);
     }
     if (status === 401)
       throw new EdgeError(
         "HOLDFAST_EDGE_UNAUTHORIZED",
-        `the edge at ${this.#where} rejected the admin token`,
+        `the edge at ${this.#origin} rejected the admin token`,
       );
     if (status === 403)
       throw new EdgeError(
         "HOLDFAST_EDGE_UNAUTHORIZED",
-        `the edge at ${this.#where} refuses this agent: ${text.slice(0, 500)}`,
+        `the edge at ${this.#origin} refuses this agent: ${text.slice(0, 500)}`,
       );
     return { status, text };
   }

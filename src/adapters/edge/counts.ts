@@ -8,7 +8,7 @@ const held = /^holdfast_edge_held(_total)?(?:\{.*\})? (\d+)$/;
 const late = /^holdfast_edge_late_total\{.*\} (\d+)$/;
 const error = /^holdfast_edge_errors_total\{.*\bcode="([^"]*)".*\} (\d+)$/;
 
-const compared =
+const versionMetric =
   /^holdfast_edge_version_(seconds_bucket|failures_total|rejections_total|redirects_total)\{(.*)\} (\d+)$/;
 
 const labelOf = (labels: string, name: string) =>
@@ -48,17 +48,17 @@ function versionsIn(metrics: string): readonly VersionCounts[] {
   if (!metrics.includes("\nholdfast_edge_version_")) return [];
   const found = new Map<string, VersionCounts>();
   for (const line of metrics.split("\n")) {
-    const [, what, labels = "", count = "0"] = compared.exec(line) ?? [];
-    if (what === undefined) continue;
+    const [, metric, labels = "", count = "0"] = versionMetric.exec(line) ?? [];
+    if (metric === undefined) continue;
     const [service = "", region = "", version = ""] = ["service", "region", "version"].map((name) =>
       labelOf(labels, name),
     );
     const key = JSON.stringify([service, region, version]);
     const before = found.get(key) ?? { service, region, version, answered: 0, failed: 0, within: [] };
     const bound = labelOf(labels, "le");
-    if (what === "failures_total") found.set(key, { ...before, failed: Number(count) });
-    else if (what === "rejections_total") found.set(key, { ...before, rejected: Number(count) });
-    else if (what === "redirects_total") found.set(key, { ...before, redirected: Number(count) });
+    if (metric === "failures_total") found.set(key, { ...before, failed: Number(count) });
+    else if (metric === "rejections_total") found.set(key, { ...before, rejected: Number(count) });
+    else if (metric === "redirects_total") found.set(key, { ...before, redirected: Number(count) });
     else if (bound === "+Inf") found.set(key, { ...before, answered: Number(count) });
     else found.set(key, { ...before, within: [...before.within, [Number(bound), Number(count)]] });
   }

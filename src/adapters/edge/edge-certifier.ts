@@ -4,11 +4,11 @@ import type { SignedTrust } from "../../core/model/secrets.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import { AdminClient, type EdgeClientOptions } from "./admin-client.ts";
 
-const withinMs: SpanMs = 2000;
+const requestTimeoutMs: SpanMs = 2000;
 /** The delay before repeating a request that the edge refused. */
-const againAfterMs: SpanMs = 60_000;
+const retryAfterMs: SpanMs = 60_000;
 
-interface Certified {
+interface CertifyResult {
   readonly because: string;
   readonly endsAt: WallMs | null;
 }
@@ -21,7 +21,7 @@ export interface EdgeTrustBundle {
   readonly isRequired: boolean;
 }
 
-interface Held {
+interface CertificateState {
   readonly publicKey: string;
   readonly beganAt: WallMs | null;
   readonly endsAt: WallMs | null;
@@ -32,7 +32,8 @@ interface Held {
 export class EdgeCertifier {
   readonly #client: AdminClient;
   /** Cached because issuing a certificate takes 250 ms of CPU time. */
-  #refused: { readonly wanted: string; readonly until: number; readonly answer: Certified } | null = null;
+  #lastRefusal: { readonly wanted: string; readonly until: number; readonly answer: CertifyResult } | null =
+    null;
 
   constructor(options: EdgeClientOptions) {
     this.#client = new AdminClient(options);
@@ -43,57 +44,62 @@ export class EdgeCertifier {
    * `issue` returns a PEM certificate for a public key, and is null if operators provide the certificates.
    */
   async certify(
-    trusts: EdgeTrustBundle,
+    bundle: EdgeTrustBundle,
     issue: ((publicKey: string) => Promise<string>) | null,
     sign: (text: string) => SignedTrust,
-  ): Promise<Certified> {
-    const held = await this.#held();
-    if (held === null) return { because: "the edge has an older version: update it", endsAt: null };
-    const { authorities, revoked, isRequired } = trusts;
+  ): Promise<CertifyResult> {
+    const current = await this.#fetchState();
+    if (current === null) return { because: "the edge has an older version: update it", endsAt: null };
+    const { authorities, revoked, isRequired } = bundle;
     const digest = createHash("sha256").update(`${authorities}\n${revoked}`).digest("hex");
     if (
-      held.trust === digest &&
-      held.isRequired === isRequired &&
-      (issue === null || !isDue(held, Date.now()))
+      current.trust === digest &&
+      current.isRequired === isRequired &&
+      (issue === null || !needsRenewal(current, Date.now()))
     )
-      return { because: "", endsAt: held.endsAt };
-    if (issue === null && held.endsAt === null)
+      return { because: "", endsAt: current.endsAt };
+    if (issue === null && current.endsAt === null)
       return { because: "it has no certificate: start it with one in its trust directory", endsAt: null };
-    const wanted = JSON.stringify([trusts, held]);
-    const refused = this.#refused;
+    const wanted = JSON.stringify([bundle, current]);
+    const refused = this.#lastRefusal;
     if (refused?.wanted === wanted && performance.now() < refused.until) return refused.answer;
-    let answer = await this.#bring(held, trusts, issue, sign);
+    let answer = await this.#install(current, bundle, issue, sign);
     // The edge generates a new key if its key was revoked.
-    const next = answer.because === "" ? null : await this.#held();
-    if (next !== null && next.publicKey !== held.publicKey)
-      answer = await this.#bring(next, trusts, issue, sign);
-    this.#refused =
-      answer.because === "" ? null : { wanted, until: performance.now() + againAfterMs, answer };
+    const next = answer.because === "" ? null : await this.#fetchState();
+    if (next !== null && next.publicKey !== current.publicKey)
+      answer = await this.#install(next, bundle, issue, sign);
+    this.#lastRefusal =
+      answer.because === "" ? null : { wanted, until: performance.now() + retryAfterMs, answer };
     return answer;
   }
 
   /** Returns null if the edge is too old to support certificates. */
-  async #held(): Promise<Held | null> {
-    const signal = AbortSignal.timeout(withinMs);
+  async #fetchState(): Promise<CertificateState | null> {
+    const signal = AbortSignal.timeout(requestTimeoutMs);
     const { status, body } = await this.#client.call("GET", "/v1/certificate", undefined, signal);
-    return status === 404 ? null : (body as Held);
+    return status === 404 ? null : (body as CertificateState);
   }
 
-  async #bring(
-    held: Held,
-    trusts: EdgeTrustBundle,
+  async #install(
+    current: CertificateState,
+    bundle: EdgeTrustBundle,
     issue: ((publicKey: string) => Promise<string>) | null,
     sign: (text: string) => SignedTrust,
-  ): Promise<Certified> {
-    const certificate = issue === null ? "" : await issue(held.publicKey);
-    const { number, authorities, revoked, isRequired } = trusts;
+  ): Promise<CertifyResult> {
+    const certificate = issue === null ? "" : await issue(current.publicKey);
+    const { number, authorities, revoked, isRequired } = bundle;
     const notice = sign(JSON.stringify({ number, certificate, authorities, revoked, isRequired }));
-    const answer = await this.#client.call("PUT", "/v1/certificate", notice, AbortSignal.timeout(withinMs));
+    const answer = await this.#client.call(
+      "PUT",
+      "/v1/certificate",
+      notice,
+      AbortSignal.timeout(requestTimeoutMs),
+    );
     const { because = `the edge answered with status ${answer.status}` } = answer.body as {
       readonly because?: string;
     };
     const isNew = because === "" && certificate !== "";
-    return { because, endsAt: isNew ? Date.parse(new X509Certificate(certificate).validTo) : held.endsAt };
+    return { because, endsAt: isNew ? Date.parse(new X509Certificate(certificate).validTo) : current.endsAt };
   }
 
   close(): Promise<void> {
@@ -102,6 +108,6 @@ export class EdgeCertifier {
 }
 
 /** True after two thirds of the certificate's lifetime. */
-function isDue({ beganAt, endsAt }: Held, at: WallMs): boolean {
+function needsRenewal({ beganAt, endsAt }: CertificateState, at: WallMs): boolean {
   return beganAt === null || endsAt === null || beganAt + ((endsAt - beganAt) * 2) / 3 <= at;
 }

@@ -71,14 +71,14 @@ export class EdgeRouter implements Router {
       readonly table: TableIdentity | null;
       readonly certificates?: readonly { readonly certFile: string; readonly notAfter: string | null }[];
     };
-    const ends = certificates.flatMap(({ certFile, notAfter }) =>
+    const expiries = certificates.flatMap(({ certFile, notAfter }) =>
       notAfter ? [[certFile, Date.parse(notAfter)] as const] : [],
     );
-    const mark = table && { epoch: table.epoch, generation: table.generation, digest: table.digest };
+    const identity = table && { epoch: table.epoch, generation: table.generation, digest: table.digest };
     return {
-      table: mark,
+      table: identity,
       drift: [],
-      speaks: { version, reads, ...(ends.length > 0 && { certificates: Object.fromEntries(ends) }) },
+      speaks: { version, reads, ...(expiries.length > 0 && { certificates: Object.fromEntries(expiries) }) },
     };
   }
 
@@ -99,8 +99,8 @@ export class EdgeRouter implements Router {
   }
 
   /** An edge of an older version does not know this call, and moves no sessions. */
-  async setRoleKeys(dataStore: StoreName, terms: SessionMoveSettings, signal: AbortSignal): Promise<void> {
-    await this.#client.call("POST", "/v1/roles", { dataStore, ...terms }, signal);
+  async setRoleKeys(dataStore: StoreName, settings: SessionMoveSettings, signal: AbortSignal): Promise<void> {
+    await this.#client.call("POST", "/v1/roles", { dataStore, ...settings }, signal);
   }
 
   async inject(fault: EdgeFault, signal: AbortSignal): Promise<void> {

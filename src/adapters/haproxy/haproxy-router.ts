@@ -56,7 +56,7 @@ export class HaproxyRouter implements Router {
   readonly #rules: TableRules;
   readonly #socket: RuntimeSocket;
   readonly #discovery: Discovery;
-  #turn: Promise<unknown> = Promise.resolve();
+  #queue: Promise<unknown> = Promise.resolve();
   /** The table that was last read. A table of a thousand services takes 30 ms to verify. */
   #lastRead: { readonly text: string; readonly signed: SignedTable } | null = null;
 
@@ -74,7 +74,7 @@ export class HaproxyRouter implements Router {
 
   async apply(signed: SignedTable, signal: AbortSignal): Promise<ApplyOutcome> {
     try {
-      return await this.#inTurn(signal, () => this.#apply(signed, signal));
+      return await this.#serialize(signal, () => this.#apply(signed, signal));
     } catch (error) {
       return { kind: "unknown", because: (error as Error).message };
     }
@@ -82,31 +82,31 @@ export class HaproxyRouter implements Router {
 
   /** The last stored table. Corrects HAProxy if it differs. */
   async current(signal: AbortSignal): Promise<SignedTable | null> {
-    return this.#inTurn(signal, async () => {
-      const kept = await this.#kept();
-      if (kept) await this.#enact(kept, signal);
-      return kept;
+    return this.#serialize(signal, async () => {
+      const stored = await this.#readStored();
+      if (stored) await this.#reconcile(stored, signal);
+      return stored;
     });
   }
 
   /** HAPROXY-2, without a correction. */
   async inspect(signal: AbortSignal): Promise<DataPlaneInspection> {
-    const kept = await this.#kept();
+    const stored = await this.#readStored();
     // Without a table, this still checks that HAProxy answers.
-    if (!kept) await this.#socket.ask("show info", signal);
-    if (!kept) return { table: null, drift: [] };
-    const { epoch, generation, digest } = kept.table;
-    const wanted = await this.#wantedBy(kept.table, signal);
+    if (!stored) await this.#socket.ask("show info", signal);
+    if (!stored) return { table: null, drift: [] };
+    const { epoch, generation, digest } = stored.table;
+    const wanted = await this.#desiredStateFor(stored.table, signal);
     const drift = typeof wanted === "string" ? [wanted] : await this.#differences(wanted, signal);
     return { table: { epoch, generation, digest }, drift };
   }
 
   async close(): Promise<void> {
     await this.#discovery.close();
-    await this.#turn;
+    await this.#queue;
   }
 
-  async #wantedBy(table: RoutingTable, signal: AbortSignal): Promise<DesiredState | string> {
+  async #desiredStateFor(table: RoutingTable, signal: AbortSignal): Promise<DesiredState | string> {
     const groups = this.#layout.services.flatMap(({ targets }) =>
       targets.filter(({ instances }) => instances),
     );
@@ -131,36 +131,36 @@ export class HaproxyRouter implements Router {
   }
 
   /** Calls queue up in this process first, and then among processes, because waiting for the lock means polling a file. */
-  #inTurn<T>(signal: AbortSignal, task: () => Promise<T>): Promise<T> {
-    const turn = this.#turn.then(() => {
+  #serialize<T>(signal: AbortSignal, task: () => Promise<T>): Promise<T> {
+    const turn = this.#queue.then(() => {
       signal.throwIfAborted();
       return withLock(this.#layout.folder, signal, task);
     });
-    this.#turn = turn.catch(() => undefined);
+    this.#queue = turn.catch(() => undefined);
     return turn;
   }
 
   async #apply(signed: SignedTable, signal: AbortSignal): Promise<ApplyOutcome> {
-    const kept = await this.#kept();
+    const kept = await this.#readStored();
     const generation = kept?.table.generation ?? 0;
     const refuse = (because: string): ApplyOutcome => ({ kind: "refused", because, generation });
     const invalid = this.#rules.verify(signed);
     if (invalid !== "") return refuse(invalid);
-    const judged = this.#rules.accept(kept?.table ?? null, signed.table);
-    if (judged.kind === "refuse") return refuse(judged.because);
-    if (judged.kind === "take") {
+    const decision = this.#rules.accept(kept?.table ?? null, signed.table);
+    if (decision.kind === "refuse") return refuse(decision.because);
+    if (decision.kind === "take") {
       const wanted = desiredStateOf(this.#layout, signed.table, this.#rules.order);
       if (typeof wanted === "string") return refuse(wanted);
     }
     // The same table may have a new signature, and must then be stored, because the old key will expire.
-    if (judged.kind === "take" || kept?.keyId !== signed.keyId)
+    if (decision.kind === "take" || kept?.keyId !== signed.keyId)
       await replaceFileAsync(join(this.#layout.folder, tableName), JSON.stringify(signed));
-    await this.#enact(signed, signal);
-    const kind = judged.kind === "take" ? "applied" : "unchanged";
+    await this.#reconcile(signed, signal);
+    const kind = decision.kind === "take" ? "applied" : "unchanged";
     return { kind, generation: signed.table.generation };
   }
 
-  async #kept(): Promise<SignedTable | null> {
+  async #readStored(): Promise<SignedTable | null> {
     const text = await loadFileIfAny(join(this.#layout.folder, tableName));
     if (text === null) return null;
     if (this.#lastRead?.text === text) return this.#lastRead.signed;
@@ -175,8 +175,8 @@ export class HaproxyRouter implements Router {
     return signed;
   }
 
-  async #enact({ table }: SignedTable, signal: AbortSignal): Promise<void> {
-    const wanted = await this.#wantedBy(table, signal);
+  async #reconcile({ table }: SignedTable, signal: AbortSignal): Promise<void> {
+    const wanted = await this.#desiredStateFor(table, signal);
     if (typeof wanted === "string") throw new HaproxyError("HOLDFAST_HAPROXY_REPLY", wanted);
     if ((await this.#differences(wanted, signal)).length === 0) return;
     const found = readStates(await this.#socket.ask("show servers state", signal));
@@ -185,14 +185,14 @@ export class HaproxyRouter implements Router {
       await this.#socket.ask(`set server ${nameOf(slot)} addr ${address} port ${port}`, signal);
     const changed = [...wanted.slots].filter(([slot, state]) => !isAsWanted(found.get(nameOf(slot)), state));
     // HAPROXY-1.
-    const letIn = changed.flatMap(([slot, state]) =>
+    const enable = changed.flatMap(([slot, state]) =>
       state.kind === "ready"
         ? [`set server ${nameOf(slot)} weight ${state.weight}`, `set server ${nameOf(slot)} state ready`]
         : [],
     );
-    await this.#socket.orderAll(letIn, signal);
+    await this.#socket.orderAll(enable, signal);
     await this.#replaceMap(wanted.entries, signal);
-    const takeOut = changed.flatMap(([slot, state]) => {
+    const disable = changed.flatMap(([slot, state]) => {
       if (state.kind !== "maint") return [];
       // The slot of an instance keeps its requests in maintenance, and is not checked there.
       if (!state.cut && slot.source) return [`set server ${nameOf(slot)} state maint`];
@@ -201,7 +201,7 @@ export class HaproxyRouter implements Router {
       if (!state.cut) return [`set server ${nameOf(slot)} state drain`];
       return [`set server ${nameOf(slot)} state maint`, `shutdown sessions server ${nameOf(slot)}`];
     });
-    await this.#socket.orderAll(takeOut, signal);
+    await this.#socket.orderAll(disable, signal);
     const left = await this.#differences(wanted, signal);
     if (left.length > 0)
       throw new HaproxyError(
@@ -292,14 +292,14 @@ async function movedServers(
     const isThere = before?.address === address && before.port === port;
     return isThere ? [] : [{ slot, address, port, before: `${before?.address}:${before?.port}` }];
   });
-  const placeIn = ({ source, target }: Slot) => targetAddressOf(source ?? target);
-  const slots = [...wanted.slots.keys()].filter((slot) => !slot.source?.discover && placeIn(slot).isName);
-  const hosts = [...new Set(slots.map((slot) => placeIn(slot).host))];
+  const addressOf = ({ source, target }: Slot) => targetAddressOf(source ?? target);
+  const slots = [...wanted.slots.keys()].filter((slot) => !slot.source?.discover && addressOf(slot).isName);
+  const hosts = [...new Set(slots.map((slot) => addressOf(slot).host))];
   const known = new Map(
     await Promise.all(hosts.map(async (host) => [host, await addressesOf(host, signal)] as const)),
   );
   const named = slots.flatMap((slot) => {
-    const { host, port } = placeIn(slot);
+    const { host, port } = addressOf(slot);
     const [first, ...others] = known.get(host) ?? [];
     const before = found.get(nameOf(slot))?.address ?? "";
     // Name servers change the order of addresses. A server has moved only if its old address is no longer among them.
@@ -312,16 +312,18 @@ async function movedServers(
 /** Returns no addresses if the lookup fails or times out. */
 function addressesOf(host: string, signal: AbortSignal): Promise<readonly string[]> {
   return new Promise((resolve) => {
-    const give = (addresses: readonly string[]) => {
+    const finish = (addresses: readonly string[]) => {
       clearTimeout(timer);
       signal.removeEventListener("abort", onAbort);
       resolve(addresses);
     };
-    const onAbort = () => give([]);
+    const onAbort = () => finish([]);
     const timer = setTimeout(onAbort, resolveWithinMs);
     signal.addEventListener("abort", onAbort);
     // The function is looked up at each call, because an agent replaces it with its cache (`host/network/dns-cache.ts`).
-    dns.lookup(host, { all: true }, (error, found) => give(error ? [] : found.map(({ address }) => address)));
+    dns.lookup(host, { all: true }, (error, found) =>
+      finish(error ? [] : found.map(({ address }) => address)),
+    );
   });
 }
 

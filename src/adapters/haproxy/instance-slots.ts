@@ -14,7 +14,7 @@ export function assignSlots(
   foundIn: (slot: Slot) => { readonly place: string; readonly isInUse: boolean },
 ): ReadonlyMap<Slot, Instance> {
   const assigned = new Map<Slot, Instance>();
-  const homeless: Instance[] = [];
+  const unassigned: Instance[] = [];
   const placed = new Map(slots.map((slot) => [slot, foundIn(slot).place]));
   // HAProxy has no backups that change at run time.
   const best = Math.min(...instances.map(({ priority }) => priority));
@@ -24,13 +24,13 @@ export function assignSlots(
     const known = own.filter((slot) => !slot.source?.discover || placed.get(slot) === `${host}:${port}`);
     const slot = known.find((one) => foundIn(one).isInUse) ?? known[0];
     if (slot) assigned.set(slot, instance);
-    else homeless.push(instance);
+    else unassigned.push(instance);
   }
   // HAPROXY-4
   const next = slots.findLastIndex((slot) => foundIn(slot).isInUse) + 1;
-  const inTurn = [...slots.slice(next), ...slots.slice(0, next)];
-  for (const instance of homeless) {
-    const slot = inTurn.find((one) => !assigned.has(one) && fits(one, instance));
+  const rotated = [...slots.slice(next), ...slots.slice(0, next)];
+  for (const instance of unassigned) {
+    const slot = rotated.find((one) => !assigned.has(one) && fits(one, instance));
     if (slot) assigned.set(slot, instance);
   }
   return assigned;

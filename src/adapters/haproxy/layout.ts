@@ -59,7 +59,7 @@ export function slotsOf(layout: HaproxyLayout): readonly Slot[] {
 function slotsOfService({ name, targets }: ServiceLayout): readonly Slot[] {
   const backend = backendOf(name);
   return targets.flatMap((target, at): readonly Slot[] => {
-    const server = plain(`${target.region}-${at + 1}`);
+    const server = sanitize(`${target.region}-${at + 1}`);
     if (target.instances === undefined) return [{ backend, server, target }];
     return target.instances
       .flatMap((source) => Array.from({ length: source.discover ? discoveredMax : 1 }, () => source))
@@ -73,7 +73,7 @@ export function groupOf({ server }: Slot): string {
 }
 
 export function backendOf(service: ServiceName): string {
-  return plain(`service-${service}`);
+  return sanitize(`service-${service}`);
 }
 
 /**
@@ -116,7 +116,7 @@ frontend http
   http-request return status 503 content-type application/problem+json hdr retry-after 1 string "${problem("HOLDFAST_READ_ONLY")}" if { var(txn.mode) -m str ro } !is-safe
   http-request disable-l7-retry if !is-repeatable !has-key
   http-response set-header x-request-id %[var(txn.id)]
-  http-response set-header x-holdfast-edge ${plain(layout.name)}
+  http-response set-header x-holdfast-edge ${sanitize(layout.name)}
   http-response set-header x-holdfast-generation %[str(generation),map(${map},0)]
   use_backend %[var(txn.service),regsub(/,-)] if { var(txn.service),map(${map}) -m found }
 
@@ -166,7 +166,7 @@ function backendText(layout: HaproxyLayout, service: ServiceLayout): string {
   force-persist if { nbsrv eq 0 }
 ${hasInstances ? draw.repeat(3) : ""}${slots.map((slot) => `  use-server ${slot.server} if { var(txn.first) -m str ${groupOf(slot)} }`).join("\n")}
 ${[...new Set(slots.map(regionRule))].join("\n")}
-${slots.map((slot) => `  server ${slot.server} ${placeText(slot)}${hasInstances && !slot.source ? cut : ""}`).join("\n")}
+${slots.map((slot) => `  server ${slot.server} ${serverAddressText(slot)}${hasInstances && !slot.source ? cut : ""}`).join("\n")}
 `;
 }
 
@@ -180,7 +180,7 @@ function regionRule(slot: Slot): string {
  * A placeholder address for a server whose name could not be resolved when HAProxy started. It belongs to a network for
  * examples (RFC 5737), where no host answers. A server without an address could not get one later.
  */
-const nowhere = "192.0.2.1";
+const placeholderAddress = "192.0.2.1";
 
 /** Where a target is. HAProxy resolves a name at its start if it can, and the agent does it from then on (HAPROXY-3). */
 export function targetAddressOf(target: Pick<Target, "url">): {
@@ -200,12 +200,12 @@ export function targetAddressOf(target: Pick<Target, "url">): {
  * TLS always verifies the name and the authority, also in health checks. `validate` refuses TLS to a bare address, which
  * HAProxy cannot compare with a certificate.
  */
-function placeText({ target, source }: Slot): string {
+function serverAddressText({ target, source }: Slot): string {
   const { port, isName, isTls, ...place } = targetAddressOf(source ?? target);
   const host = source?.discover ? serverNameOf(source) : place.host;
   const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
   // A slot for discovered instances has a name too, because HAProxy restores only the addresses of named servers at its start.
-  const resolved = isName ? ` init-addr last,${source?.discover ? "" : "libc,"}${nowhere}` : "";
+  const resolved = isName ? ` init-addr last,${source?.discover ? "" : "libc,"}${placeholderAddress}` : "";
   const tls = isTls
     ? ` ssl verify required ca-file @system-ca sni str(${host}) check-sni ${host} verifyhost ${host}`
     : "";
@@ -250,6 +250,6 @@ function problem(code: string): string {
 }
 
 /** A name that HAProxy accepts: letters, digits, `-` and `_`. */
-function plain(name: string): string {
+function sanitize(name: string): string {
   return name.replaceAll(/[^A-Za-z0-9_-]/g, "_");
 }

@@ -15,9 +15,13 @@ const clockSetByMaxMs = 60_000;
 /** The longest time from creating the file to writing the holder's id. */
 const writtenWithinMs = 10_000;
 
-export async function withLock<T>(folder: string, signal: AbortSignal, task: () => Promise<T>): Promise<T> {
-  const path = join(folder, "router.lock");
-  while (!(await take(path))) {
+export async function withLock<T>(
+  directory: string,
+  signal: AbortSignal,
+  task: () => Promise<T>,
+): Promise<T> {
+  const path = join(directory, "router.lock");
+  while (!(await tryAcquire(path))) {
     signal.throwIfAborted();
     if (!held.has(path)) breakIfStale(path);
     await pause(5, undefined, { signal });
@@ -29,7 +33,7 @@ export async function withLock<T>(folder: string, signal: AbortSignal, task: () 
   }
 }
 
-async function take(path: string): Promise<boolean> {
+async function tryAcquire(path: string): Promise<boolean> {
   if (held.has(path)) return false;
   held.add(path);
   try {
@@ -45,8 +49,8 @@ async function take(path: string): Promise<boolean> {
 /** Removes the lock of a holder that died. It is synchronous, so that no task of this process takes the lock in between. */
 function breakIfStale(path: string): void {
   const holder = holderOf(path);
-  const made = statSync(path, { throwIfNoEntry: false });
-  if (made === undefined || !isStale(holder, Date.now() - made.mtimeMs)) return;
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (stats === undefined || !isStale(holder, Date.now() - stats.mtimeMs)) return;
   // A holder that has just exited may have released the lock to another process first.
   if (holderOf(path) === holder) rmSync(path, { force: true });
 }
@@ -64,9 +68,9 @@ function holderOf(path: string): string {
 function isStale(holder: string, ageMs: number): boolean {
   const pid = Number(holder.replaceAll("\0", ""));
   const isNamed = Number.isInteger(pid) && 0 < pid;
-  const lives = isNamed ? pid !== process.pid && isAlive(pid) : ageMs < writtenWithinMs;
+  const isHolderAlive = isNamed ? pid !== process.pid && isAlive(pid) : ageMs < writtenWithinMs;
   const isOfThisBoot = ageMs < uptime() * 1000 + clockSetByMaxMs;
-  return !lives || !isOfThisBoot;
+  return !isHolderAlive || !isOfThisBoot;
 }
 
 function isAlive(pid: number): boolean {

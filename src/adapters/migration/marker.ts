@@ -40,8 +40,8 @@ export const migratingLeasePrefix = "migration/lease/";
 /** Returns null if the store is not part of a migration. Throws on a marker of an unknown version. */
 export function readMigrationMarker(record: StoredRecord | null | undefined): MigrationMarker | null {
   if (!record) return null;
-  const mark = jsonIfAny(record.value) as MigrationMarker | null;
-  if (mark?.schema === 1 && ["leaving", "left", "arriving"].includes(mark.state)) return mark;
+  const marker = jsonIfAny(record.value) as MigrationMarker | null;
+  if (marker?.schema === 1 && ["leaving", "left", "arriving"].includes(marker.state)) return marker;
   throw new HoldfastError(
     "HOLDFAST_STORE_MOVED",
     `the control store has a migration marker that this version cannot read (${record.value.slice(0, 80)}): run the version that wrote it`,
@@ -50,8 +50,8 @@ export function readMigrationMarker(record: StoredRecord | null | undefined): Mi
 
 /** Returns null unless the text is a transfer copy of this version. */
 export function readMigratingLease(text: string): MigratingLease | null {
-  const parcel = jsonIfAny(text) as MigratingLease | null;
-  return parcel?.schema === 1 && typeof parcel.value === "string" ? parcel : null;
+  const leaseCopy = jsonIfAny(text) as MigratingLease | null;
+  return leaseCopy?.schema === 1 && typeof leaseCopy.value === "string" ? leaseCopy : null;
 }
 
 /**
@@ -59,14 +59,14 @@ export function readMigratingLease(text: string): MigratingLease | null {
  * store.
  */
 export async function refuseIfMoved(store: Store, place: string, signal: AbortSignal): Promise<void> {
-  const mark = readMigrationMarker(await store.get(markerKey, signal));
-  if (mark === null) return;
-  const when = new Date(mark.at).toISOString();
+  const marker = readMigrationMarker(await store.get(markerKey, signal));
+  if (marker === null) return;
+  const when = new Date(marker.at).toISOString();
   const because =
-    mark.state === "left"
-      ? `its records were moved to ${mark.other} on ${when}: name that store in the topology`
-      : mark.state === "leaving"
-        ? `a migration of its records to ${mark.other} started at ${when} and is incomplete: rerun "holdfast server store migrate", or roll it back with --undo`
-        : `a migration of the records of ${mark.other} to this store started at ${when} and is incomplete: rerun "holdfast server store migrate"`;
+    marker.state === "left"
+      ? `its records were moved to ${marker.other} on ${when}: name that store in the topology`
+      : marker.state === "leaving"
+        ? `a migration of its records to ${marker.other} started at ${when} and is incomplete: rerun "holdfast server store migrate", or roll it back with --undo`
+        : `a migration of the records of ${marker.other} to this store started at ${when} and is incomplete: rerun "holdfast server store migrate"`;
   throw new HoldfastError("HOLDFAST_STORE_MOVED", `cannot act on ${place}: ${because}`);
 }

@@ -57,7 +57,7 @@ export type MoveOutcome =
   | Exclude<MoveVerdict, { kind: "move" }>;
 
 /** The time limit for one call of a store. */
-const callMs = 5000;
+const callTimeoutMs = 5000;
 /** The most attempts for a write whose outcome stays unknown. */
 const triesMax = 10;
 /**
@@ -66,27 +66,27 @@ const triesMax = 10;
  * published: at most a lease and `redundancyWaitMs` before the end of the source, and as long after the start on the target.
  * That is 60 s at 2 revisions a second in `cautious`, and 10 s at 20 in `fast`.
  */
-const apart = 1000;
+const revisionGap = 1000;
 const writersMax = 16;
 
 export async function migrate(options: MoveOptions): Promise<MoveOutcome> {
   const { say } = options;
-  const first = planMove(await look(options));
+  const first = planMove(await readFacts(options));
   if (first.kind !== "move") return first;
   if (!options.dryRun)
     say(
       `watching both stores for ${(options.quietMs / 1000).toFixed(1)} s, to make sure that no agent writes`,
     );
-  const busy = await whoWrites(options);
+  const busy = await findActiveWriter(options);
   if (busy !== null) return { kind: "refused", because: [busy] };
   if (options.dryRun) return { kind: "would-move", plan: first.plan };
 
-  const facts = await look(options);
+  const facts = await readFacts(options);
   const verdict = planMove(facts);
   if (verdict.kind !== "move") return verdict;
   const { plan } = verdict;
   const [from, to] = [storeOf(options.from), storeOf(options.to)];
-  const mark: MigrationMarker = {
+  const marker: MigrationMarker = {
     schema: 1,
     id: plan.id ?? options.id,
     run: options.id,
@@ -94,22 +94,22 @@ export async function migrate(options: MoveOptions): Promise<MoveOutcome> {
     other: options.to.name,
     at: options.wall(),
   };
-  const arriving: MigrationMarker = { ...mark, state: "arriving", other: options.from.name };
+  const arriving: MigrationMarker = { ...marker, state: "arriving", other: options.from.name };
   if (plan.from === "copy") {
-    const marked = await setMark(from, markIn(facts.from)?.revision ?? 0, mark);
-    await setMark(to, markIn(facts.to)?.revision ?? 0, arriving);
+    const marked = await setMarker(from, markerIn(facts.from)?.revision ?? 0, marker);
+    await setMarker(to, markerIn(facts.to)?.revision ?? 0, arriving);
     say(`copying ${plan.others.size} records and ${plan.leases.length} leases`);
     await copy(from, to, plan, say);
     await raiseRevision(to, facts.from.revision, say);
     await verify(options.to, expected(plan));
-    const changed = await takeLeases(from, plan, say);
+    const changed = await removeLeases(from, plan, say);
     if (changed !== null) {
       const { kind, because } = await undo({ ...options, id: `${options.id}-undo` });
       const now = kind === "undone" ? because : `cannot undo the move: ${because}`;
       return { kind: "refused", because: [`${changed}; ${now}`] };
     }
     // The last moment for an undo. A command that has undone the move has rewritten the mark, so this write fails.
-    await setMark(from, marked, { ...mark, state: "left" });
+    await setMarker(from, marked, { ...marker, state: "left" });
   } else await verify(options.to, plan.others);
   await putLeases(to, plan, say);
   await finish(options.to, plan);
@@ -125,40 +125,42 @@ export async function undo(
   options: Pick<MoveOptions, "from" | "to" | "id">,
 ): Promise<{ readonly kind: "undone" | "refused"; readonly because: string }> {
   const from = storeOf(options.from);
-  const { records } = await sight(options.from);
+  const { records } = await snapshotOf(options.from);
   const found = records.find(({ key }) => key === markerKey);
-  const mark = readMigrationMarker(found);
-  if (!found || mark?.state !== "leaving")
+  const marker = readMigrationMarker(found);
+  if (!found || marker?.state !== "leaving")
     return {
       kind: "refused",
       because:
-        mark?.state === "left"
-          ? `${options.from.name} has already transferred its leases to ${mark.other}: move them back from there`
+        marker?.state === "left"
+          ? `${options.from.name} has already transferred its leases to ${marker.other}: move them back from there`
           : `there is no unfinished migration from ${options.from.name}`,
     };
   // MOVE-1: in `leaving`, no lease is in the target yet. This write changes the mark, so another run can no longer go on to
   // `left`.
-  const marked = await setMark(from, found.revision, { ...mark, run: options.id });
-  const parcels = records.filter(({ key }) => key.startsWith(migratingLeasePrefix));
+  const marked = await setMarker(from, found.revision, { ...marker, run: options.id });
+  const leaseCopies = records.filter(({ key }) => key.startsWith(migratingLeasePrefix));
   const leases = new Map<string, string>();
-  for (const { key, value } of parcels) {
-    const parcel = readMigratingLease(value);
-    if (parcel) leases.set(recordKeys.lease(key.slice(migratingLeasePrefix.length)), parcel.value);
+  for (const { key, value } of leaseCopies) {
+    const leaseCopy = readMigratingLease(value);
+    if (leaseCopy) leases.set(recordKeys.lease(key.slice(migratingLeasePrefix.length)), leaseCopy.value);
   }
   for (const { key, value } of records) if (key.startsWith("lease/")) leases.set(key, value);
   for (const [key, text] of leases) await renew(from, key, text);
   // The target comes first. While the source is marked, the same command can continue.
   if (options.to.store !== null) {
-    const there = await sight(options.to);
-    const arriving = markIn(there);
-    if (arriving && readMigrationMarker(arriving)?.id === mark.id) {
-      const rest = there.records.filter(({ key }) => key !== markerKey);
-      await together(rest, (record) => must(storeOf(options.to), record.key, record.revision, null));
-      await setMark(storeOf(options.to), arriving.revision, null);
+    const target = await snapshotOf(options.to);
+    const arriving = markerIn(target);
+    if (arriving && readMigrationMarker(arriving)?.id === marker.id) {
+      const rest = target.records.filter(({ key }) => key !== markerKey);
+      await runConcurrently(rest, (record) =>
+        swapOrThrow(storeOf(options.to), record.key, record.revision, null),
+      );
+      await setMarker(storeOf(options.to), arriving.revision, null);
     }
   }
-  await together(parcels, ({ key, revision }) => must(from, key, revision, null));
-  await setMark(from, marked, null);
+  await runConcurrently(leaseCopies, ({ key, revision }) => swapOrThrow(from, key, revision, null));
+  await setMarker(from, marked, null);
   return {
     kind: "undone",
     because: `the migration is rolled back: start the agents with ${options.from.name}`,
@@ -184,8 +186,8 @@ async function renew(from: Store, key: string, text: string): Promise<void> {
 function expected(plan: MovePlan): Map<string, string> {
   const wanted = new Map(plan.others);
   for (const { dataStore, revision, text } of plan.leases) {
-    const parcel: MigratingLease = { schema: 1, revision, value: text };
-    wanted.set(migratingLeasePrefix + dataStore, JSON.stringify(parcel));
+    const leaseCopy: MigratingLease = { schema: 1, revision, value: text };
+    wanted.set(migratingLeasePrefix + dataStore, JSON.stringify(leaseCopy));
   }
   return wanted;
 }
@@ -196,40 +198,44 @@ function expected(plan: MovePlan): Map<string, string> {
  */
 async function copy(from: Store, to: Store, plan: MovePlan, say: (text: string) => void): Promise<void> {
   const wanted = expected(plan);
-  const here = byKey((await from.list("", deadline())).records);
+  const source = byKey((await from.list("", deadline())).records);
   for (const [key, text] of wanted)
-    if (key.startsWith(migratingLeasePrefix) && here.get(key)?.value !== text)
-      await must(from, key, here.get(key)?.revision ?? 0, text);
-  const there = byKey((await to.list("", deadline())).records);
-  const writes = [...wanted].filter(([key, text]) => there.get(key)?.value !== text);
-  const extra = [...there.values()].filter(({ key }) => key !== markerKey && !wanted.has(key));
+    if (key.startsWith(migratingLeasePrefix) && source.get(key)?.value !== text)
+      await swapOrThrow(from, key, source.get(key)?.revision ?? 0, text);
+  const target = byKey((await to.list("", deadline())).records);
+  const writes = [...wanted].filter(([key, text]) => target.get(key)?.value !== text);
+  const extra = [...target.values()].filter(({ key }) => key !== markerKey && !wanted.has(key));
   let done = 0;
-  await together(writes, async ([key, text]) => {
-    await must(to, key, there.get(key)?.revision ?? 0, text);
+  await runConcurrently(writes, async ([key, text]) => {
+    await swapOrThrow(to, key, target.get(key)?.revision ?? 0, text);
     done += 1;
     if (done % 100 === 0) say(`copied ${done} of ${writes.length}`);
   });
-  await together(extra, ({ key, revision }) => must(to, key, revision, null));
+  await runConcurrently(extra, ({ key, revision }) => swapOrThrow(to, key, revision, null));
 }
 
 /** Raises the target's revisions if they would soon reach the last ones of the source. */
 async function raiseRevision(to: Store, beyond: Revision, say: (text: string) => void): Promise<void> {
   const { revision } = await to.list("", deadline());
   const missing = beyond - revision;
-  if (missing < 0 || apart < missing) return;
+  if (missing < 0 || revisionGap < missing) return;
   say(`raising the revision of the new store from ${revision} beyond ${beyond}`);
   // Each step takes two writes, and leaves no record.
-  await together(Array.from({ length: Math.floor(missing / 2) + 1 }), async (_, index) => {
+  await runConcurrently(Array.from({ length: Math.floor(missing / 2) + 1 }), async (_, index) => {
     const key = `migration/step/${index}`;
     const [step] = (await to.list(key, deadline())).records.filter((record) => record.key === key);
-    await must(to, key, step?.revision ?? 0, "1");
+    await swapOrThrow(to, key, step?.revision ?? 0, "1");
     const made = await to.get(key, deadline());
-    if (made) await must(to, key, made.revision, null);
+    if (made) await swapOrThrow(to, key, made.revision, null);
   });
 }
 
 /** MOVE-1. Returns null when all leases are removed, or a message if one was renewed meanwhile. */
-async function takeLeases(from: Store, plan: MovePlan, say: (text: string) => void): Promise<string | null> {
+async function removeLeases(
+  from: Store,
+  plan: MovePlan,
+  say: (text: string) => void,
+): Promise<string | null> {
   for (const { dataStore, revision, standing, epoch, holder } of plan.leases) {
     if (!standing) continue;
     const taken = await swap(from, recordKeys.lease(dataStore), revision, null);
@@ -242,7 +248,7 @@ async function takeLeases(from: Store, plan: MovePlan, say: (text: string) => vo
 
 async function putLeases(to: Store, plan: MovePlan, say: (text: string) => void): Promise<void> {
   for (const { dataStore, text, epoch, holder } of plan.leases) {
-    await must(to, recordKeys.lease(dataStore), 0, text);
+    await swapOrThrow(to, recordKeys.lease(dataStore), 0, text);
     say(`written to the new store: ${dataStore}, epoch ${epoch}, ${holder}`);
   }
 }
@@ -251,22 +257,22 @@ async function putLeases(to: Store, plan: MovePlan, say: (text: string) => void)
 async function finish(to: MigrationStore, plan: MovePlan): Promise<void> {
   const leases = plan.leases.map(({ dataStore, text }) => [recordKeys.lease(dataStore), text] as const);
   await verify(to, new Map([...plan.others, ...leases]));
-  const { records } = await sight(to);
+  const { records } = await snapshotOf(to);
   const store = storeOf(to);
-  await together(
+  await runConcurrently(
     records.filter(({ key }) => key.startsWith(migratingLeasePrefix)),
-    ({ key, revision }) => must(store, key, revision, null),
+    ({ key, revision }) => swapOrThrow(store, key, revision, null),
   );
-  await setMark(store, markIn(await sight(to))?.revision ?? 0, null);
+  await setMarker(store, markerIn(await snapshotOf(to))?.revision ?? 0, null);
 }
 
 async function verify(place: MigrationStore, wanted: ReadonlyMap<string, string>): Promise<void> {
-  const found = byKey((await sight(place)).records);
+  const found = byKey((await snapshotOf(place)).records);
   const wrong = [...wanted].filter(([key, text]) => found.get(key)?.value !== text).map(([key]) => key);
   // A resumed migration may already have written leases and removed their transfer copies.
-  const mayBe = (key: string) =>
+  const isAllowed = (key: string) =>
     key === markerKey || key.startsWith(migratingLeasePrefix) || key.startsWith("lease/");
-  const extra = [...found.keys()].filter((key) => !wanted.has(key) && !mayBe(key));
+  const extra = [...found.keys()].filter((key) => !wanted.has(key) && !isAllowed(key));
   if (wrong.length === 0 && extra.length === 0) return;
   throw new HoldfastError(
     "HOLDFAST_STORE_MOVE_FAILED",
@@ -275,18 +281,18 @@ async function verify(place: MigrationStore, wanted: ReadonlyMap<string, string>
 }
 
 /** Describes an agent or record that still changes either store, or returns null. */
-async function whoWrites({ from, to, quietMs }: MoveOptions): Promise<string | null> {
+async function findActiveWriter({ from, to, quietMs }: MoveOptions): Promise<string | null> {
   const places = [from, to];
-  const before = await Promise.all(places.map(sight));
+  const before = await Promise.all(places.map(snapshotOf));
   const until = performance.now() + quietMs;
   while (performance.now() < until) {
     await pause(Math.min(250, quietMs));
-    const now = await Promise.all(places.map(sight));
+    const now = await Promise.all(places.map(snapshotOf));
     for (const [index, place] of places.entries()) {
       const key = firstChange(before[index] as StoreSnapshot, now[index] as StoreSnapshot);
       if (key === null) continue;
-      const [room, name] = [key.slice(0, key.indexOf("/")), key.slice(key.indexOf("/") + 1)];
-      return room === "agent"
+      const [kind, name] = [key.slice(0, key.indexOf("/")), key.slice(key.indexOf("/") + 1)];
+      return kind === "agent"
         ? `the agent of ${name} still writes to ${place.name}: stop all agents first, the one in the primary's region last`
         : `${key} was just written to ${place.name}: stop all agents first, the one in the primary's region last`;
     }
@@ -301,22 +307,22 @@ function firstChange(before: StoreSnapshot, now: StoreSnapshot): string | null {
   return beats?.key ?? before.records.find(({ key }) => !found.has(key))?.key ?? null;
 }
 
-async function look({ from, to, members }: MoveOptions): Promise<MoveFacts> {
-  const [source, target] = await Promise.all([sight(from), sight(to)]);
+async function readFacts({ from, to, members }: MoveOptions): Promise<MoveFacts> {
+  const [source, target] = await Promise.all([snapshotOf(from), snapshotOf(to)]);
   return { from: source, to: target, members };
 }
 
-async function sight({ name, store }: MigrationStore): Promise<StoreSnapshot> {
+async function snapshotOf({ name, store }: MigrationStore): Promise<StoreSnapshot> {
   if (store === null) return { place: name, records: [], revision: 0 };
   return { place: name, ...(await store.list("", deadline())) };
 }
 
-function markIn(seen: StoreSnapshot): StoredRecord | undefined {
-  return seen.records.find(({ key }) => key === markerKey);
+function markerIn(snapshot: StoreSnapshot): StoredRecord | undefined {
+  return snapshot.records.find(({ key }) => key === markerKey);
 }
 
-function setMark(store: Store, expect: Revision, mark: MigrationMarker | null): Promise<Revision> {
-  return must(store, markerKey, expect, mark && JSON.stringify(mark));
+function setMarker(store: Store, expect: Revision, marker: MigrationMarker | null): Promise<Revision> {
+  return swapOrThrow(store, markerKey, expect, marker && JSON.stringify(marker));
 }
 
 /**
@@ -342,7 +348,12 @@ async function swap(
   throw new HoldfastError("HOLDFAST_STORE_MOVE_UNKNOWN", because);
 }
 
-async function must(store: Store, key: string, expect: Revision, value: string | null): Promise<Revision> {
+async function swapOrThrow(
+  store: Store,
+  key: string,
+  expect: Revision,
+  value: string | null,
+): Promise<Revision> {
   const revision = await swap(store, key, expect, value);
   if (revision !== null) return revision;
   throw new HoldfastError(
@@ -352,13 +363,13 @@ async function must(store: Store, key: string, expect: Revision, value: string |
 }
 
 /** Runs a few tasks at once, and waits for all of them even if one fails, so that none continues after this returns. */
-async function together<T>(
+async function runConcurrently<T>(
   items: readonly T[],
-  act: (item: T, index: number) => Promise<unknown>,
+  action: (item: T, index: number) => Promise<unknown>,
 ): Promise<void> {
   const queue = items.entries();
   const work = async () => {
-    for (const [index, item] of queue) await act(item, index);
+    for (const [index, item] of queue) await action(item, index);
   };
   const settled = await Promise.allSettled(Array.from({ length: writersMax }, work));
   const failed = settled.find((one) => one.status === "rejected");
@@ -375,5 +386,5 @@ function byKey(records: readonly StoredRecord[]): Map<string, StoredRecord> {
 }
 
 function deadline(): AbortSignal {
-  return AbortSignal.timeout(callMs);
+  return AbortSignal.timeout(callTimeoutMs);
 }

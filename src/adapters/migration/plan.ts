@@ -97,43 +97,43 @@ const agent = z.looseObject({
 const request = z.looseObject({ kind: z.string(), status: z.string(), dataStore: z.string().nullable() });
 
 /** The advice to start over after everything has settled, the same for each cause. */
-const settle = `start the agents on the old store, wait until "holdfast status" says that every standby streams, then stop them again, the primary's region last`;
+const settleAdvice = `start the agents on the old store, wait until "holdfast status" says that every standby streams, then stop them again, the primary's region last`;
 
 export function planMove(facts: MoveFacts): MoveVerdict {
   const { from, to } = facts;
-  const [leaving, arriving] = [markOf(from), markOf(to)];
-  const before = whyNotBetween(facts, leaving, arriving);
+  const [leaving, arriving] = [markerOf(from), markerOf(to)];
+  const before = checkMarkers(facts, leaving, arriving);
   if (before !== null) return before;
 
   const because: string[] = [];
   const leases = new Map<StoreName, MovingLease>();
   const others = new Map<string, string>();
   for (const record of from.records) {
-    const [room, name] = splitKey(record.key);
+    const [kind, name] = splitKey(record.key);
     if (record.key === markerKey) continue;
     if (record.key.startsWith(migratingLeasePrefix)) {
       if (!leaving) continue;
       const dataStore = record.key.slice(migratingLeasePrefix.length);
-      const parcel = readMigratingLease(record.value);
-      if (parcel === null) because.push(`${record.key} in ${from.place} cannot be read`);
+      const leaseCopy = readMigratingLease(record.value);
+      if (leaseCopy === null) because.push(`${record.key} in ${from.place} cannot be read`);
       // A lease in the source takes precedence, because it may have been renewed since it was copied.
       else if (!leases.has(dataStore))
-        takeLease(facts, { ...parcel, dataStore, standing: false }, leases, because);
-    } else if (room === "lease")
-      takeLease(
+        addLease(facts, { ...leaseCopy, dataStore, standing: false }, leases, because);
+    } else if (kind === "lease")
+      addLease(
         facts,
         { dataStore: name, value: record.value, revision: record.revision, standing: true },
         leases,
         because,
       );
-    else others.set(record.key, room === "agent" ? withoutVotes(record, because) : record.value);
-    if (room === "request") because.push(...whyRequestStands(record));
+    else others.set(record.key, kind === "agent" ? withoutVotes(record, because) : record.value);
+    if (kind === "request") because.push(...checkRunningRequest(record));
   }
   if (leases.size === 0 && because.length === 0)
     because.push(
       `${from.place} has no lease of this topology, so there is nothing to move: start the agents on the new store`,
     );
-  because.push(...whyNotOver(facts, leases, arriving));
+  because.push(...checkTarget(facts, leases, arriving));
   if (because.length > 0) return { kind: "refused", because };
   return {
     kind: "move",
@@ -147,7 +147,7 @@ export function planMove(facts: MoveFacts): MoveVerdict {
 }
 
 /** Returns null if the markers of both stores allow the migration. */
-function whyNotBetween(
+function checkMarkers(
   facts: MoveFacts,
   leaving: MigrationMarker | null,
   arriving: MigrationMarker | null,
@@ -176,7 +176,7 @@ function whyNotBetween(
     );
   if (leaving.state === "leaving") return null;
   const arrived = epochsOf(to);
-  const missing = [...parcelEpochs(from)].filter(([name, epoch]) => (arrived.get(name) ?? 0) < epoch);
+  const missing = [...transferCopyEpochs(from)].filter(([name, epoch]) => (arrived.get(name) ?? 0) < epoch);
   if (missing.length === 0)
     return {
       kind: "moved-before",
@@ -187,7 +187,7 @@ function whyNotBetween(
   );
 }
 
-function takeLease(
+function addLease(
   facts: MoveFacts,
   found: Pick<MovingLease, "dataStore" | "revision" | "standing"> & { readonly value: string },
   leases: Map<StoreName, MovingLease>,
@@ -211,15 +211,15 @@ function takeLease(
   if (!standing) return;
   if (phase === "claimed")
     because.push(
-      `${holder} has claimed epoch ${epoch} of ${dataStore} and is not its primary yet: the change of primary is incomplete; ${settle}`,
+      `${holder} has claimed epoch ${epoch} of ${dataStore} and is not its primary yet: the change of primary is incomplete; ${settleAdvice}`,
     );
-  else if (primary === null) because.push(`${dataStore} has never had a primary: ${settle}`);
+  else if (primary === null) because.push(`${dataStore} has never had a primary: ${settleAdvice}`);
   // MOVABLE-3.
   else if (basis !== 0)
     because.push(
-      `${where} was released after a fault, and the seals of its standbys refer to revisions of ${facts.from.place}: ${settle}`,
+      `${where} was released after a fault, and the seals of its standbys refer to revisions of ${facts.from.place}: ${settleAdvice}`,
     );
-  if (handover !== null) because.push(`${dataStore} is being handed over to ${handover.to}: ${settle}`);
+  if (handover !== null) because.push(`${dataStore} is being handed over to ${handover.to}: ${settleAdvice}`);
 }
 
 /** MOVABLE-1, MOVABLE-2. */
@@ -232,23 +232,23 @@ function withoutVotes(record: StoredRecord, because: string[]): string {
   for (const [member, report] of Object.entries(parsed.data.members))
     if (report.seal !== null)
       because.push(
-        `${member} is sealed (an election is in progress, or was interrupted): its seal refers to revisions of the old store; ${settle}`,
+        `${member} is sealed (an election is in progress, or was interrupted): its seal refers to revisions of the old store; ${settleAdvice}`,
       );
   return JSON.stringify({ ...(jsonIfAny(record.value) as object), expired: {} });
 }
 
-function whyRequestStands(record: StoredRecord): readonly string[] {
+function checkRunningRequest(record: StoredRecord): readonly string[] {
   const parsed = request.safeParse(jsonIfAny(record.value));
   if (!parsed.success || parsed.data.status !== "running") return [];
   const { kind, dataStore } = parsed.data;
-  return [`a ${kind}${dataStore ? ` of ${dataStore}` : ""} is in progress (${record.key}): ${settle}`];
+  return [`a ${kind}${dataStore ? ` of ${dataStore}` : ""} is in progress (${record.key}): ${settleAdvice}`];
 }
 
 /**
  * Reports why the target must not be overwritten: epochs must never go down, and records that are not known to have moved away
  * must stay.
  */
-function whyNotOver(
+function checkTarget(
   { from, to, members }: MoveFacts,
   leases: ReadonlyMap<StoreName, MovingLease>,
   arriving: MigrationMarker | null,
@@ -257,10 +257,10 @@ function whyNotOver(
   const known = epochsOf(to);
   for (const [name, epoch] of floorsOf(to, members)) known.set(name, Math.max(epoch, known.get(name) ?? 0));
   for (const [name, epoch] of known) {
-    const ours = leases.get(name)?.epoch ?? 0;
-    if (ours < epoch)
+    const sourceEpoch = leases.get(name)?.epoch ?? 0;
+    if (sourceEpoch < epoch)
       because.push(
-        `${to.place} knows epoch ${epoch} of ${name}, ${from.place} knows ${ours === 0 ? "none" : `epoch ${ours}`}: an epoch must never decrease; the newer records are in ${to.place}`,
+        `${to.place} knows epoch ${epoch} of ${name}, ${from.place} knows ${sourceEpoch === 0 ? "none" : `epoch ${sourceEpoch}`}: an epoch must never decrease; the newer records are in ${to.place}`,
       );
   }
   if (arriving !== null || because.length > 0) return because;
@@ -273,19 +273,19 @@ function whyNotOver(
 }
 
 /** The highest known epoch of each data store, from its leases and from leases that were moved away. */
-function epochsOf(sight: StoreSnapshot): Map<StoreName, Epoch> {
-  const epochs = parcelEpochs(sight);
-  for (const record of sight.records) {
-    const [room, name] = splitKey(record.key);
-    if (room === "lease") raise(epochs, name, record.value);
+function epochsOf(snapshot: StoreSnapshot): Map<StoreName, Epoch> {
+  const epochs = transferCopyEpochs(snapshot);
+  for (const record of snapshot.records) {
+    const [kind, name] = splitKey(record.key);
+    if (kind === "lease") raise(epochs, name, record.value);
   }
   return epochs;
 }
 
 /** The floors on the members' own disks, as their agents reported them. */
-function floorsOf(sight: StoreSnapshot, members: MoveFacts["members"]): Map<StoreName, Epoch> {
+function floorsOf(snapshot: StoreSnapshot, members: MoveFacts["members"]): Map<StoreName, Epoch> {
   const floors = new Map<StoreName, Epoch>();
-  for (const record of sight.records) {
+  for (const record of snapshot.records) {
     if (splitKey(record.key)[0] !== "agent") continue;
     const parsed = agent.safeParse(jsonIfAny(record.value));
     for (const [member, { floor }] of Object.entries(parsed.data?.members ?? {}))
@@ -295,9 +295,9 @@ function floorsOf(sight: StoreSnapshot, members: MoveFacts["members"]): Map<Stor
   return floors;
 }
 
-function parcelEpochs(sight: StoreSnapshot): Map<StoreName, Epoch> {
+function transferCopyEpochs(snapshot: StoreSnapshot): Map<StoreName, Epoch> {
   const epochs = new Map<StoreName, Epoch>();
-  for (const { key, value } of sight.records)
+  for (const { key, value } of snapshot.records)
     if (key.startsWith(migratingLeasePrefix))
       raise(epochs, key.slice(migratingLeasePrefix.length), readMigratingLease(value)?.value ?? "");
   return epochs;
@@ -308,6 +308,6 @@ function raise(epochs: Map<StoreName, Epoch>, name: StoreName, text: string): vo
   if (parsed.success) epochs.set(name, Math.max(parsed.data.epoch, epochs.get(name) ?? 0));
 }
 
-function markOf(sight: StoreSnapshot): MigrationMarker | null {
-  return readMigrationMarker(sight.records.find(({ key }) => key === markerKey));
+function markerOf(snapshot: StoreSnapshot): MigrationMarker | null {
+  return readMigrationMarker(snapshot.records.find(({ key }) => key === markerKey));
 }

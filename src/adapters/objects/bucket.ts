@@ -61,8 +61,8 @@ export class BucketObjects implements Objects {
         throw this.#client.refusal({ what }, response);
       const entries = elementsIn(text, "Contents");
       for (const entry of entries) {
-        const sight = objectInfoOf(entry, this.#prefix);
-        if (sight?.name.startsWith(prefix) && after < sight.name) found.set(sight.name, sight);
+        const info = objectInfoOf(entry, this.#prefix);
+        if (info?.name.startsWith(prefix) && after < info.name) found.set(info.name, info);
       }
       if (fieldIn(text, "IsTruncated") !== "true") return [...found.values()].sort(byName);
       // A store that knows only the first version of the listing sends no token, and continues after `marker`.

@@ -18,8 +18,8 @@ export class DirectoryObjects implements Objects {
   readonly #base: string;
   readonly #root: string;
   /** The device and inode of `base` at the last check. */
-  #disk = "";
-  #last: Promise<unknown> = Promise.resolve();
+  #baseIdentity = "";
+  #queue: Promise<unknown> = Promise.resolve();
   #sweptAt = 0;
 
   /**
@@ -33,15 +33,15 @@ export class DirectoryObjects implements Objects {
   }
 
   put(name: string, content: Buffer, signal?: AbortSignal): Promise<"stored" | "there" | "differs"> {
-    return this.#inTurn(() => this.#put(name, content), signal);
+    return this.#serialize(() => this.#put(name, content), signal);
   }
 
   get(name: string, signal?: AbortSignal): Promise<Buffer | null> {
-    return this.#inTurn(() => this.#get(name), signal);
+    return this.#serialize(() => this.#get(name), signal);
   }
 
   list(prefix: string, signal?: AbortSignal, after = ""): Promise<readonly ObjectInfo[]> {
-    return this.#inTurn(() => this.#list(prefix, after), signal);
+    return this.#serialize(() => this.#list(prefix, after), signal);
   }
 
   remove(name: string, signal?: AbortSignal): Promise<boolean> {
@@ -56,20 +56,20 @@ export class DirectoryObjects implements Objects {
       if (name.split("/").length > 2) await rmdir(dirname(path)).catch(() => undefined);
       return isGone;
     };
-    return this.#inTurn(removed, signal);
+    return this.#serialize(removed, signal);
   }
 
   /**
    * Runs one call at a time. A call to an unresponsive network mount blocks one of libuv's four threads
    * indefinitely, and an agent that holds a lease needs the others.
    */
-  async #inTurn<T>(work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+  async #serialize<T>(work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
-    const done = this.#last.then(() => {
+    const done = this.#queue.then(() => {
       signal?.throwIfAborted();
       return work();
     });
-    this.#last = done.catch(() => undefined);
+    this.#queue = done.catch(() => undefined);
     if (signal === undefined) return done;
     return new Promise<T>((resolve, reject) => {
       const stop = () =>
@@ -87,7 +87,7 @@ export class DirectoryObjects implements Objects {
     const path = join(this.#root, name);
     const temporary = join(this.#root, unfinished, makeId());
     try {
-      await this.#makeFolder(dirname(path));
+      await this.#makeDirectory(dirname(path));
       await this.#sweep();
       const file = await open(temporary, "wx", 0o600);
       try {
@@ -115,8 +115,8 @@ export class DirectoryObjects implements Objects {
     if (now < this.#sweptAt + abandonedMs) return;
     this.#sweptAt = now;
     for (const name of await readdir(folder)) {
-      const seen = await stat(join(folder, name)).catch(() => null);
-      if (seen && seen.mtimeMs + abandonedMs < now) await rm(join(folder, name), { force: true });
+      const stats = await stat(join(folder, name)).catch(() => null);
+      if (stats && stats.mtimeMs + abandonedMs < now) await rm(join(folder, name), { force: true });
     }
   }
 
@@ -135,37 +135,37 @@ export class DirectoryObjects implements Objects {
     const found: ObjectInfo[] = [];
     const slash = prefix.lastIndexOf("/");
     const folders = [slash < 0 ? "" : prefix.slice(0, slash)];
-    for (const folder of folders) {
-      const entries = await readdir(join(this.#root, folder), { withFileTypes: true }).catch((error) => {
+    for (const directory of folders) {
+      const entries = await readdir(join(this.#root, directory), { withFileTypes: true }).catch((error) => {
         if (codeOf(error) === "ENOENT") return [];
         throw this.#failure(error);
       });
       for (const entry of entries) {
-        const name = folder === "" ? entry.name : `${folder}/${entry.name}`;
+        const name = directory === "" ? entry.name : `${directory}/${entry.name}`;
         const isWanted = name.startsWith(prefix) || (entry.isDirectory() && prefix.startsWith(`${name}/`));
         if (!isWanted || entry.name.startsWith(".")) continue;
         if (entry.isDirectory()) folders.push(name);
         else if (after < name) {
-          const seen = await stat(join(this.#root, name)).catch(() => null);
-          if (seen) found.push({ name, bytes: seen.size, storedAt: seen.mtimeMs });
+          const stats = await stat(join(this.#root, name)).catch(() => null);
+          if (stats) found.push({ name, bytes: stats.size, storedAt: stats.mtimeMs });
         }
       }
     }
     return found.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  async #makeFolder(path: string): Promise<void> {
+  async #makeDirectory(path: string): Promise<void> {
     await this.#requireBase();
-    const made = await mkdir(path, { recursive: true, mode: 0o700 });
-    if (made === undefined) return;
-    for (let at = path; at.length >= dirname(made).length; at = dirname(at)) await sync(at);
+    const created = await mkdir(path, { recursive: true, mode: 0o700 });
+    if (created === undefined) return;
+    for (let at = path; at.length >= dirname(created).length; at = dirname(at)) await sync(at);
   }
 
   async #requireBase(): Promise<void> {
     const found = await stat(this.#base).catch((error: unknown) => error as NodeJS.ErrnoException);
     if (found instanceof Error) throw this.#failure(found);
-    const [before, disk] = [this.#disk, `${found.dev} ${found.ino}`];
-    this.#disk = disk;
+    const [before, disk] = [this.#baseIdentity, `${found.dev} ${found.ino}`];
+    this.#baseIdentity = disk;
     // After a change of disk, the writer must check which objects still exist.
     if (before !== "" && before !== disk)
       throw new HoldfastError(
@@ -191,10 +191,10 @@ function withAdvice(error: unknown, base: string): string {
 }
 
 async function sync(path: string): Promise<void> {
-  const folder = await open(path, "r");
+  const directory = await open(path, "r");
   try {
-    await folder.sync();
+    await directory.sync();
   } finally {
-    await folder.close();
+    await directory.close();
   }
 }

@@ -30,8 +30,9 @@ export function openDestination(
   { outage, includeDeleted }: OpenOptions = {},
 ): Objects {
   const Bucket = includeDeleted ? OldestVersions : BucketObjects;
-  const place = to.kind === "folder" ? new DirectoryObjects(to.path, store) : new Bucket(to, store, outage);
-  return new PackedObjects(place, keyFile === undefined ? undefined : keyReader(keyFile));
+  const destination =
+    to.kind === "folder" ? new DirectoryObjects(to.path, store) : new Bucket(to, store, outage);
+  return new PackedObjects(destination, keyFile === undefined ? undefined : keyReader(keyFile));
 }
 
 function keyReader(path: string): () => Promise<AgeKeys> {

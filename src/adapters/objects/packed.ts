@@ -9,14 +9,14 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 import { type AgeKeys, decrypt, encrypt, NoMatchingKey } from "./age.ts";
 
-type Packer = (
+type Codec = (
   content: Buffer,
   options: { readonly chunkSize: number; readonly params?: Readonly<Record<number, number>> },
   done: (error: Error | null, packed: Buffer) => void,
 ) => void;
 
 /** Node 20 and its types lack zstd. */
-const { zstdCompress, zstdDecompress } = zlib as { zstdCompress?: Packer; zstdDecompress?: Packer };
+const { zstdCompress, zstdDecompress } = zlib as { zstdCompress?: Codec; zstdDecompress?: Codec };
 const zstd =
   zstdCompress && zstdDecompress
     ? { pack: promisify(zstdCompress), unpack: promisify(zstdDecompress) }
@@ -30,7 +30,7 @@ const params = { 100: 1, 201: 1 };
  * Sizes one chunk for the whole output. Otherwise Node switches threads every 16 KB, and then copies the
  * result.
  */
-const roomFor = ({ length }: Buffer) => ({ chunkSize: length < 2 ** 16 ? 2 ** 18 : 17 * 2 ** 20 });
+const chunkOptionsFor = ({ length }: Buffer) => ({ chunkSize: length < 2 ** 16 ? 2 ** 18 : 17 * 2 ** 20 });
 const [gzip, gunzip] = [promisify(zlib.gzip), promisify(zlib.gunzip)];
 
 /** Small metadata files contain no table data, and stay human-readable. */
@@ -38,23 +38,23 @@ const isPlain = (name: string) => /\.(json|history)$/.test(name);
 
 export class PackedObjects implements Objects {
   readonly title: string;
-  readonly #place: Objects;
+  readonly #destination: Objects;
   readonly #readKeys: () => Promise<AgeKeys | null>;
 
   /** Objects are not encrypted if `readKeys` returns null. */
-  constructor(place: Objects, readKeys: () => Promise<AgeKeys | null> = async () => null) {
-    this.#place = place;
+  constructor(destination: Objects, readKeys: () => Promise<AgeKeys | null> = async () => null) {
+    this.#destination = destination;
     this.#readKeys = readKeys;
-    this.title = place.title;
+    this.title = destination.title;
   }
 
   async put(name: string, content: Buffer, signal: AbortSignal): Promise<"stored" | "there" | "differs"> {
-    if (isPlain(name)) return this.#place.put(name, content, signal);
+    if (isPlain(name)) return this.#destination.put(name, content, signal);
     const keys = await this.#readKeys();
     const packed = `${name}${zstd ? ".zst" : ".gz"}`;
     const stored = keys ? `${packed}.age` : packed;
     const bytes = await pack(packed, content);
-    const outcome = await this.#place.put(stored, keys ? await encrypt(bytes, keys) : bytes, signal);
+    const outcome = await this.#destination.put(stored, keys ? await encrypt(bytes, keys) : bytes, signal);
     if (outcome !== "differs") return outcome;
     // Encryption is randomized, and another version may compress differently.
     try {
@@ -68,17 +68,18 @@ export class PackedObjects implements Objects {
 
   /** `stored` includes the extensions, as returned by `list`. */
   async get(stored: string, signal: AbortSignal): Promise<Buffer | null> {
-    const bytes = await this.#place.get(stored, signal);
+    const bytes = await this.#destination.get(stored, signal);
     if (bytes === null) return null;
     try {
       if (!stored.endsWith(".age")) return await unpack(stored, bytes);
       const keys = await this.#readKeys();
-      if (keys === null) throw this.#keyless(stored, "the topology names no keyFile");
-      if (!keys.canDecrypt) throw this.#keyless(stored, "keyFile has only public keys on this host");
+      if (keys === null) throw this.#missingKeyError(stored, "the topology names no keyFile");
+      if (!keys.canDecrypt) throw this.#missingKeyError(stored, "keyFile has only public keys on this host");
       return await unpack(stored.slice(0, -".age".length), await decrypt(bytes, keys));
     } catch (cause) {
       if (cause instanceof HoldfastError) throw cause;
-      if (cause instanceof NoMatchingKey) throw this.#keyless(stored, "no key in keyFile can decrypt it");
+      if (cause instanceof NoMatchingKey)
+        throw this.#missingKeyError(stored, "no key in keyFile can decrypt it");
       const because = cause instanceof Error ? cause.message : String(cause);
       throw new HoldfastError(
         "HOLDFAST_ARCHIVE_DAMAGED",
@@ -88,7 +89,7 @@ export class PackedObjects implements Objects {
     }
   }
 
-  #keyless(stored: string, because: string): HoldfastError {
+  #missingKeyError(stored: string, because: string): HoldfastError {
     return new HoldfastError(
       "HOLDFAST_ARCHIVE_KEY",
       `${stored} in ${this.title} is encrypted, and ${because}: add the secret key that was in use at that time to keyFile`,
@@ -101,32 +102,32 @@ export class PackedObjects implements Objects {
   }
 
   list(prefix: string, signal: AbortSignal, after?: string): Promise<readonly ObjectInfo[]> {
-    return this.#place.list(prefix, signal, after);
+    return this.#destination.list(prefix, signal, after);
   }
 
   async replaces(signal: AbortSignal): Promise<boolean> {
-    return (await this.#place.replaces?.(signal)) ?? false;
+    return (await this.#destination.replaces?.(signal)) ?? false;
   }
 
   async isWriteOnly(signal: AbortSignal): Promise<boolean> {
-    return (await this.#place.isWriteOnly?.(signal)) ?? false;
+    return (await this.#destination.isWriteOnly?.(signal)) ?? false;
   }
 
   remove(stored: string, signal: AbortSignal): Promise<boolean> {
-    return this.#place.remove(stored, signal);
+    return this.#destination.remove(stored, signal);
   }
 }
 
 async function pack(stored: string, content: Buffer): Promise<Buffer> {
-  if (stored.endsWith(".gz")) return gzip(content, { level: 1, ...roomFor(content) });
+  if (stored.endsWith(".gz")) return gzip(content, { level: 1, ...chunkOptionsFor(content) });
   if (!stored.endsWith(".zst") || zstd === null) return content;
-  return zstd.pack(content, { params, ...roomFor(content) });
+  return zstd.pack(content, { params, ...chunkOptionsFor(content) });
 }
 
 async function unpack(stored: string, packed: Buffer): Promise<Buffer> {
-  if (stored.endsWith(".gz")) return gunzip(packed, roomFor(packed));
+  if (stored.endsWith(".gz")) return gunzip(packed, chunkOptionsFor(packed));
   if (!stored.endsWith(".zst")) return packed;
-  if (zstd) return zstd.unpack(packed, roomFor(packed));
+  if (zstd) return zstd.unpack(packed, chunkOptionsFor(packed));
   throw new HoldfastError(
     "HOLDFAST_ARCHIVE_PLACE",
     `this Node (${process.version}) cannot read zstd: use Node 22.15 or later, or the program zstd`,

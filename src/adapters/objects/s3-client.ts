@@ -50,17 +50,17 @@ const firstPauseMs = 200;
 const pauseMaxMs = 15_000;
 
 /** Errors with a status below 500 that a new attempt can cure. Source: Amazon S3, "List of error codes". */
-const passingCodes =
+const transientCodes =
   /^(RequestTimeout|RequestTimeTooSkewed|IncompleteBody|BadDigest|XAmzContentSHA256Mismatch|SlowDown)$/;
 const expiredCodes = /^(ExpiredToken|TokenRefreshRequired)$/;
 
 export const isNotImplemented = ({ status, code }: S3Response) => status === 501 || code === "NotImplemented";
 
-function isPassing(response: S3Response): boolean {
+function isTransient(response: S3Response): boolean {
   const { status, code } = response;
   if (isNotImplemented(response)) return false;
   return (
-    500 <= status || [408, 409, 429].includes(status) || passingCodes.test(code) || expiredCodes.test(code)
+    500 <= status || [408, 409, 429].includes(status) || transientCodes.test(code) || expiredCodes.test(code)
   );
 }
 
@@ -86,11 +86,12 @@ export class S3Client {
     for (let attempt = 1, pausedMs = 0; ; attempt++) {
       const outcome = await this.#attempt(s3Request, digests, signal).catch((error: Error) => error);
       signal.throwIfAborted();
-      if (!(outcome instanceof Error) && !isPassing(outcome)) {
+      if (!(outcome instanceof Error) && !isTransient(outcome)) {
         this.#wasReached = true;
         return outcome;
       }
-      const failure = outcome instanceof Error ? this.#unreached(outcome) : this.refusal(s3Request, outcome);
+      const failure =
+        outcome instanceof Error ? this.#connectionError(outcome) : this.refusal(s3Request, outcome);
       if (attemptsMin <= attempt && retryForMs <= pausedMs) {
         this.#wasReached = false;
         throw failure;
@@ -111,7 +112,7 @@ export class S3Client {
     );
   }
 
-  #unreached(error: Error): HoldfastError {
+  #connectionError(error: Error): HoldfastError {
     const because = whyNotReached(error.cause instanceof Error ? error.cause : error);
     return new HoldfastError("HOLDFAST_ARCHIVE_PLACE", `${this.title}: ${because}`, error);
   }

@@ -28,7 +28,7 @@ export class Housekeeping {
   readonly #server: Server;
   readonly #file: MemberFile;
   readonly #inspector: Inspector;
-  readonly #copyOfOld: ExternalStandby;
+  readonly #externalStandby: ExternalStandby;
   readonly #operations: Operations;
   #settling: NodeJS.Timeout | undefined;
   #repairedEpoch: Epoch = 0;
@@ -37,20 +37,21 @@ export class Housekeeping {
     server: Server,
     file: MemberFile,
     inspector: Inspector,
-    copyOfOld: ExternalStandby,
+    externalStandby: ExternalStandby,
     operations: Operations,
   ) {
     this.#server = server;
     this.#file = file;
     this.#inspector = inspector;
-    this.#copyOfOld = copyOfOld;
+    this.#externalStandby = externalStandby;
     this.#operations = operations;
   }
 
   /** Call this after each inspection, while no operation is running. */
-  tend(seen: MemberInspection): void {
-    if (seen.state === "primary" && this.#repairedEpoch < seen.epoch) this.#repair(seen.epoch);
-    if (this.#copyOfOld.isDue) this.#tendCopy();
+  tend(inspection: MemberInspection): void {
+    if (inspection.state === "primary" && this.#repairedEpoch < inspection.epoch)
+      this.#repair(inspection.epoch);
+    if (this.#externalStandby.isDue) this.#repairExternalStandby();
     if (this.#inspector.toRaise !== "") this.#raiseSettings();
     if (this.#inspector.settings.changed !== null) this.#restoreSettings();
     if (this.#inspector.slots.pendingSlotSettings !== null) this.#setSlots();
@@ -58,7 +59,8 @@ export class Housekeeping {
     if (this.#inspector.keptWal.isLimitOutdated) this.renewSettings();
     if (this.#inspector.slots.pendingSlotCopy !== null) this.#copySlots();
     // This standby may be the next primary, and a promotion waits until it has replayed everything.
-    if (seen.sealedBasis !== 0 && seen.replay && seen.replay.heldBy !== "") this.#letReplayGo();
+    if (inspection.sealedBasis !== 0 && inspection.replay && inspection.replay.heldBy !== "")
+      this.#resumeReplay();
   }
 
   /** Reloads the current settings and certificates into a running server. */
@@ -124,12 +126,12 @@ export class Housekeeping {
   }
 
   /** Creates or repairs the standby of an external primary. */
-  #tendCopy(): void {
-    void this.#operations.run("copy the old primary", AbortSignal.timeout(copyWithinMs), async (both) => {
+  #repairExternalStandby(): void {
+    void this.#operations.run("copy the old primary", AbortSignal.timeout(copyWithinMs), async (signal) => {
       const tend = () =>
-        this.#copyOfOld.tend((text) => {
+        this.#externalStandby.tend((text) => {
           this.#operations.activity = text;
-        }, both);
+        }, signal);
       await this.#operations.telling("", tend);
       return {};
     });
@@ -175,14 +177,14 @@ export class Housekeeping {
     const wanted = slots.pendingSlotCopy;
     slots.pendingSlotCopy = null;
     if (wanted === null) return;
-    void this.#operations.run("copy slots", AbortSignal.timeout(restartWithinMs), async (both) => {
+    void this.#operations.run("copy slots", AbortSignal.timeout(restartWithinMs), async (signal) => {
       const { role, epoch, sealedBasis, member } = this.#file.state;
       const { upstream, names } = wanted;
       const follows = role === "standby" && epoch === upstream.epoch && sealedBasis === 0;
       if (!follows || !this.#server.hasProcesses()) return {};
       const what = `logical replication slot${names.length === 1 ? "" : "s"} ${names.join(", ")}`;
       this.#server.log(`${member} restarts as a standby, to synchronize ${what}`);
-      const copy = () => copySlots(this.#server, upstream, names, both);
+      const copy = () => copySlots(this.#server, upstream, names, signal);
       await this.#operations.telling(`restarting with a copy of ${what}`, copy).catch((error: Error) => {
         this.#server.log(`${member} runs without a copy of ${what}: ${error.message}`);
         throw error;
@@ -198,11 +200,11 @@ export class Housekeeping {
   #raiseSettings(): void {
     const what = this.#inspector.toRaise;
     this.#inspector.toRaise = "";
-    void this.#operations.run("raise settings", AbortSignal.timeout(restartWithinMs), async (both) => {
+    void this.#operations.run("raise settings", AbortSignal.timeout(restartWithinMs), async (signal) => {
       const { role, sealedBasis, member } = this.#file.state;
       if (role !== "standby" || sealedBasis !== 0 || !this.#server.hasProcesses()) return {};
       this.#server.log(`${member} restarts as a standby, to raise ${what}`);
-      const raise = () => restartWithRequiredSettings(this.#server, both);
+      const raise = () => restartWithRequiredSettings(this.#server, signal);
       await this.#operations
         .telling(`restarting to raise ${what}`, raise)
         .finally(() => this.#inspector.settings.refreshSoon());
@@ -210,9 +212,9 @@ export class Housekeeping {
     });
   }
 
-  #letReplayGo(): void {
-    void this.#operations.run("resume WAL replay", AbortSignal.timeout(restartWithinMs), async (both) => {
-      if (this.#file.state.sealedBasis !== 0) await unblockReplay(this.#server, both);
+  #resumeReplay(): void {
+    void this.#operations.run("resume WAL replay", AbortSignal.timeout(restartWithinMs), async (signal) => {
+      if (this.#file.state.sealedBasis !== 0) await unblockReplay(this.#server, signal);
       return {};
     });
   }

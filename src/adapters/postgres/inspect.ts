@@ -68,11 +68,11 @@ interface Row {
  * sometimes appear to stream. Its two timestamps are equal until the first message, and later only by chance.
  * The first message may take long, but a refusal is immediate.
  */
-const isHeard = `(select last_msg_send_time <> last_msg_receipt_time or last_msg_receipt_time < clock_timestamp() - interval '2 s'
+const hasReceivedSql = `(select last_msg_send_time <> last_msg_receipt_time or last_msg_receipt_time < clock_timestamp() - interval '2 s'
   from pg_stat_wal_receiver)`;
 
 // CASE is evaluated lazily: half of these functions fail in the other role. `pg_stat_file` is there to fail (`isDataDirectoryDenied`).
-const look: PreparedQuery = {
+const inspectQuery: PreparedQuery = {
   name: "inspect",
   text: `
   select r.standby, current_user, (pg_stat_file('global/pg_control', true)).size,
@@ -83,7 +83,7 @@ const look: PreparedQuery = {
     case when not r.standby then pg_current_wal_insert_lsn() end::text as inserted,
     current_setting('synchronous_standby_names') as names, pg_conf_load_time()::text as loaded,
     (select sum(checksum_failures) from pg_stat_database)::text as checksum_failures,
-    (select status from pg_stat_wal_receiver) as receiver_status, ${isHeard} as is_heard,
+    (select status from pg_stat_wal_receiver) as receiver_status, ${hasReceivedSql} as is_heard,
     case when r.standby then coalesce(pg_last_wal_replay_lsn(), '0/0')::text end as replayed,
     case when r.standby then pg_get_wal_replay_pause_state() <> 'not paused' end as paused,
     case when r.standby
@@ -95,7 +95,7 @@ const look: PreparedQuery = {
 };
 
 /** Inspections per check of free disk space: a check at least once a second, or every few seconds while nothing changes. */
-const looksPerDiskLook = 5;
+const inspectionsPerDiskCheck = 5;
 
 /**
  * How often a standby is checked for settings that are too low. Members take turns, even if all agents started at once: while
@@ -103,7 +103,7 @@ const looksPerDiskLook = 5;
  */
 const settingsEveryMs = 6000;
 const passwordsEveryMs = 5000;
-const letInEveryMs = 1000;
+const accessRepairEveryMs = 1000;
 const settingsApartMs = 2000;
 
 /** Inspects one member, and keeps the last result for the time when nothing answers. */
@@ -116,7 +116,7 @@ export class Inspector {
   #replaced: MemberDiagnostic | null = null;
   readonly slots: Slots;
   readonly keptWal: WalRetention;
-  readonly #leftWal: UnarchivedWal;
+  readonly #unarchivedWal: UnarchivedWal;
   readonly settings: SettingsWatch;
   readonly #connections: ConnectionsWatch;
   readonly #unfenced: UnfencedRoles;
@@ -136,10 +136,10 @@ export class Inspector {
   #lostStream = "";
   #lastTimeline = 0;
   #stall: CommitStall | null = null;
-  #looks = 0;
-  #askSettingsAt: number;
-  #askPasswordsAt = 0;
-  #letInAt = Number.NEGATIVE_INFINITY;
+  #inspections = 0;
+  #checkSettingsAt: number;
+  #checkPasswordsAt = 0;
+  #accessRepairedAt = Number.NEGATIVE_INFINITY;
   /** The settings that require a restart of this standby, or an empty string. */
   toRaise = "";
 
@@ -150,7 +150,7 @@ export class Inspector {
     this.#programs = new ReplacedPrograms(server, () => clock.now());
     this.slots = new Slots(server);
     this.keptWal = new WalRetention(server, () => clock.now());
-    this.#leftWal = new UnarchivedWal(server);
+    this.#unarchivedWal = new UnarchivedWal(server);
     this.settings = new SettingsWatch(server);
     this.#connections = new ConnectionsWatch(server);
     this.#unfenced = new UnfencedRoles(server);
@@ -163,18 +163,18 @@ export class Inspector {
     this.tails = new RetainedData(retainedDirectoryIn(server.context.stateDir), server.dataDir);
     this.#timeline = new LocalTimeline(server.dataDir);
     const turn = server.context.conf.store.members.findIndex(({ name }) => name === file.state.member);
-    this.#askSettingsAt = performance.now() + settingsApartMs * (turn + 1);
+    this.#checkSettingsAt = performance.now() + settingsApartMs * (turn + 1);
   }
 
   /** `activity` describes the running operation, if any. Never rejects. */
   async inspect(timeoutMs: number, activity: string): Promise<MemberInspection> {
     try {
-      this.#looks += 1;
-      if (this.#looks % looksPerDiskLook === 1) this.#space.refresh();
+      this.#inspections += 1;
+      if (this.#inspections % inspectionsPerDiskCheck === 1) this.#space.refresh();
       this.tails.refresh();
       // About once a minute.
-      if (this.#looks % 256 === 0) rotateLogIfLarge(this.#server.logFile);
-      return this.#withStorage(await this.#look(timeoutMs, activity));
+      if (this.#inspections % 256 === 0) rotateLogIfLarge(this.#server.logFile);
+      return this.#withStorage(await this.#inspectOnce(timeoutMs, activity));
     } catch (error) {
       return {
         ...this.#blank(),
@@ -190,26 +190,26 @@ export class Inspector {
     this.#commits.close();
   }
 
-  #withStorage(seen: MemberInspection): MemberInspection {
-    const { state, position: flushed, inserted } = seen;
+  #withStorage(inspection: MemberInspection): MemberInspection {
+    const { state, position: flushed, inserted } = inspection;
     if (state !== "primary" && state !== "standby" && state !== "hung") {
       this.#commits.close();
       // A stall is still reported after it has led to the end of the member.
-      if (this.#storage.isWaiting) return { ...seen, storage: this.#storage.sample(flushed) };
+      if (this.#storage.isWaiting) return { ...inspection, storage: this.#storage.sample(flushed) };
       this.#storage.close();
-      return seen;
+      return inspection;
     }
     if (state === "hung") this.#storage.syncSoon();
     const storage = this.#storage.sample(flushed);
-    if (!storage) return seen;
+    if (!storage) return inspection;
     // A primary that refuses its agent shows no position, so its progress is not known.
     const isPending =
-      seen.waitsFor !== null &&
+      inspection.waitsFor !== null &&
       this.#commits.check({ flushed, inserted }, syncOverdueMs <= storage.waitingMs);
-    return { ...seen, storage: isPending ? { ...storage, isCommitPending: true } : storage };
+    return { ...inspection, storage: isPending ? { ...storage, isCommitPending: true } : storage };
   }
 
-  async #look(timeoutMs: number, activity: string, isSecond = false): Promise<MemberInspection> {
+  async #inspectOnce(timeoutMs: number, activity: string, isRetry = false): Promise<MemberInspection> {
     const { state } = this.#file;
     // ADOPT-2: Holdfast sends no query to a cluster that is not its own.
     const adoption = readAdoption(this.#file.stateDir);
@@ -241,7 +241,7 @@ export class Inspector {
     if (isStopped(postmaster.pid))
       return { ...this.#blank(), state: "hung", problem: "PostgreSQL is frozen (SIGSTOP or a debugger)" };
     try {
-      const [row] = (await this.#server.monitoringQuery<Row>(look, timeoutMs)) as [Row];
+      const [row] = (await this.#server.monitoringQuery<Row>(inspectQuery, timeoutMs)) as [Row];
       this.#damage.update(state.incarnation, Number(row.checksum_failures ?? 0));
       this.slots.refresh(state, row.receiver_status === "streaming", timeoutMs);
       const replay = await this.#replay.check(
@@ -252,30 +252,31 @@ export class Inspector {
         },
         timeoutMs,
       );
-      await this.#lookForSettings(row, timeoutMs);
+      await this.#checkSettings(row, timeoutMs);
       if (row.inserted !== null) {
         this.#unlogged.refresh(row.inserted);
         this.#unfenced.refresh(`${row.inserted} ${row.loaded}`);
       }
       await this.#connections.refresh(timeoutMs);
       await this.settings.refresh(row.standby ? "standby" : "primary", row.loaded, timeoutMs);
-      const passwords = await this.#lookForPasswords(timeoutMs);
+      const passwords = await this.#checkPasswords(timeoutMs);
       return { ...this.#running(row, activity), ...(replay && { replay }), ...passwords };
     } catch (error) {
       if (isRefusedLogin(error)) return this.#refused(error, timeoutMs, activity);
-      if (isDataDirectoryDenied(error)) return this.#shutOut();
+      if (isDataDirectoryDenied(error)) return this.#accessDenied();
       if (isRejectedByServer(error))
-        return this.#known(`PostgreSQL rejects the agent's connection: ${messageOf(error)}`);
-      if (isConnectionLost(error) && (await exitsSoon(postmaster))) return this.#look(timeoutMs, activity);
+        return this.#fromMemberFile(`PostgreSQL rejects the agent's connection: ${messageOf(error)}`);
+      if (isConnectionLost(error) && (await exitsSoon(postmaster)))
+        return this.#inspectOnce(timeoutMs, activity);
       // It may have been starting then, and be ready now.
-      if (isNotListening(error) && !isSecond) return this.#look(timeoutMs, activity, true);
-      return this.#silent(error, timeoutMs, activity);
+      if (isNotListening(error) && !isRetry) return this.#inspectOnce(timeoutMs, activity, true);
+      return this.#unresponsive(error, timeoutMs, activity);
     }
   }
 
   #running(row: Row, activity: string): MemberInspection {
     const { state } = this.#file;
-    this.#leftWal.refresh();
+    this.#unarchivedWal.refresh();
     const walDir = join(this.#server.dataDir, "pg_wal");
     const inserted = row.inserted === null ? 0 : lastRecordEnd(walDir, parseLsn(row.inserted));
     if (row.standby) this.#ends.reset();
@@ -338,42 +339,42 @@ export class Inspector {
 
   /** A server that refuses its agent's login is not hung. It keeps its role while Holdfast corrects its access rules. */
   async #refused(error: unknown, timeoutMs: number, activity: string): Promise<MemberInspection> {
-    if (this.#letInAt + letInEveryMs < performance.now()) {
-      this.#letInAt = performance.now();
+    if (this.#accessRepairedAt + accessRepairEveryMs < performance.now()) {
+      this.#accessRepairedAt = performance.now();
       await this.#server.files.rewriteAccessFiles();
       // PostgreSQL reads its files within some milliseconds.
       await new Promise((wake) => setTimeout(wake, 50));
-      return this.#look(timeoutMs, activity);
+      return this.#inspectOnce(timeoutMs, activity);
     }
-    return this.#known(`PostgreSQL refuses the agent's login: ${messageOf(error)}`);
+    return this.#fromMemberFile(`PostgreSQL refuses the agent's login: ${messageOf(error)}`);
   }
 
   /** Reported as hung, because no client can log in. */
-  #shutOut(): MemberInspection {
+  #accessDenied(): MemberInspection {
     const problem = `PostgreSQL may not use its data directory: correct owner and mode of ${this.#server.dataDir}`;
     return { ...this.#blank(), state: "hung", problem };
   }
 
   /** Falls back to the member file for a server that responds but cannot be queried. */
-  #known(problem: string): MemberInspection {
+  #fromMemberFile(problem: string): MemberInspection {
     const { role, epoch } = this.#file.state;
     return { ...this.#blank(), state: role, epoch, streaming: role === "standby", problem };
   }
 
-  async #lookForPasswords(timeoutMs: number): Promise<Pick<MemberInspection, "passwords" | "outdated">> {
+  async #checkPasswords(timeoutMs: number): Promise<Pick<MemberInspection, "passwords" | "outdated">> {
     const { digest: passwords } = this.#server.context.secrets;
     if (passwords === undefined) return {};
-    if (performance.now() < this.#askPasswordsAt) return { passwords };
-    this.#askPasswordsAt = performance.now() + passwordsEveryMs;
+    if (performance.now() < this.#checkPasswordsAt) return { passwords };
+    this.#checkPasswordsAt = performance.now() + passwordsEveryMs;
     return (await havePasswordsChanged(this.#server, timeoutMs))
       ? { passwords, outdated: true }
       : { passwords };
   }
 
-  async #lookForSettings(row: Row, timeoutMs: number): Promise<void> {
-    if (performance.now() < this.#askSettingsAt) return;
-    this.#askSettingsAt +=
-      settingsEveryMs * Math.ceil((performance.now() - this.#askSettingsAt) / settingsEveryMs || 1);
+  async #checkSettings(row: Row, timeoutMs: number): Promise<void> {
+    if (performance.now() < this.#checkSettingsAt) return;
+    this.#checkSettingsAt +=
+      settingsEveryMs * Math.ceil((performance.now() - this.#checkSettingsAt) / settingsEveryMs || 1);
     const isSettled =
       row.standby && row.receiver_status === "streaming" && this.#file.state.sealedBasis === 0;
     this.toRaise = isSettled ? await settingsToRaise(this.#server, timeoutMs) : "";
@@ -400,12 +401,12 @@ export class Inspector {
     if (names === null) return { acknowledgements: quorum.acknowledgements, standbys: quorum.standbys };
     const match = /^ANY (\d+) \((.*)\)$/.exec(names);
     if (!match) return { acknowledgements: 0, standbys: [] };
-    const bearers = new Set((match[2] as string).split(", ").map((name) => name.replaceAll('"', "")));
+    const syncNames = new Set((match[2] as string).split(", ").map((name) => name.replaceAll('"', "")));
     return {
       acknowledgements: Number(match[1]),
       standbys: membersAndWalCopy(this.#server.context.conf.store)
         .map((one) => one.name)
-        .filter((name) => bearers.has(standbyName(name, epoch))),
+        .filter((name) => syncNames.has(standbyName(name, epoch))),
     };
   }
 
@@ -424,7 +425,7 @@ export class Inspector {
     };
   }
 
-  #silent(error: unknown, timeoutMs: number, activity: string): MemberInspection {
+  #unresponsive(error: unknown, timeoutMs: number, activity: string): MemberInspection {
     const status = statusOf(this.#server.dataDir);
     if (isStarting(error, status)) return { ...this.#stopped(activity), problem: activity || "starting up" };
     if (status === "stopping" || this.#server.isStopping)
@@ -450,10 +451,10 @@ export class Inspector {
 
   #blank(): MemberInspection {
     const { state } = this.#file;
-    const complaints = [
+    const warnings = [
       this.#server.rejectedSettings,
       this.settings.warnings,
-      this.#leftWal.problem,
+      this.#unarchivedWal.problem,
       this.tails.unreadableDataMessage,
     ]
       .filter(Boolean)
@@ -476,7 +477,7 @@ export class Inspector {
       ...this.#space.latest,
       damaged: this.#damage.current,
       ...(this.tails.divergedWrites.length > 0 && { aside: this.tails.divergedWrites }),
-      ...(complaints !== "" && { refused: complaints }),
+      ...(warnings !== "" && { refused: warnings }),
       ...(this.#remarks.length > 0 && { remarks: this.#remarks }),
       ...stagedRestoreOf(this.#file.stateDir),
       problem: "",

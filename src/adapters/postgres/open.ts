@@ -56,9 +56,9 @@ export async function inspectPrograms(
 export type Programs = Awaited<ReturnType<typeof inspectPrograms>>;
 
 /** Opens a member. A server that already runs keeps running. Rejects with `DatabaseError`. */
-export async function openMember(request: OpenRequest, asked?: Programs): Promise<Database> {
+export async function openMember(request: OpenRequest, programs?: Programs): Promise<Database> {
   const { member, store, topology } = request;
-  const { account, binaries, findPrograms, settings, found } = asked ?? (await inspectPrograms(request));
+  const { account, binaries, findPrograms, settings, found } = programs ?? (await inspectPrograms(request));
   const file = await MemberFile.open({
     dataDir: member.dataDir,
     topology,
@@ -81,7 +81,7 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
   const conf = {
     member,
     store,
-    socketDir: socketFolder(file.stateDir, member),
+    socketDir: socketDirectory(file.stateDir, member),
     database: request.database ?? defaultDatabase,
     appRole: request.appRole ?? defaultRole,
     replicationFrom: request.replicationFrom ?? peerNetworks(),
@@ -112,7 +112,7 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
 }
 
 /** The path of a socket may have 107 bytes at most, and a data directory may have a long path. */
-function socketFolder(stateDir: string, member: Member): string {
+function socketDirectory(stateDir: string, member: Member): string {
   const plain = join(stateDir, "socket");
   if (plain.length + "/.s.PGSQL.65535.lock".length <= 100) return plain;
   const digest = createHash("sha256").update(member.dataDir).digest("hex").slice(0, 16);

@@ -15,7 +15,7 @@ export class Operations {
   readonly #begin: (what: string, signal: AbortSignal) => Promise<void>;
   #queue: Promise<unknown> = Promise.resolve();
   /** Running and queued operations. */
-  readonly #open = new Set<{ readonly what: string; readonly control: AbortController }>();
+  readonly #pending = new Set<{ readonly what: string; readonly control: AbortController }>();
   /** Describes the current long-running work for `status`. Empty if there is none. */
   activity = "";
 
@@ -24,7 +24,7 @@ export class Operations {
   }
 
   get isIdle(): boolean {
-    return this.#open.size === 0;
+    return this.#pending.size === 0;
   }
 
   /** Resolves when all operations requested so far have finished. */
@@ -34,7 +34,7 @@ export class Operations {
 
   /** DATABASE-2, DATABASE-4. Aborts the operations named in `only`, or all by default. */
   abort(because: string, only?: readonly string[]): void {
-    for (const { what, control } of this.#open)
+    for (const { what, control } of this.#pending)
       if (only === undefined || only.includes(what)) control.abort(new Error(because));
   }
 
@@ -42,22 +42,22 @@ export class Operations {
   run<T extends object>(
     what: string,
     signal: AbortSignal,
-    act: (signal: AbortSignal) => Promise<T>,
+    action: (signal: AbortSignal) => Promise<T>,
   ): Promise<Outcome<T>> {
     const operation = { what, control: new AbortController() };
-    this.#open.add(operation);
-    const both = AbortSignal.any([signal, operation.control.signal]);
+    this.#pending.add(operation);
+    const combined = AbortSignal.any([signal, operation.control.signal]);
     const done = this.#queue.then(async (): Promise<Outcome<T>> => {
       try {
-        await this.#begin(what, both);
-        return { kind: "succeeded", ...(await act(both)) };
+        await this.#begin(what, combined);
+        return { kind: "succeeded", ...(await action(combined)) };
       } catch (error) {
         const because = `${what}: ${error instanceof Error ? error.message : String(error)}`;
-        return error instanceof DatabaseError && !both.aborted
+        return error instanceof DatabaseError && !combined.aborted
           ? { kind: "failed", because, ...(error.mustRejoin && { mustRejoin: true }) }
           : { kind: "unknown", because };
       } finally {
-        this.#open.delete(operation);
+        this.#pending.delete(operation);
       }
     });
     this.#queue = done;
@@ -65,10 +65,10 @@ export class Operations {
   }
 
   /** Sets `activity` while the action runs. */
-  async telling<T>(activity: string, act: () => Promise<T>): Promise<T> {
+  async telling<T>(activity: string, action: () => Promise<T>): Promise<T> {
     this.activity = activity;
     try {
-      return await act();
+      return await action();
     } finally {
       this.activity = "";
     }

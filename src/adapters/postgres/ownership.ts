@@ -5,11 +5,11 @@ import type { MemberFile } from "./server/storage/member-file.ts";
 
 export class Ownership {
   readonly #file: MemberFile;
-  readonly #copyOfOld: ExternalStandby;
+  readonly #externalStandby: ExternalStandby;
 
-  constructor(file: MemberFile, copyOfOld: ExternalStandby) {
+  constructor(file: MemberFile, externalStandby: ExternalStandby) {
     this.#file = file;
-    this.#copyOfOld = copyOfOld;
+    this.#externalStandby = externalStandby;
   }
 
   /** Null if Holdfast created the cluster, or there is none. */
@@ -26,6 +26,6 @@ export class Ownership {
   /** Whether the directory holds a cluster that Holdfast does not manage: one that is not yet adopted, or was released. */
   isOthers(): boolean {
     const phase = this.adoption?.phase;
-    return (phase !== undefined && phase !== "adopted") || this.#copyOfOld.handover !== null;
+    return (phase !== undefined && phase !== "adopted") || this.#externalStandby.handover !== null;
   }
 }

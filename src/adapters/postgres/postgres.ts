@@ -69,11 +69,11 @@ export class PostgresMember implements Database {
   readonly #archive: SeedingArchive;
   readonly #missingWal: ArchiveCatchUp;
   readonly #declared: DeclaredObjects;
-  readonly #copyOfOld: ExternalStandby;
+  readonly #externalStandby: ExternalStandby;
   readonly #oldPrimary: OldPrimaryWatch;
   readonly #operations = new Operations((what, signal) => this.#begin(what, signal));
   readonly #ownership: Ownership;
-  readonly #upkeep: Housekeeping;
+  readonly #housekeeping: Housekeeping;
   readonly wal: MemberWal;
   readonly checkpoints: MemberCheckpoints;
   readonly majorUpgrade: PostgresUpgrade;
@@ -89,10 +89,16 @@ export class PostgresMember implements Database {
     this.#inspector = new Inspector(server, file, request.clock);
     this.#warmConnections = new WarmReplicationPool(server);
     this.#declared = new DeclaredObjects(server, request.rolePasswords ?? (() => ({})));
-    this.#copyOfOld = new ExternalStandby(server, file);
+    this.#externalStandby = new ExternalStandby(server, file);
     this.#oldPrimary = new OldPrimaryWatch(file);
-    this.#ownership = new Ownership(file, this.#copyOfOld);
-    this.#upkeep = new Housekeeping(server, file, this.#inspector, this.#copyOfOld, this.#operations);
+    this.#ownership = new Ownership(file, this.#externalStandby);
+    this.#housekeeping = new Housekeeping(
+      server,
+      file,
+      this.#inspector,
+      this.#externalStandby,
+      this.#operations,
+    );
     const shipper = new WalShipper(server, () => request.clock.wall());
     this.wal = {
       uploadWal: (wanted, signal) => shipper.ship(wanted, signal),
@@ -106,16 +112,16 @@ export class PostgresMember implements Database {
     this.#sharedTables = request.store.shared ? new SharedTables(server) : null;
     this.#seedBackoff = new SeedBackoff(() => request.clock.now());
     const { member, store, openPlace } = request;
-    const places = openPlace
+    const destinations = openPlace
       ? reachableDestinations(store.archive?.places ?? [], hostOf(member), openPlace)
       : [];
     // Another host's directory may be a mount that this host shares.
     this.#missingWal = new ArchiveCatchUp(
       server,
-      store.archive?.places.flatMap((place) => openPlace?.(place) ?? []) ?? [],
+      store.archive?.places.flatMap((destination) => openPlace?.(destination) ?? []) ?? [],
     );
     this.#archive = {
-      find: (source, isOnly, signal) => findArchivedCopy(places, source, isOnly, signal),
+      find: (source, isOnly, signal) => findArchivedCopy(destinations, source, isOnly, signal),
       isOutdated: false,
     };
     this.#disk = new DiskErrorBackoff({
@@ -127,7 +133,7 @@ export class PostgresMember implements Database {
     // The agent has restarted, and its standby has been streaming all the time.
     if (file.state.role === "standby" && file.state.epoch > 0) this.#standBy(file.state.epoch, "");
     const renew = () => {
-      if (this.#ownership.isOurs()) this.#upkeep.renewSettings();
+      if (this.#ownership.isOurs()) this.#housekeeping.renewSettings();
     };
     renew();
     request.trust?.onChange(() => {
@@ -137,27 +143,30 @@ export class PostgresMember implements Database {
   }
 
   async inspect(timeoutMs: number): Promise<MemberInspection> {
-    const looked = this.#copyOfOld.describe(
+    const inspection = this.#externalStandby.describe(
       await this.#inspector.inspect(timeoutMs, this.#operations.activity),
       timeoutMs,
     );
     this.#oldPrimary.look();
     const { writesAt } = this.#oldPrimary;
     const { problem } = this.#declared;
-    const refused = [looked.refused, problem].filter(Boolean).join("; ");
-    this.#sharedTables?.reconcile(looked);
-    const told = this.#sharedTables?.report;
+    const refused = [inspection.refused, problem].filter(Boolean).join("; ");
+    this.#sharedTables?.reconcile(inspection);
+    const sharedReport = this.#sharedTables?.report;
     const seen = {
-      ...looked,
-      ...(told && { ...told, remarks: [...(looked.remarks ?? []), ...told.remarks] }),
+      ...inspection,
+      ...(sharedReport && {
+        ...sharedReport,
+        remarks: [...(inspection.remarks ?? []), ...sharedReport.remarks],
+      }),
       ...(refused !== "" && { refused }),
       ...(writesAt !== "" && { oldPrimary: writesAt }),
     };
     if (seen.state !== "primary") this.#declared.reset();
     else if (!seen.frozen && this.#operations.isIdle) this.#declared.refresh();
-    if (this.#copyOfOld.handover?.phase === "cancelled")
+    if (this.#externalStandby.handover?.phase === "cancelled")
       this.#operations.abort("the copy was cancelled", ["copy the old primary"]);
-    if (this.#operations.isIdle) this.#upkeep.tend(seen);
+    if (this.#operations.isIdle) this.#housekeeping.tend(seen);
     return seen;
   }
 
@@ -165,15 +174,20 @@ export class PostgresMember implements Database {
     return readRequirements(this.#server);
   }
 
-  onLost(tell: () => void): void {
-    this.#server.onLost = tell;
+  onLost(listener: () => void): void {
+    this.#server.onLost = listener;
   }
 
   initialize(request: Parameters<Database["initialize"]>[0], signal: AbortSignal) {
-    return this.#operations.run("initialize", signal, async (both) => {
+    return this.#operations.run("initialize", signal, async (operationSignal) => {
       if (request.restores) {
         this.#commits.reset();
-        const incarnation = await activateStagedRestore(this.#server, this.#file, request.epoch, both);
+        const incarnation = await activateStagedRestore(
+          this.#server,
+          this.#file,
+          request.epoch,
+          operationSignal,
+        );
         this.#inspector.tails.refreshSoon();
         return { incarnation };
       }
@@ -181,20 +195,26 @@ export class PostgresMember implements Database {
       if (adoption !== null && isPending(adoption)) {
         this.#commits.reset();
         const { epoch } = request;
-        return { incarnation: await takeOver(this.#server, this.#file, adoption, epoch, both) };
+        return { incarnation: await takeOver(this.#server, this.#file, adoption, epoch, operationSignal) };
       }
-      if (this.#copyOfOld.handover !== null) {
+      if (this.#externalStandby.handover !== null) {
         this.#commits.reset();
         const { epoch } = request;
         return {
-          incarnation: await completeHandover(this.#server, this.#file, this.#copyOfOld, epoch, both),
+          incarnation: await completeHandover(
+            this.#server,
+            this.#file,
+            this.#externalStandby,
+            epoch,
+            operationSignal,
+          ),
         };
       }
-      if (this.#file.state.unfinished === "initialize") await this.#server.kill(both);
+      if (this.#file.state.unfinished === "initialize") await this.#server.kill(operationSignal);
       else if (this.#server.hasData())
         throw this.#stateError("initialize it: it has data already; rejoin it");
       this.#commits.reset();
-      const incarnation = await initializeMember(this.#server, this.#file, request.epoch, both);
+      const incarnation = await initializeMember(this.#server, this.#file, request.epoch, operationSignal);
       await this.#declared.reconcile(true);
       return { incarnation };
     });
@@ -205,8 +225,8 @@ export class PostgresMember implements Database {
       this.#operations.activity = text;
       request.onProgress(text);
     };
-    this.#upkeep.forgetRole();
-    return this.#operations.run("rejoin", signal, async (both) => {
+    this.#housekeeping.forgetRole();
+    return this.#operations.run("rejoin", signal, async (operationSignal) => {
       this.#operations.activity = `rejoins ${request.upstream.member}`;
       try {
         const { upstream } = request;
@@ -225,11 +245,15 @@ export class PostgresMember implements Database {
         };
         const { replace = false, neighbour } = request;
         if (this.#file.state.unfinished === "initialize") {
-          await this.#server.kill(both);
+          await this.#server.kill(operationSignal);
           await returnRetainedData(this.#request.member, this.#server.context.account);
         }
         const rejoined = await this.#disk.guard(() =>
-          rejoinMember(deps, { upstream, neighbour, replace, maxBytesPerSecond, onProgress }, both),
+          rejoinMember(
+            deps,
+            { upstream, neighbour, replace, maxBytesPerSecond, onProgress },
+            operationSignal,
+          ),
         );
         this.#inspector.tails.refreshSoon();
         this.#standBy(upstream.epoch, upstream.member);
@@ -241,23 +265,24 @@ export class PostgresMember implements Database {
   }
 
   switchData({ to }: Parameters<Database["switchData"]>[0], signal: AbortSignal) {
-    this.#upkeep.forgetRole();
-    return this.#operations.run("switchData", signal, async (both) => {
+    this.#housekeeping.forgetRole();
+    return this.#operations.run("switchData", signal, async (operationSignal) => {
       this.#warmConnections.close();
       this.#commits.reset();
-      await switchData(this.#server, this.#file, to, both);
+      await switchData(this.#server, this.#file, to, operationSignal);
       this.#inspector.tails.refreshSoon();
       return {};
     });
   }
 
   startSealed(request: { readonly basis: number }, signal: AbortSignal) {
-    return this.#operations.run("startSealed", signal, async (both) => {
+    return this.#operations.run("startSealed", signal, async (operationSignal) => {
       this.#requireData("start it");
       this.#commits.reset();
-      if (this.#server.hasOrphans()) await this.#server.kill(both);
-      const start = () => startSealedMember(this.#server, this.#file, request.basis, both);
-      if (this.#server.hasProcesses()) await sealStandby(this.#server, this.#file, request.basis, both);
+      if (this.#server.hasOrphans()) await this.#server.kill(operationSignal);
+      const start = () => startSealedMember(this.#server, this.#file, request.basis, operationSignal);
+      if (this.#server.hasProcesses())
+        await sealStandby(this.#server, this.#file, request.basis, operationSignal);
       else await this.#disk.guard(start);
       return { position: this.#file.state.sealedPosition };
     });
@@ -265,9 +290,9 @@ export class PostgresMember implements Database {
 
   seal(request: { readonly basis: number }, signal: AbortSignal) {
     this.#operations.abort("the member was sealed in the meantime", ["follow"]);
-    return this.#operations.run("seal", signal, async (both) => {
+    return this.#operations.run("seal", signal, async (operationSignal) => {
       this.#requireRunning("seal it");
-      await sealStandby(this.#server, this.#file, request.basis, both);
+      await sealStandby(this.#server, this.#file, request.basis, operationSignal);
       return { position: this.#file.state.sealedPosition };
     });
   }
@@ -276,24 +301,25 @@ export class PostgresMember implements Database {
     readSealedWal(this.#server, this.#file, from, length);
 
   takeWal(request: Parameters<Database["takeWal"]>[0], signal: AbortSignal) {
-    return this.#operations.run("takeWal", signal, async (both) => {
+    return this.#operations.run("takeWal", signal, async (operationSignal) => {
       this.#requireRunning("complete its WAL");
-      return { position: await fetchMissingWal(this.#server, this.#file, request, both) };
+      return { position: await fetchMissingWal(this.#server, this.#file, request, operationSignal) };
     });
   }
 
   follow(request: Parameters<Database["follow"]>[0], signal: AbortSignal) {
-    this.#upkeep.forgetRole();
-    return this.#operations.run("follow", signal, async (both) => {
+    this.#housekeeping.forgetRole();
+    return this.#operations.run("follow", signal, async (operationSignal) => {
       this.#requireRunning("make it a standby");
       const { upstream, promotedAt, fork } = request;
       const warmConnection = promotedAt === null ? null : this.#warmConnections.take(upstream);
       try {
-        if (promotedAt === null) await followIfHistoryMatches(this.#server, this.#file, upstream, both);
+        if (promotedAt === null)
+          await followIfHistoryMatches(this.#server, this.#file, upstream, operationSignal);
         else {
           const promoted = { promotedAt, fork, warmConnection };
-          const role = await followPromoted(this.#server, this.#file, upstream, promoted, both);
-          this.#upkeep.settleRole(upstream.epoch, role);
+          const role = await followPromoted(this.#server, this.#file, upstream, promoted, operationSignal);
+          this.#housekeeping.settleRole(upstream.epoch, role);
         }
       } catch (error) {
         warmConnection?.close();
@@ -305,15 +331,15 @@ export class PostgresMember implements Database {
   }
 
   promote(request: Parameters<Database["promote"]>[0], signal: AbortSignal) {
-    return this.#operations.run("promote", signal, (both) => {
+    return this.#operations.run("promote", signal, (operationSignal) => {
       this.#requireRunning("promote it");
       this.#warmConnections.close();
-      return promoteMember(this.#server, this.#file, this.#commits, request, both);
+      return promoteMember(this.#server, this.#file, this.#commits, request, operationSignal);
     });
   }
 
   setQuorum(request: Parameters<Database["setQuorum"]>[0], signal: AbortSignal) {
-    return this.#operations.run("setQuorum", signal, async (both) => {
+    return this.#operations.run("setQuorum", signal, async (operationSignal) => {
       this.#requireRunning("set its synchronous standbys");
       const { state } = this.#file;
       if (state.role !== "primary" || state.epoch !== request.epoch)
@@ -322,7 +348,7 @@ export class PostgresMember implements Database {
           `cannot set the synchronous standbys in epoch ${request.epoch}: ${state.member} is ${state.role} of epoch ${state.epoch}`,
         );
       const { epoch, acknowledgements, standbys } = request;
-      await this.#commits.setQuorum({ epoch, acknowledgements, standbys }, both);
+      await this.#commits.setQuorum({ epoch, acknowledgements, standbys }, operationSignal);
       return {};
     });
   }
@@ -344,18 +370,18 @@ export class PostgresMember implements Database {
 
   freeze(signal: AbortSignal) {
     this.#operations.abort("the member was frozen in the meantime", ["setQuorum", "thaw"]);
-    return this.#operations.run("freeze", signal, async (both) => {
+    return this.#operations.run("freeze", signal, async (operationSignal) => {
       // A stopped member has no commits to freeze, and neither has a standby.
       if (this.#server.hasProcesses() && this.#file.state.role === "primary")
-        await this.#commits.freeze(both);
+        await this.#commits.freeze(operationSignal);
       return {};
     });
   }
 
   thaw(signal: AbortSignal) {
-    return this.#operations.run("thaw", signal, async (both) => {
+    return this.#operations.run("thaw", signal, async (operationSignal) => {
       this.#requireRunning("thaw it");
-      if (this.#file.state.role === "primary") await this.#commits.unfreeze(both);
+      if (this.#file.state.role === "primary") await this.#commits.unfreeze(operationSignal);
       return {};
     });
   }
@@ -377,8 +403,8 @@ export class PostgresMember implements Database {
     return roleKeysOf(this.#server, timeoutMs);
   }
 
-  queryScalar(question: ScalarQuery, timeoutMs: number): Promise<string> {
-    return queryScalar(this.#server, question, timeoutMs);
+  queryScalar(query: ScalarQuery, timeoutMs: number): Promise<string> {
+    return queryScalar(this.#server, query, timeoutMs);
   }
 
   /** The checkpoint runs beside the queue (DATABASE-1): it changes nothing, and may take seconds. */
@@ -403,12 +429,12 @@ export class PostgresMember implements Database {
   }
 
   restart({ as, atLeast }: Parameters<Database["restart"]>[0], signal: AbortSignal) {
-    return this.#operations.run("restart", signal, async (both) => {
+    return this.#operations.run("restart", signal, async (operationSignal) => {
       this.#requireRunning("start it again");
       const restart = () =>
         as === "standby"
-          ? restartStandby(this.#server, this.#file, atLeast, both)
-          : restartPrimary(this.#server, this.#file, this.#commits, both);
+          ? restartStandby(this.#server, this.#file, atLeast, operationSignal)
+          : restartPrimary(this.#server, this.#file, this.#commits, operationSignal);
       await this.#operations
         .telling("restarts", restart)
         .finally(() => this.#inspector.settings.refreshSoon());
@@ -417,10 +443,10 @@ export class PostgresMember implements Database {
   }
 
   stopInOrder(signal: AbortSignal) {
-    return this.#operations.run("stopInOrder", signal, async (both) => {
+    return this.#operations.run("stopInOrder", signal, async (operationSignal) => {
       this.#requireData("stop it");
       await this.#sharedTables?.stop();
-      return { position: await stopCleanly(this.#server, this.#file, both) };
+      return { position: await stopCleanly(this.#server, this.#file, operationSignal) };
     });
   }
 
@@ -440,7 +466,7 @@ export class PostgresMember implements Database {
   }
 
   async close(): Promise<void> {
-    this.#upkeep.forgetRole();
+    this.#housekeeping.forgetRole();
     this.#operations.abort("the agent is closing its connections to the member");
     await this.#sharedTables?.stop();
     await this.#operations.over;
@@ -456,10 +482,11 @@ export class PostgresMember implements Database {
   async #begin(what: string, signal: AbortSignal): Promise<void> {
     await this.#server.cleanup;
     signal.throwIfAborted();
-    if (what === "initialize" || what === "rejoin") await this.#copyOfOld.forgetRemoved();
+    if (what === "initialize" || what === "rejoin") await this.#externalStandby.forgetRemoved();
     if (what === "rejoin") await finishSwitch(this.#server.dataDir, this.#file);
     // The old primary has handed its writes over to another member.
-    if (joining.has(what) && this.#copyOfOld.handover?.phase === "following") await this.#copyOfOld.end();
+    if (joining.has(what) && this.#externalStandby.handover?.phase === "following")
+      await this.#externalStandby.end();
     if (!beforeAdoption.has(what) && this.#ownership.isOthers())
       throw this.#stateError(`${what}: its directory contains a cluster that Holdfast does not manage`);
   }

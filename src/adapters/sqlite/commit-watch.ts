@@ -8,19 +8,19 @@ import { setSignalled, type WakeSignal, wakeThread } from "./protocol.ts";
  * to the journal before. Polling takes 5 ms, and keeps an idle agent awake; the thread polls if this returns
  * null or fails later. It follows the file, not its path.
  */
-export function wakeOnCommits(path: string, bell: WakeSignal): FSWatcher | null {
+export function wakeOnCommits(path: string, wakeSignal: WakeSignal): FSWatcher | null {
   if (process.platform !== "linux") return null;
   try {
-    const watcher = watch(path, () => wakeThread(bell));
+    const watcher = watch(path, () => wakeThread(wakeSignal));
     watcher.on("error", () => {
-      setSignalled(bell, false);
+      setSignalled(wakeSignal, false);
       watcher.close();
     });
-    setSignalled(bell, true);
+    setSignalled(wakeSignal, true);
     return watcher;
   } catch {
     // The file is gone, or the limit of watches is reached (fs.inotify.max_user_watches).
-    setSignalled(bell, false);
+    setSignalled(wakeSignal, false);
     return null;
   }
 }

@@ -32,7 +32,7 @@ const CHANGES_BYTES_MAX = 4 * 1024 * 1024;
  * How long a commit waits for readers. They hold their locks for microseconds, so waiting is better than starting over. A
  * longer lock means that a reader is stopped or frozen.
  */
-const COMMIT_PATIENCE_MS = 20;
+const COMMIT_TIMEOUT_MS = 20;
 
 const SCHEMA_SQL = `
   CREATE TABLE store (
@@ -111,8 +111,9 @@ export class ControlFile implements Disposable {
   /** Only inside `together`. The outcome is certain once that has returned. */
   compareAndSwap(key: string, expect: Revision, value: string | null, orValue?: string): CasOutcome {
     const current = this.get(key);
-    const fits = (current?.revision ?? 0) === expect || (orValue !== undefined && current?.value === orValue);
-    if (!fits) return { kind: "conflict", current };
+    const matches =
+      (current?.revision ?? 0) === expect || (orValue !== undefined && current?.value === orValue);
+    if (!matches) return { kind: "conflict", current };
     if (current === null && value === null) return { kind: "succeeded", revision: this.#revision() };
     return { kind: "succeeded", revision: this.#write(key, value) };
   }
@@ -251,8 +252,8 @@ export class ControlFile implements Disposable {
     for (;;) {
       const oldest = this.#get("SELECT revision, bytes FROM change ORDER BY revision LIMIT 1");
       if (oldest === undefined || oldest.revision === revision) break;
-      const young = revision - Number(oldest.revision) < this.#options.keepRevisions;
-      if (young && left <= LOG_BYTES_MAX) break;
+      const isRecent = revision - Number(oldest.revision) < this.#options.keepRevisions;
+      if (isRecent && left <= LOG_BYTES_MAX) break;
       this.#prepared("DELETE FROM change WHERE revision = ?").run(oldest.revision as number);
       left -= Number(oldest.bytes);
     }
@@ -292,15 +293,15 @@ export class ControlFile implements Disposable {
   }
 
   #commit(): void {
-    const patienceEndsAt = performance.now() + COMMIT_PATIENCE_MS;
+    const deadline = performance.now() + COMMIT_TIMEOUT_MS;
     for (;;) {
       try {
         this.#database.exec("COMMIT");
         return;
       } catch (error) {
-        if (!isBusy(error) || patienceEndsAt < performance.now()) throw error;
+        if (!isBusy(error) || deadline < performance.now()) throw error;
         // The pending lock is kept meanwhile, so that no new reader starts.
-        Atomics.wait(nobody, 0, 0, 0.2);
+        Atomics.wait(sleepWord, 0, 0, 0.2);
       }
     }
   }
@@ -322,7 +323,7 @@ export class ControlFile implements Disposable {
   }
 }
 
-const nobody = new Int32Array(new SharedArrayBuffer(4));
+const sleepWord = new Int32Array(new SharedArrayBuffer(4));
 
 /** Returns the device and inode at a path, or null if there is no file. */
 function identityOf(path: string): string | null {

@@ -71,7 +71,7 @@ export type Ticket = Int32Array;
 
 const WAITING = 0;
 const BEGUN = 1;
-const GIVEN_UP = 2;
+const ABANDONED = 2;
 
 export function newTicket(): Ticket {
   return new Int32Array(new SharedArrayBuffer(4));
@@ -89,11 +89,11 @@ export function releaseTicket(ticket: Ticket): void {
 
 /** Returns true if the request has not started, and now never will. */
 export function abandonTicket(ticket: Ticket): boolean {
-  return Atomics.compareExchange(ticket, 0, WAITING, GIVEN_UP) === WAITING;
+  return Atomics.compareExchange(ticket, 0, WAITING, ABANDONED) === WAITING;
 }
 
 export function isAbandoned(ticket: Ticket): boolean {
-  return Atomics.load(ticket, 0) === GIVEN_UP;
+  return Atomics.load(ticket, 0) === ABANDONED;
 }
 
 /** Node's own SQLite, or the npm package. */
@@ -120,15 +120,15 @@ export function newWakeSignal(): WakeSignal {
   return new Int32Array(new SharedArrayBuffer(8));
 }
 
-export function wakeThread(bell: WakeSignal): void {
-  Atomics.add(bell, 0, 1);
-  Atomics.notify(bell, 0);
+export function wakeThread(wakeSignal: WakeSignal): void {
+  Atomics.add(wakeSignal, 0, 1);
+  Atomics.notify(wakeSignal, 0);
 }
 
-export function setSignalled(bell: WakeSignal, byKernel: boolean): void {
-  Atomics.store(bell, 1, byKernel ? 1 : 0);
+export function setSignalled(wakeSignal: WakeSignal, byKernel: boolean): void {
+  Atomics.store(wakeSignal, 1, byKernel ? 1 : 0);
 }
 
-export function isSignalled(bell: WakeSignal): boolean {
-  return Atomics.load(bell, 1) === 1;
+export function isSignalled(wakeSignal: WakeSignal): boolean {
+  return Atomics.load(wakeSignal, 1) === 1;
 }

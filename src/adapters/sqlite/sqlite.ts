@@ -66,7 +66,7 @@ export async function openSqliteStore(options: SqliteStoreOptions): Promise<Stor
 }
 
 interface Pending {
-  readonly resolve: (answer: ThreadResponse) => void;
+  readonly resolve: (response: ThreadResponse) => void;
 }
 
 class SqliteStore implements Store {
@@ -80,11 +80,11 @@ class SqliteStore implements Store {
   #lastId = 0;
   #worker!: Worker;
   #port!: MessagePort;
-  #bell!: WakeSignal;
+  #wakeSignal!: WakeSignal;
   #everOpened = false;
   #closing = false;
   #watchdog: NodeJS.Timeout | null = null;
-  #kernel: FSWatcher | null = null;
+  #commitWatcher: FSWatcher | null = null;
   #restart: NodeJS.Timeout | null = null;
 
   constructor(options: SqliteStoreOptions) {
@@ -93,18 +93,18 @@ class SqliteStore implements Store {
   }
 
   async get(key: string, signal: AbortSignal): Promise<StoredRecord | null> {
-    const answer = await this.#ask({ kind: "get", key }, signal);
-    if (answer.kind === "record") return answer.record;
-    throw this.#toError(answer, `read ${JSON.stringify(key)}`);
+    const response = await this.#request({ kind: "get", key }, signal);
+    if (response.kind === "record") return response.record;
+    throw this.#toError(response, `read ${JSON.stringify(key)}`);
   }
 
   async list(
     prefix: string,
     signal: AbortSignal,
   ): Promise<{ readonly records: readonly StoredRecord[]; readonly revision: Revision }> {
-    const answer = await this.#ask({ kind: "list", prefix }, signal);
-    if (answer.kind === "records") return { records: answer.records, revision: answer.revision };
-    throw this.#toError(answer, `list ${JSON.stringify(prefix)}`);
+    const response = await this.#request({ kind: "list", prefix }, signal);
+    if (response.kind === "records") return { records: response.records, revision: response.revision };
+    throw this.#toError(response, `list ${JSON.stringify(prefix)}`);
   }
 
   async compareAndSwap(
@@ -114,14 +114,14 @@ class SqliteStore implements Store {
     signal: AbortSignal,
     orValue?: string,
   ): Promise<CasOutcome> {
-    const answer = await this.#ask({ kind: "compare-and-swap", key, expect, value, orValue }, signal);
-    if (answer.kind === "swap") return answer.outcome;
-    const { message } = this.#toError(answer, `write ${JSON.stringify(key)}`);
-    const certain = answer.kind === "failed" && answer.certain;
+    const response = await this.#request({ kind: "compare-and-swap", key, expect, value, orValue }, signal);
+    if (response.kind === "swap") return response.outcome;
+    const { message } = this.#toError(response, `write ${JSON.stringify(key)}`);
+    const certain = response.kind === "failed" && response.certain;
     const because = `${message} (${certain ? "certainly not" : "perhaps"} written)`;
     const lasting =
-      answer.kind === "failed" &&
-      (!answer.failure.retryable || answer.failure.code === "HOLDFAST_STORE_FULL");
+      response.kind === "failed" &&
+      (!response.failure.retryable || response.failure.code === "HOLDFAST_STORE_FULL");
     return { kind: "unknown", because, lasting };
   }
 
@@ -135,7 +135,7 @@ class SqliteStore implements Store {
     if (this.#closing) return this.#closed.promise;
     this.#closing = true;
     for (const subscription of this.#subscriptions) subscription.end();
-    this.#tell({ kind: "close" });
+    this.#send({ kind: "close" });
     if (this.#restart !== null) {
       clearTimeout(this.#restart);
       this.#ended();
@@ -158,13 +158,13 @@ class SqliteStore implements Store {
       mayCreate,
       engine: this.#options.engine,
     };
-    this.#bell = bell;
+    this.#wakeSignal = bell;
     this.#port = port1;
     const receive = (message: FromThread) => {
       // A watch also gets a snapshot when another file has taken the place of the one before.
       if (message.kind === "opened" || message.kind === "snapshot") {
-        this.#kernel?.close();
-        this.#kernel = wakeOnCommits(this.#options.path, bell);
+        this.#commitWatcher?.close();
+        this.#commitWatcher = wakeOnCommits(this.#options.path, bell);
       }
       if (message.kind === "opened") {
         this.#everOpened = true;
@@ -219,7 +219,7 @@ class SqliteStore implements Store {
 
   #ended(): void {
     this.#closing = true;
-    this.#kernel?.close();
+    this.#commitWatcher?.close();
     if (this.#watchdog !== null) clearTimeout(this.#watchdog);
     this.#closed.resolve();
   }
@@ -228,7 +228,7 @@ class SqliteStore implements Store {
     const now = performance.now();
     switch (message.kind) {
       case "answers":
-        for (const [id, answer] of message.answers) this.#pending.get(id)?.resolve(answer);
+        for (const [id, response] of message.answers) this.#pending.get(id)?.resolve(response);
         return;
       case "changes":
         this.#ids
@@ -261,13 +261,13 @@ class SqliteStore implements Store {
       const id = this.#lastId;
       this.#ids.set(id, subscription);
       this.#subscriptions.add(subscription);
-      this.#tell({ kind: "subscribe", id, prefix: subscription.prefix, from });
-      this.#watch();
+      this.#send({ kind: "subscribe", id, prefix: subscription.prefix, from });
+      this.#armWatchdog();
       return id;
     },
     unsubscribe: (id: number): void => {
       this.#ids.delete(id);
-      this.#tell({ kind: "unsubscribe", id });
+      this.#send({ kind: "unsubscribe", id });
     },
     forget: (subscription: Subscription): void => {
       this.#subscriptions.delete(subscription);
@@ -278,7 +278,7 @@ class SqliteStore implements Store {
   };
 
   /** The disk may block the thread, so its silence is measured here. */
-  #watch(): void {
+  #armWatchdog(): void {
     if (this.#watchdog !== null) return;
     const listening = () => [...this.#subscriptions].filter(({ isListening }) => isListening);
     const armedAt = performance.now();
@@ -294,22 +294,22 @@ class SqliteStore implements Store {
         if (SILENCE_MAX_MS < now - subscription.heardAt)
           subscription.lose(`control store ${this.#options.path} has not answered for ${SILENCE_MAX_MS} ms`);
       }
-      if (0 < this.#subscriptions.size) this.#watch();
+      if (0 < this.#subscriptions.size) this.#armWatchdog();
     }, inMs);
   }
 
   /** Never rejects. Resolves with `failed` and a timeout if the signal aborts first. */
-  #ask(request: Request, signal: AbortSignal): Promise<ThreadResponse> {
+  #request(request: Request, signal: AbortSignal): Promise<ThreadResponse> {
     const refusal = this.#refuse(request, signal);
     if (refusal !== null) return Promise.resolve({ kind: "failed", failure: refusal, certain: true });
     this.#lastId += 1;
     const id = this.#lastId;
     const ticket = newTicket();
     return new Promise((resolve) => {
-      const settle = (answer: ThreadResponse) => {
+      const settle = (response: ThreadResponse) => {
         signal.removeEventListener("abort", onAbort);
         this.#pending.delete(id);
-        resolve(answer);
+        resolve(response);
       };
       const onAbort = () =>
         settle({
@@ -319,7 +319,7 @@ class SqliteStore implements Store {
         });
       signal.addEventListener("abort", onAbort, { once: true });
       this.#pending.set(id, { resolve: settle });
-      this.#tell({ kind: "request", id, request, ticket });
+      this.#send({ kind: "request", id, request, ticket });
     });
   }
 
@@ -331,15 +331,15 @@ class SqliteStore implements Store {
     return limitFailure(request);
   }
 
-  #tell(message: ToThread): void {
+  #send(message: ToThread): void {
     this.#port.postMessage(message);
     // After the caller's other requests, so that the thread finds them all and commits once.
-    queueMicrotask(() => wakeThread(this.#bell));
+    queueMicrotask(() => wakeThread(this.#wakeSignal));
   }
 
-  #toError(answer: ThreadResponse, attempt: string): StoreError {
+  #toError(response: ThreadResponse, attempt: string): StoreError {
     const failure =
-      answer.kind === "failed" ? answer.failure : ended("the store's thread sent an unexpected response");
+      response.kind === "failed" ? response.failure : ended("the store's thread sent an unexpected response");
     return toError(failure, attempt, this.#options.path);
   }
 }

@@ -27,7 +27,7 @@ import {
 /**
  * How often the thread checks for changes of other processes although the kernel reports each one, in case a report is missing.
  */
-const POLL_RUNG_MS = 150;
+const POLL_SIGNALLED_MS = 150;
 /** How often it checks without the kernel's reports while there are changes ... */
 const POLL_BUSY_MS = 5;
 /** ... and how often after a second without changes. A check costs 40 to 100 microseconds, including its wake-up. */
@@ -39,7 +39,7 @@ const PROGRESS_MS = 400;
 const RETRY_MIN_MS = 0.5;
 const RETRY_SPREAD_MS = 1.5;
 /** How often the thread checks that the path still leads to the open file, while nothing is written. */
-const PLACE_CHECK_MS = 500;
+const PATH_CHECK_MS = 500;
 /** Pause between attempts to reopen the file after a failure. */
 const REOPEN_MS = 100;
 /** Characters of the values in one commit: dozens of leases, but no large routing table, which a nearly full disk refuses first. */
@@ -60,7 +60,7 @@ interface Subscription {
 const { options, port } = workerData as { options: ThreadOptions; port: MessagePort };
 const waiting: Waiting[] = [];
 const subscriptions = new Map<number, Subscription>();
-const neverRung = new Int32Array(new SharedArrayBuffer(4));
+const sleepWord = new Int32Array(new SharedArrayBuffer(4));
 
 const closed: Failure = {
   code: "HOLDFAST_STORE_CLOSED",
@@ -80,23 +80,23 @@ let locked = false;
 let identity = "";
 let changedAt = 0;
 let progressAt = 0;
-let placeCheckedAt = 0;
+let pathCheckedAt = 0;
 let lastFailure: Failure | null = null;
 
 function run(): void {
   if (!openFirst()) return;
-  say({ kind: "opened" });
+  send({ kind: "opened" });
   for (;;) {
-    const heard = Atomics.load(options.bell, 0);
-    listen();
+    const wakeCount = Atomics.load(options.bell, 0);
+    receiveMessages();
     if (closing) break;
     serveRequests();
     serveSubscriptions();
-    Atomics.wait(options.bell, 0, heard, pauseMs());
+    Atomics.wait(options.bell, 0, wakeCount, pauseMs());
   }
   file?.[Symbol.dispose]();
   fail(waiting, closed, true);
-  say({ kind: "closed" });
+  send({ kind: "closed" });
   port.close();
 }
 
@@ -109,12 +109,12 @@ function openFirst(): boolean {
       identity = file.identity;
       return true;
     } catch (error) {
-      listen();
+      receiveMessages();
       if (!closing && isBusy(error) && performance.now() < endsAt) {
-        Atomics.wait(neverRung, 0, 0, RETRY_MIN_MS + Math.random() * RETRY_SPREAD_MS);
+        Atomics.wait(sleepWord, 0, 0, RETRY_MIN_MS + Math.random() * RETRY_SPREAD_MS);
         continue;
       }
-      say({ kind: "refused", failure: toFailure(error) });
+      send({ kind: "refused", failure: toFailure(error) });
       port.close();
       return false;
     }
@@ -126,7 +126,7 @@ function open(mayCreate: boolean): ControlFile {
   return new ControlFile({ ...options, mayCreate });
 }
 
-function listen(): void {
+function receiveMessages(): void {
   for (;;) {
     const received = receiveMessageOnPort(port) as { message: ToThread } | undefined;
     if (received === undefined) return;
@@ -153,7 +153,7 @@ function listen(): void {
 
 /** Tries each waiting request once. */
 function serveRequests(): void {
-  let placeChecked = false;
+  let isPathChecked = false;
   let writersLocked = false;
   for (const group of grouped(waiting.splice(0).filter(({ ticket }) => !isAbandoned(ticket)))) {
     const writes = group[0]?.request.kind === "compare-and-swap";
@@ -164,10 +164,10 @@ function serveRequests(): void {
     const begun = group.filter(({ ticket }) => claimTicket(ticket));
     try {
       const open = opened();
-      if (!placeChecked) open.checkPlace();
-      placeChecked = true;
+      if (!isPathChecked) open.checkPlace();
+      isPathChecked = true;
       const work = () => begun.map(({ id, request }) => [id, perform(open, request)] as const);
-      say({ kind: "answers", answers: writes ? open.together(work) : work() });
+      send({ kind: "answers", answers: writes ? open.together(work) : work() });
       if (writes) servedVersion = null;
     } catch (error) {
       if (isBusy(error)) {
@@ -197,7 +197,7 @@ function grouped(requests: readonly Waiting[]): readonly (readonly Waiting[])[] 
 }
 
 function fail(requests: readonly Waiting[], failure: Failure, certain: boolean): void {
-  say({ kind: "answers", answers: requests.map(({ id }) => [id, { kind: "failed", failure, certain }]) });
+  send({ kind: "answers", answers: requests.map(({ id }) => [id, { kind: "failed", failure, certain }]) });
 }
 
 function perform(open: ControlFile, request: Request): ThreadResponse {
@@ -222,9 +222,9 @@ function serveSubscriptions(): void {
   const now = performance.now();
   try {
     const open = opened();
-    if (PLACE_CHECK_MS < now - placeCheckedAt) {
+    if (PATH_CHECK_MS < now - pathCheckedAt) {
       open.checkPlace();
-      placeCheckedAt = now;
+      pathCheckedAt = now;
     }
     const version = open.dataVersion();
     locked = false;
@@ -237,7 +237,7 @@ function serveSubscriptions(): void {
     // Early after a change, which wakes the caller anyway.
     const progressMs = changedAt === now ? PROGRESS_MS / 2 : PROGRESS_MS;
     if (servedVersion !== null && progressMs < now - progressAt) {
-      say({ kind: "progress", upTo: [...subscriptions].map(([id, { cursor }]) => [id, cursor] as const) });
+      send({ kind: "progress", upTo: [...subscriptions].map(([id, { cursor }]) => [id, cursor] as const) });
       progressAt = now;
     }
   } catch (error) {
@@ -245,7 +245,7 @@ function serveSubscriptions(): void {
     locked = isBusy(error);
     if (locked) return;
     const failure = noteFailure(error);
-    say({ kind: "trouble", ids: [...subscriptions.keys()], failure });
+    send({ kind: "trouble", ids: [...subscriptions.keys()], failure });
     progressAt = 0;
   }
 }
@@ -255,11 +255,11 @@ function serve(open: ControlFile, id: number, subscription: Subscription): boole
   const since = open.changesSince(subscription.prefix, subscription.cursor);
   subscription.cursor = since.revision;
   if (since.kind === "snapshot") {
-    say({ kind: "snapshot", id, records: since.records, revision: since.revision });
+    send({ kind: "snapshot", id, records: since.records, revision: since.revision });
     return false;
   }
   if (0 < since.changes.length)
-    say({ kind: "changes", id, changes: since.changes, revision: since.revision });
+    send({ kind: "changes", id, changes: since.changes, revision: since.revision });
   return since.more;
 }
 
@@ -293,11 +293,11 @@ function pauseMs(): number {
   if (subscriptions.size === 0) return Number.POSITIVE_INFINITY;
   if (file === null) return REOPEN_MS;
   if (servedVersion === null || locked) return RETRY_MIN_MS + Math.random() * RETRY_SPREAD_MS;
-  if (isSignalled(options.bell)) return POLL_RUNG_MS;
+  if (isSignalled(options.bell)) return POLL_SIGNALLED_MS;
   return performance.now() - changedAt < IDLE_AFTER_MS ? POLL_BUSY_MS : POLL_IDLE_MS;
 }
 
-function say(message: FromThread): void {
+function send(message: FromThread): void {
   port.postMessage(message);
 }
 

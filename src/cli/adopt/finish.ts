@@ -22,8 +22,8 @@ import { printJson, printResult } from "../output/print.ts";
 import { type AdoptTarget, clientAddressOf, type FromOptions } from "./options.ts";
 import { obstacleLines } from "./report.ts";
 
-export async function finish(place: AdoptTarget, options: FromOptions): Promise<void> {
-  const { store, member } = place;
+export async function finish(target: AdoptTarget, options: FromOptions): Promise<void> {
+  const { store, member } = target;
   const handover = handoverOf(member);
   if (handover === null || handover.phase === "cancelled")
     return reportError(
@@ -34,14 +34,14 @@ export async function finish(place: AdoptTarget, options: FromOptions): Promise<
     return printResult(options, { phase: "adopted" }, `${member.name} has taken over writes already`);
   const where = addressesOf(handover.from);
   const isFollowing = handover.phase === "following";
-  const obstacles = isFollowing ? await findObstacles(place, handover, options) : [];
+  const obstacles = isFollowing ? await findObstacles(target, handover, options) : [];
   const notes = isFollowing && !options.oldIsGone ? await findHandoverNotes(handover) : [];
   if (options.dryRun || 0 < obstacles.length) {
     if (options.json)
       printJson({ dataStore: store.name, member: member.name, phase: handover.phase, obstacles, notes });
     else {
       const lines = [
-        `${member.name} takes over the writes of ${where}, which pause for 1 to 2 s (4 s on a busy host); ${howStopped(where, options)}`,
+        `${member.name} takes over the writes of ${where}, which pause for 1 to 2 s (4 s on a busy host); ${describeStop(where, options)}`,
         ...notes,
         ...obstacleLines(obstacles, "the handover", paintFor(process.stdout)),
       ];
@@ -50,15 +50,15 @@ export async function finish(place: AdoptTarget, options: FromOptions): Promise<
     if (0 < obstacles.length) exitWith(exit.refused);
     return;
   }
-  await orderHandover(member, stopOf(options));
-  await awaitWrites(place, handover, options, notes);
+  await orderHandover(member, stopMethodOf(options));
+  await awaitWrites(target, handover, options, notes);
 }
 
-function stopOf({ oldIsGone, stopCommand }: FromOptions): Handover["stop"] {
+function stopMethodOf({ oldIsGone, stopCommand }: FromOptions): Handover["stop"] {
   return oldIsGone ? "gone" : stopCommand === undefined ? "agent" : "person";
 }
 
-function howStopped(where: string, options: FromOptions): string {
+function describeStop(where: string, options: FromOptions): string {
   if (options.oldIsGone)
     return `${where} is assumed to be lost, along with any writes that the standby lacks`;
   const how = options.stopCommand === undefined ? "is stopped" : `is stopped with: ${options.stopCommand}`;
@@ -73,8 +73,9 @@ async function findObstacles(
   const found: Obstacle[] = [];
   const hostOf = (name: string) => topology.regions.find((one) => one.name === name)?.agent?.host ?? name;
   const view = await statusOf(topology, options.tokenFile);
-  const silent = view?.regions.filter(({ agentAlive, hasAgent }) => !agentAlive && hasAgent !== false) ?? [];
-  for (const { name } of silent)
+  const unresponsive =
+    view?.regions.filter(({ agentAlive, hasAgent }) => !agentAlive && hasAgent !== false) ?? [];
+  for (const { name } of unresponsive)
     found.push({
       what: `the agent of ${name} does not respond, and all agents must run to create the first primary`,
       command: `ssh ${hostOf(name)} systemctl start holdfast-agent`,
@@ -84,30 +85,30 @@ async function findObstacles(
       what: "no agent answers",
       command: "systemctl start holdfast-agent, or name the token of the agents with --token-file",
     });
-  const seen = view?.dataStores
+  const memberStatus = view?.dataStores
     .find((one) => one.name === store.name)
     ?.members.find((one) => one.name === member.name);
-  if (seen && !seen.streaming && !options.oldIsGone)
+  if (memberStatus && !memberStatus.streaming && !options.oldIsGone)
     found.push({
-      what: `${member.name} does not replicate from ${addressesOf(handover.from)} now: ${seen.adoption ?? seen.state}`,
+      what: `${member.name} does not replicate from ${addressesOf(handover.from)} now: ${memberStatus.adoption ?? memberStatus.state}`,
       command: "holdfast status",
     });
-  if (stopOf(options) === "agent") found.push(...(await findHandoverObstacles(handover)));
+  if (stopMethodOf(options) === "agent") found.push(...(await findHandoverObstacles(handover)));
   return found;
 }
 
-const phaseEveryMs = 20;
+const pollIntervalMs = 20;
 
 /** Waits for the handover, then prints `notes` for the old primary's consumers. */
 async function awaitWrites(
-  place: AdoptTarget,
+  target: AdoptTarget,
   before: Handover,
   options: FromOptions,
   notes: readonly string[],
 ): Promise<void> {
-  const { store, member } = place;
+  const { store, member } = target;
   const where = addressesOf(before.from);
-  const until = performance.now() + options.within;
+  const deadline = performance.now() + options.within;
   let hasStopped = false;
   for (;;) {
     const handover = handoverOf(member);
@@ -125,17 +126,17 @@ async function awaitWrites(
         failure === "" ? undefined : reportStopFailure(member, failure),
       );
     }
-    if (until < performance.now()) {
-      const isBack = await cancelHandoverOrder(member);
-      const because = isBack
+    if (deadline < performance.now()) {
+      const isCancelled = await cancelHandoverOrder(member);
+      const because = isCancelled
         ? `no agent has started the handover, and ${where} is still the primary`
         : `the handover has begun, and the agent of ${member.name} continues it`;
       return reportError(`${because}: see "holdfast status"`, exit.unreachable);
     }
-    await sleep(phaseEveryMs);
+    await sleep(pollIntervalMs);
   }
-  const relapse = await watchOld(before);
-  if (relapse !== "") return reportError(relapse, exit.failed);
+  const problem = await checkOldPrimary(before);
+  if (problem !== "") return reportError(problem, exit.failed);
   const others = store.members.filter(({ name }) => name !== member.name).map(({ name }) => name);
   const rest =
     others.length === 0 ? "" : `; "holdfast status" shows when ${others.join(" and ")} can take over from it`;
@@ -143,15 +144,15 @@ async function awaitWrites(
     options,
     { phase: "adopted", member: member.name },
     [
-      `${member.name} is the primary of ${store.name}: connect clients to ${clientAddressOf(place)}; ${where} accepts no writes any more${rest}`,
-      ...keepEnded(before, options),
+      `${member.name} is the primary of ${store.name}: connect clients to ${clientAddressOf(target)}; ${where} accepts no writes any more${rest}`,
+      ...decommissionAdvice(before, options),
       ...notes,
     ].join("\n"),
   );
 }
 
 /** Returns the manual steps that keep the old cluster from accepting writes again. */
-function keepEnded({ from, manager }: Handover, { oldIsGone }: FromOptions): readonly string[] {
+function decommissionAdvice({ from, manager }: Handover, { oldIsGone }: FromOptions): readonly string[] {
   if (manager !== "")
     return [
       `${manager} would promote a server of the old cluster again: disable it on all its hosts, and do not end its maintenance mode before that`,
@@ -174,11 +175,13 @@ function runCommand(command: string): Promise<string> {
 }
 
 /** Longer than a service manager takes to restart a server. */
-const watchedForMs = 3000;
+const oldPrimaryWatchMs = 3000;
 
 /** Resolves with a problem if the old primary accepts writes again. */
-async function watchOld({ from }: Handover): Promise<string> {
-  if (!(await poll(200, watchedForMs, async () => (await inspectOldPrimary(from, 1000)).kind === "writes")))
+async function checkOldPrimary({ from }: Handover): Promise<string> {
+  if (
+    !(await poll(200, oldPrimaryWatchMs, async () => (await inspectOldPrimary(from, 1000)).kind === "writes"))
+  )
     return "";
   return `the old primary ${addressesOf(from)} accepts writes again, which Holdfast does not replicate: stop it now, and whatever has started it`;
 }

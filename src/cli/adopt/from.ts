@@ -33,35 +33,36 @@ export function readFrom(url: string): string {
 
 /** `others` returns the obstacles of the topology or data store that apply to any adoption. */
 export async function adoptFrom(
-  place: AdoptTarget,
+  target: AdoptTarget,
   options: FromOptions,
   others: () => Promise<readonly Obstacle[]>,
 ): Promise<void> {
-  if (options.cancel) return await cancel(place, options);
-  if (options.finish) return await finish(place, options);
-  await begin(place, options, await others());
+  if (options.cancel) return await cancel(target, options);
+  if (options.finish) return await finish(target, options);
+  await begin(target, options, await others());
 }
 
-async function begin(place: AdoptTarget, options: FromOptions, others: readonly Obstacle[]): Promise<void> {
-  const { store, member } = place;
+async function begin(target: AdoptTarget, options: FromOptions, others: readonly Obstacle[]): Promise<void> {
+  const { store, member } = target;
   const from = parseOldPrimary(options.from ?? "");
   const phase = handoverOf(member)?.phase;
   if (phase === "adopted" || phase === "taken" || phase === "fenced")
     return reportError(`${member.name} belongs to ${store.name} already`, exit.refused);
   const found = await inspectRemotePrimary({ member, from, runAs: options.pgUser });
   const obstacles = [...others, ...found.survey.obstacles];
-  const looked = { ...found, survey: { ...found.survey, obstacles } };
+  const inspection = { ...found, survey: { ...found.survey, obstacles } };
   const isBlocked = 0 < obstacles.length;
   if (options.dryRun || isBlocked) {
-    const { survey, later } = looked;
+    const { survey, later } = inspection;
     if (options.json)
       printJson({ dataStore: store.name, member: member.name, phase: "none", ...survey, later });
-    else process.stdout.write(`${copyReportLines(place, looked, paintFor(process.stdout)).join("\n")}\n`);
+    else
+      process.stdout.write(`${copyReportLines(target, inspection, paintFor(process.stdout)).join("\n")}\n`);
     if (isBlocked) exitWith(exit.refused);
     return;
   }
   const where = addressesOf(from);
-  const unwatched = await beginCopy(member, looked);
+  const unwatched = await beginCopy(member, inspection);
   if (unwatched !== "" && !options.json)
     process.stderr.write(
       `after the handover, "holdfast status" will be unable to detect whether ${where} accepts writes again: let the role ${watchRoleOf(member.name)} log in to the database postgres on that server (${unwatched})\n`,
@@ -72,34 +73,34 @@ async function begin(place: AdoptTarget, options: FromOptions, others: readonly 
       { phase: "following" },
       `the agent of ${member.name} copies ${where}, which is still the primary`,
     );
-  await awaitCopy(place, where, options);
+  await awaitCopy(target, where, options);
 }
 
-const lookEveryMs = 500;
-const sayEveryMs = 5000;
+const pollIntervalMs = 500;
+const progressIntervalMs = 5000;
 
 async function awaitCopy({ topology, store, member }: AdoptTarget, where: string, options: FromOptions) {
-  const until = performance.now() + options.within;
-  const tell = progress();
-  let sayAt = performance.now() + 1000;
+  const deadline = performance.now() + options.within;
+  const report = progress();
+  let nextReportAt = performance.now() + 1000;
   for (;;) {
-    const seen = await viewOf(topology, store, member, options);
-    if (seen?.streaming && seen.lagBytes !== null)
+    const memberStatus = await viewOf(topology, store, member, options);
+    if (memberStatus?.streaming && memberStatus.lagBytes !== null)
       return printResult(
         options,
-        { phase: "following", lagBytes: seen.lagBytes },
+        { phase: "following", lagBytes: memberStatus.lagBytes },
         `${member.name} replicates from ${where}, which is still the primary; "holdfast adopt ${store.name} --finish" switches over to Holdfast`,
       );
-    if (until < performance.now())
+    if (deadline < performance.now())
       return reportError(
         `${member.name} does not replicate from ${where} yet; its agent keeps trying, and "holdfast status" shows the progress`,
         exit.unreachable,
       );
-    if (sayAt < performance.now() && !options.json) {
-      sayAt = performance.now() + sayEveryMs;
-      tell(seen?.adoption ?? `waiting for the agent of ${member.region}: start it`);
+    if (nextReportAt < performance.now() && !options.json) {
+      nextReportAt = performance.now() + progressIntervalMs;
+      report(memberStatus?.adoption ?? `waiting for the agent of ${member.region}: start it`);
     }
-    await sleep(lookEveryMs);
+    await sleep(pollIntervalMs);
   }
 }
 
@@ -118,14 +119,14 @@ async function cancel({ store, member }: AdoptTarget, options: FromOptions): Pro
   if (handover === null)
     return reportError(`${member.name} does not replicate from an external primary`, exit.refused);
   const where = addressesOf(handover.from);
-  const left = await cancelCopy(member);
+  const leftovers = await cancelCopy(member);
   if (handover.phase === "adopted")
     return printResult(
       options,
       { phase: "adopted" },
       `${where} is no longer monitored; ${member.name} keeps its data`,
     );
-  if (left !== "" && !options.json) process.stderr.write(`on ${where}, ${left}\n`);
+  if (leftovers !== "" && !options.json) process.stderr.write(`on ${where}, ${leftovers}\n`);
   printResult(
     options,
     { phase: "cancelled" },

@@ -10,16 +10,16 @@ import { type AdoptTarget, clientAddressOf } from "./options.ts";
 const row = (what: string, text: string) => `  ${what.padEnd(12)} ${text}`;
 
 export function reportLines(
-  place: AdoptTarget,
+  target: AdoptTarget,
   { adoption, survey }: ClusterInspection,
   paint: Paint,
 ): readonly string[] {
-  const { store, member } = place;
+  const { store, member } = target;
   const { former } = adoption;
   const service = former.unit || (former.kind === "debian" ? `${former.major} ${former.name}` : "");
   return [
     `PostgreSQL ${survey.version} in ${former.dataDir} becomes ${member.name}, the first primary of ${store.name}`,
-    ...surveyLines(survey, paint, clientAddressOf(place), [
+    ...surveyLines(survey, paint, clientAddressOf(target), [
       row(
         "service",
         service === "" ? "the agent starts the cluster from now on" : `${service} is stopped and disabled`,
@@ -45,15 +45,15 @@ function socketLine(
 
 /** Formats the report for a primary on another host, which the member copies first. */
 export function copyReportLines(
-  place: AdoptTarget,
+  target: AdoptTarget,
   { address, survey, later }: RemoteInspection,
   paint: Paint,
 ): readonly string[] {
-  const { store, member } = place;
+  const { store, member } = target;
   const where = `${address.host}:${address.port}`;
   return [
     `${member.name} copies the PostgreSQL ${survey.version} of ${where}, and takes over its writes when you run --finish`,
-    ...surveyLines(survey, paint, clientAddressOf(place), [
+    ...surveyLines(survey, paint, clientAddressOf(target), [
       row(
         "now",
         `on ${where}: role holdfast, without a password; a replication slot for each standby, and an unprivileged role of the same name`,
@@ -89,13 +89,13 @@ export function obstacleLines(obstacles: readonly Obstacle[], what: string, pain
 function surveyLines(
   survey: Survey,
   paint: Paint,
-  entrance: string,
+  clientAddress: string,
   changes: readonly string[],
 ): readonly string[] {
   const { settings, rules, databases, roles, tablespaces } = survey;
   const kept = settings.filter(({ because }) => because === "");
   const replaced = settings.filter(({ because }) => because !== "");
-  const more = (of: readonly string[]) => (of.length === 0 ? "none" : of.join(", "));
+  const listOrNone = (of: readonly string[]) => (of.length === 0 ? "none" : of.join(", "));
   return [
     "",
     paint("bold", "found"),
@@ -107,7 +107,7 @@ function surveyLines(
         `${one.name}: ${describeSize(one.bytes)}, ${one.locale}${extensions}${policies}`,
       );
     }),
-    row("roles", more(roles)),
+    row("roles", listOrNone(roles)),
     ...tablespaces.map((one) => row("tablespace", `${one.name}: ${one.location}`)),
     "",
     paint("bold", "stays"),
@@ -118,7 +118,7 @@ function surveyLines(
     ),
     "",
     paint("bold", "changes"),
-    row("clients", `connect to ${entrance}, with the same databases, roles and passwords`),
+    row("clients", `connect to ${clientAddress}, with the same databases, roles and passwords`),
     ...changes,
     row("new", "roles holdfast and replicator; schema holdfast in database postgres"),
     ...replaced.map(({ name, because }) => row("setting", `${name}: ${because}`)),

@@ -13,15 +13,17 @@ const marks: Readonly<Record<Change["kind"], readonly [mark: string, ink: Colour
 
 /** Lists each change with its warning, then the totals. `text` is the new topology file. */
 export function changeLines(changes: readonly Change[], paint: Paint, text: string): readonly string[] {
-  const parts = changes.some(({ kind }) => kind === "added") ? partsIn(text) : new Map<string, object>();
+  const resources = changes.some(({ kind }) => kind === "added")
+    ? resourcesIn(text)
+    : new Map<string, object>();
   const lines = changes.flatMap((change) => {
-    const [mark, ink] = marks[change.kind];
+    const [mark, colour] = marks[change.kind];
     const order = change.kind === "reordered" ? " order" : "";
-    const head = `${paint(ink, mark)} ${paint("bold", `${asWritten(change.path)}${order}`)}`;
+    const head = `${paint(colour, mark)} ${paint("bold", `${toFilePath(change.path)}${order}`)}`;
     const warning = change.beware === "" ? [] : [`    ${paint("yellow", "warning")}: ${change.beware}`];
-    return isPart.test(change.path)
-      ? [head, ...warning, ...(isNew(change) ? specLines(parts.get(change.path) ?? {}) : [])]
-      : [`${head}: ${addedIn(parts, change) ?? valuesOf(change)}`, ...warning];
+    return resourcePath.test(change.path)
+      ? [head, ...warning, ...(isNew(change) ? specLines(resources.get(change.path) ?? {}) : [])]
+      : [`${head}: ${addedIn(resources, change) ?? valuesOf(change)}`, ...warning];
   });
   const count = (kind: Change["kind"]) => changes.filter((change) => change.kind === kind).length;
   const changed = count("changed") + count("reordered");
@@ -36,7 +38,7 @@ const fields = [
   [/(?<=\w)Ms$/, ""],
 ] as const;
 
-function asWritten(path: string): string {
+function toFilePath(path: string): string {
   return fields.reduce((text, [name, word]) => text.replace(name, word), path);
 }
 
@@ -44,46 +46,46 @@ function asWritten(path: string): string {
  * Formats an added field as its author wrote it, without defaults or internal names. Returns null for other
  * changes.
  */
-function addedIn(parts: ReadonlyMap<string, object>, { kind, path }: Change): string | null {
-  const [part = "", field = ""] = asWritten(path).split(" ");
+function addedIn(resources: ReadonlyMap<string, object>, { kind, path }: Change): string | null {
+  const [part = "", field = ""] = toFilePath(path).split(" ");
   const value = field
     .split(".")
     .reduce<unknown>(
       (inside, key) => (inside as Record<string, unknown> | undefined)?.[key],
-      parts.get(part),
+      resources.get(part),
     );
-  return kind === "added" && value !== undefined ? written(value, "") : null;
+  return kind === "added" && value !== undefined ? formatValue(value, "") : null;
 }
 
 /** Formats the old and new value on one line, in the syntax of a topology file. */
 function valuesOf({ path, before, after }: Change): string {
   return [before, after]
-    .flatMap((value) => (value === null ? [] : [written(JSON.parse(value), path)]))
+    .flatMap((value) => (value === null ? [] : [formatValue(JSON.parse(value), path)]))
     .join(" -> ");
 }
 
-function written(value: unknown, path: string): string {
-  return stringify(inWords(value, path), { collectionStyle: "flow", lineWidth: 0 }).trimEnd();
+function formatValue(value: unknown, path: string): string {
+  return stringify(toFileSyntax(value, path), { collectionStyle: "flow", lineWidth: 0 }).trimEnd();
 }
 
 /** Recursively converts `keepMs: 3600000` to `keep: 1h`, and omits unset fields. */
-function inWords(value: unknown, name: string): unknown {
+function toFileSyntax(value: unknown, name: string): unknown {
   if (typeof value === "number" && name.endsWith("Ms")) return formatDuration(value);
-  if (Array.isArray(value)) return value.map((one) => inWords(one, ""));
+  if (Array.isArray(value)) return value.map((one) => toFileSyntax(one, ""));
   if (value === null || typeof value !== "object") return value;
   const set = Object.entries(value).filter(([, inside]) => inside !== null);
-  return Object.fromEntries(set.map(([key, inside]) => [asWritten(key), inWords(inside, key)]));
+  return Object.fromEntries(set.map(([key, inside]) => [toFilePath(key), toFileSyntax(inside, key)]));
 }
 
 /** Matches a resource such as `Service/billing`, but not its fields. */
-const isPart = /^[A-Z]\w+\/\S+$/;
+const resourcePath = /^[A-Z]\w+\/\S+$/;
 
-const isNew = ({ path, after }: Change) => isPart.test(path) && after !== null;
+const isNew = ({ path, after }: Change) => resourcePath.test(path) && after !== null;
 
 /** Maps each resource's path to its spec as written in the file. */
-function partsIn(text: string): ReadonlyMap<string, object> {
-  const parts = parseAllDocuments(text).map((each) => each.toJS() as WrittenPart | null);
-  return new Map(parts.map((part) => [`${part?.kind}/${part?.metadata?.name}`, part?.spec ?? {}]));
+function resourcesIn(text: string): ReadonlyMap<string, object> {
+  const resources = parseAllDocuments(text).map((each) => each.toJS() as ResourceDocument | null);
+  return new Map(resources.map((part) => [`${part?.kind}/${part?.metadata?.name}`, part?.spec ?? {}]));
 }
 
 function specLines(spec: object): readonly string[] {
@@ -93,7 +95,7 @@ function specLines(spec: object): readonly string[] {
     .map((line) => `    ${line}`);
 }
 
-interface WrittenPart {
+interface ResourceDocument {
   readonly kind?: string;
   readonly metadata?: { readonly name?: string };
   readonly spec?: object;

@@ -63,7 +63,7 @@ function section(item: EvidenceItem): Markup {
 <table><tbody>
 ${row("Reason", reason)}${row("Scope", scope.join(", "))}${row("Outcome", outcome)}
 ${row("Lasted", lastedMs === null ? "" : describeSpan(Math.round(lastedMs)))}
-${objectives.map((one) => row(one.label, sayObjective(one)))}
+${objectives.map((one) => row(one.label, describeObjective(one)))}
 ${row("People", people.join("; "))}
 ${findings.map(({ text, owner, due, done }) => row("Finding", `${text} (${owner}${due && `, until ${due}`}): ${done ? `closed ${iso(done.at)} by ${done.by}: ${done.how}` : "open"}`))}
 ${row("Versions", item.versions)}${row("Audit", `entries ${item.entries.join(", ")}`)}
@@ -71,10 +71,10 @@ ${row("Versions", item.versions)}${row("Audit", `entries ${item.entries.join(", 
 ${steps.length > 0 && html`<table><thead><tr><th>When</th><th>Step</th></tr></thead><tbody>${steps.map((step) => html`<tr><td class="n">${new Date(step.at).toISOString().replace("T", " ").slice(0, 23)}</td><td>${step.text}</td></tr>`)}</tbody></table>`}`;
 }
 
-function sayObjective({ unit, atMost, measured, met }: DrillObjective): string {
-  const say = (value: number) => (unit === "ms" ? describeSpan(Math.round(value)) : String(value));
-  const found = measured === null ? "not measured" : say(measured);
-  return `${found}, planned: at most ${say(atMost)}${met ? "" : " \u2013 missed"}`;
+function describeObjective({ unit, atMost, measured, met }: DrillObjective): string {
+  const format = (value: number) => (unit === "ms" ? describeSpan(Math.round(value)) : String(value));
+  const found = measured === null ? "not measured" : format(measured);
+  return `${found}, planned: at most ${format(atMost)}${met ? "" : " \u2013 missed"}`;
 }
 
 function iso(at: number): string {

@@ -12,25 +12,29 @@ export interface Framed {
   readonly related: readonly (SourceSpan & { readonly label: string })[];
 }
 
-const inks: Readonly<Record<Framed["severity"], Colour>> = { error: "red", warning: "yellow", info: "blue" };
+const colours: Readonly<Record<Framed["severity"], Colour>> = {
+  error: "red",
+  warning: "yellow",
+  info: "blue",
+};
 
 /** Ends with a line feed. */
 export function frame(framed: Framed, file: string, text: string, paint: Paint): string {
   const { severity, message, hint, label, place, related } = framed;
-  const ink = inks[severity];
-  const head = `${paint(ink, paint("bold", severity))}${paint("bold", `: ${visible(message)}`)}`;
+  const colour = colours[severity];
+  const head = `${paint(colour, paint("bold", severity))}${paint("bold", `: ${visible(message)}`)}`;
   if (place === null) return `${head}\n${hint === "" ? "" : `  = help: ${visible(hint)}\n`}`;
 
   const lines = text.split(/\r\n|\r|\n/);
   const width = String(Math.max(place.line, ...related.map(({ line }) => line))).length;
   const gutter = (number: number | null) =>
     paint("blue", `${(number === null ? "" : String(number)).padStart(width)} |`);
-  const show = (at: SourceSpan, mark: string, note: string, markInk: Colour): readonly string[] => {
+  const show = (at: SourceSpan, mark: string, note: string, markColour: Colour): readonly string[] => {
     const line = lines[at.line - 1] ?? "";
     const [shown, from, length] = window(line, at);
     return [
       `${gutter(at.line)} ${shown}`,
-      `${gutter(null)} ${" ".repeat(from)}${paint(markInk, `${mark.repeat(length)} ${visible(note)}`.trimEnd())}`,
+      `${gutter(null)} ${" ".repeat(from)}${paint(markColour, `${mark.repeat(length)} ${visible(note)}`.trimEnd())}`,
     ];
   };
   const others = related.flatMap((other) => [
@@ -41,7 +45,7 @@ export function frame(framed: Framed, file: string, text: string, paint: Paint):
     head,
     `${" ".repeat(width)}${paint("blue", "-->")} ${file}:${place.line}:${place.column}`,
     gutter(null),
-    ...show(place, "^", label, ink),
+    ...show(place, "^", label, colour),
     ...others,
     ...(hint === ""
       ? []

@@ -1,7 +1,7 @@
 /** Colours output on a terminal, unless NO_COLOR is set (https://no-color.org). */
 
 export type Colour = "red" | "yellow" | "green" | "blue" | "bold" | "dim";
-export type Paint = (ink: Colour, text: string) => string;
+export type Paint = (colour: Colour, text: string) => string;
 
 const codes: Readonly<Record<Colour, readonly [on: number, off: number]>> = {
   red: [31, 39],
@@ -15,6 +15,6 @@ const codes: Readonly<Record<Colour, readonly [on: number, off: number]>> = {
 export function paintFor(stream: { readonly isTTY?: boolean }): Paint {
   const coloured = stream.isTTY === true && !process.env.NO_COLOR && process.env.TERM !== "dumb";
   return coloured
-    ? (ink, text) => `\u001b[${codes[ink][0]}m${text}\u001b[${codes[ink][1]}m`
-    : (_ink, text) => text;
+    ? (colour, text) => `\u001b[${codes[colour][0]}m${text}\u001b[${codes[colour][1]}m`
+    : (_colour, text) => text;
 }

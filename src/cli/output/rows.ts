@@ -18,10 +18,10 @@ export function gathered(rows: readonly Row[]): readonly Row[] {
   if (rows.length <= rowsMax) return rows;
   const groups = new Map<string, Row[]>();
   for (const row of rows) {
-    const said = `${row.mark} ${row.text}`;
-    const group = groups.get(said);
+    const key = `${row.mark} ${row.text}`;
+    const group = groups.get(key);
     if (group) group.push(row);
-    else groups.set(said, [row]);
+    else groups.set(key, [row]);
   }
   return [...groups.values()].flatMap((group) => {
     const [first] = group;

@@ -30,7 +30,7 @@ import type { Options, RestoreJob } from "./options.ts";
 /** Prints the plan. Rejects if the archive does not cover the target time. */
 export async function planInPlace(job: RestoreJob): Promise<void> {
   const status = await statusOf(job.topology, join(job.options.secretsDir, "token"));
-  const store = reachedByPrimary(job, status);
+  const store = withReachableDestinations(job, status);
   const chosen = await chooseDestination({ ...job, store });
   printPlan(store, chosen, "the host of the primary");
   checkVersion(job, chosen.plan, status);
@@ -59,19 +59,21 @@ function checkVersion({ store, options }: RestoreJob, plan: RestorePlan, status:
  * Keeps only the archive destinations that the primary's host can reach. Only that host can tell whether
  * another region's directory is mounted.
  */
-function reachedByPrimary({ store, options }: RestoreJob, status: StatusView | null): DataStore {
+function withReachableDestinations({ store, options }: RestoreJob, status: StatusView | null): DataStore {
   const primary = status?.dataStores.find(({ name }) => name === store.name)?.primary;
-  const leader = primary ? hostOf(primary) : undefined;
+  const primaryHost = primary ? hostOf(primary) : undefined;
   const here = localRegion(options);
-  if (!store.archive || leader === undefined || here === null) return store;
+  if (!store.archive || primaryHost === undefined || here === null) return store;
   const wanted = store.archive.places.filter(({ name }) => (options.from ?? name) === name);
-  const whyNot = ({ name, to }: ArchiveDestination) =>
-    to.kind !== "folder" || hostOf(to) === leader || (here === leader && isMounted({ name, to }, store, here))
+  const unreachableReason = ({ name, to }: ArchiveDestination) =>
+    to.kind !== "folder" ||
+    hostOf(to) === primaryHost ||
+    (here === primaryHost && isMounted({ name, to }, store, here))
       ? ""
-      : `the archive destination ${name} is the directory ${to.path} on the host of ${hostOf(to)}, and the primary, which restores in place, is in ${leader}: run "holdfast switchover ${store.name} --to ${hostOf(to)}" first, and then this command there; or mount the directory in ${leader}, and run it there`;
-  const places = wanted.filter((one) => whyNot(one) === "");
+      : `the archive destination ${name} is the directory ${to.path} on the host of ${hostOf(to)}, and the primary, which restores in place, is in ${primaryHost}: run "holdfast switchover ${store.name} --to ${hostOf(to)}" first, and then this command there; or mount the directory in ${primaryHost}, and run it there`;
+  const places = wanted.filter((one) => unreachableReason(one) === "");
   if (places.length > 0) return { ...store, archive: { ...store.archive, places } };
-  throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", wanted.map(whyNot).join("; "));
+  throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", wanted.map(unreachableReason).join("; "));
 }
 
 /** Submits the restore. The agents complete it even if this command exits. */

@@ -13,15 +13,19 @@ export async function verify(store: DataStore, options: ArchiveOptions, signal: 
   const { from } = options;
   const { places = [] } = store.archive ?? {};
   const wanted = places.filter(({ name }) => from === undefined || name === from);
-  const hasOneHere = wanted.some((one) => unreachableReason(one, store, options) === "");
+  const isAnyReachable = wanted.some((one) => unreachableReason(one, store, options) === "");
   for (const one of wanted) {
-    const elsewhere = hasOneHere ? unreachableReason(one, store, options) : "";
-    if (elsewhere !== "") {
-      printProgress(`not read: ${elsewhere}`);
+    const skipReason = isAnyReachable ? unreachableReason(one, store, options) : "";
+    if (skipReason !== "") {
+      printProgress(`not read: ${skipReason}`);
       continue;
     }
-    const place = openLocally(one, store, options);
-    const { backups, bytes, segments, damages, keyless } = await verifyArchive(place, printProgress, signal);
+    const destination = openLocally(one, store, options);
+    const { backups, bytes, segments, damages, keyless } = await verifyArchive(
+      destination,
+      printProgress,
+      signal,
+    );
     if (backups + damages.length + keyless.length === 0) {
       process.stdout.write(`${one.name}: NO BASE BACKUP, so nothing can be restored from it\n`);
       exitWith(exit.damaged);

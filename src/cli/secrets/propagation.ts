@@ -7,7 +7,7 @@ import { progress } from "../output/print.ts";
 import { describeLagging, type Survey } from "./survey.ts";
 
 const waitMaxMs = 60_000;
-const askEveryMs = 500;
+const pollIntervalMs = 500;
 const refusals = {
   outdated: { because: "its agent has an older version without this command: update it", isOutdated: true },
   stranger: { because: "its agent has another token: copy the whole secrets directory to that region" },
@@ -48,19 +48,19 @@ export function connectToAll({ agent: _agent, ...options }: ConnectOptions): Con
 
 /** Waits until `pendingIn` reports nothing pending. */
 export async function awaitPropagation(connection: Connection, pendingIn = describeLagging): Promise<Survey> {
-  const until = Date.now() + waitMaxMs;
-  const tell = progress();
+  const deadline = Date.now() + waitMaxMs;
+  const report = progress();
   for (;;) {
     const survey = await surveyOf(connection);
-    const lags = pendingIn(survey);
-    if (lags.length === 0) return survey;
-    const text = lags.join("\n  ");
-    if (until < Date.now())
+    const pending = pendingIn(survey);
+    if (pending.length === 0) return survey;
+    const text = pending.join("\n  ");
+    if (deadline < Date.now())
       fail(
         `the change has not reached all regions after ${waitMaxMs / 1000} s; the old secret stays valid:\n  ${text}\nRun the same command again to continue.`,
         exit.unknown,
       );
-    tell(`waiting: ${text}`);
-    await sleep(askEveryMs);
+    report(`waiting: ${text}`);
+    await sleep(pollIntervalMs);
   }
 }

@@ -45,9 +45,11 @@ export function describeLagging(survey: Survey): readonly string[] {
     return [`${region} does not have change ${number}${view.problem === "" ? " yet" : `: ${view.problem}`}`];
   });
   if (regions.length > 0) return regions;
-  const byHand = secretNames.filter((name) => groupsOf(survey, name).length > 1);
-  if (byHand.length > 0)
-    return [`${byHand.join(" and ")} ${byHand.length === 1 ? "is" : "are"} not the same in all regions`];
+  const mismatched = secretNames.filter((name) => groupsOf(survey, name).length > 1);
+  if (mismatched.length > 0)
+    return [
+      `${mismatched.join(" and ")} ${mismatched.length === 1 ? "is" : "are"} not the same in all regions`,
+    ];
   return survey.flatMap(({ view }) => [
     ...(view?.waitsFor ?? []),
     ...(view?.members ?? [])
@@ -68,14 +70,14 @@ export function describePendingPassword(survey: Survey): readonly string[] {
 export function groupsOf(survey: Survey, name: SecretName): readonly (readonly string[])[] {
   const groups = new Map<string, string[]>();
   for (const { region, view } of survey) {
-    const digest = sightOf(view, name)?.digest;
+    const digest = metadataOf(view, name)?.digest;
     if (digest !== undefined) groups.set(digest, [...(groups.get(digest) ?? []), region]);
   }
   return [...groups.values()];
 }
 
-function sightOf(view: SecretsView | null, name: SecretName): SecretMetadata | undefined {
-  return view?.secrets.find((sight) => sight.name === name);
+function metadataOf(view: SecretsView | null, name: SecretName): SecretMetadata | undefined {
+  return view?.secrets.find((metadata) => metadata.name === name);
 }
 
 /** False if every database was adopted, so that services use their own roles. */
@@ -109,21 +111,21 @@ export function renderSurvey(survey: Survey, now: number): string {
   const rows = secretNames.map((name) => {
     const groups = groupsOf(survey, name);
     // Use the oldest time, because a directory that was copied later has newer files.
-    const changes = survey.flatMap(({ view }) => sightOf(view, name)?.changedAt ?? []);
+    const changes = survey.flatMap(({ view }) => metadataOf(view, name)?.changedAt ?? []);
     const age = changes.length === 0 ? "not known" : ageOf(now - Math.min(...changes));
     const where = groups.map((regions) => regions.join(", ")).join("; another in ");
     return [name, age, where || "no region"];
   });
-  const lags = describeLagging(survey);
-  const also = stagedNames.filter((name) => survey.some(({ view }) => view?.alsoBefore.includes(name)));
+  const pending = describeLagging(survey);
+  const unretired = stagedNames.filter((name) => survey.some(({ view }) => view?.alsoBefore.includes(name)));
   return [
     columns([["SECRET", "AGE", "THE SAME IN"], ...rows]).trimEnd(),
     "",
     ...loginLines(survey),
-    ...also.map(
+    ...unretired.map(
       (name) => `the old ${name} still works; retire it with "holdfast security secrets retire ${name}"`,
     ),
-    ...(lags.length === 0 ? [] : ["", "waiting:", ...lags.map((text) => `  ${text}`)]),
+    ...(pending.length === 0 ? [] : ["", "waiting:", ...pending.map((text) => `  ${text}`)]),
   ].join("\n");
 }
 

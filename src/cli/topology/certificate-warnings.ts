@@ -10,7 +10,7 @@ export function certificateWarnings(read: {
   readonly places: ReadonlyMap<string, SourceSpan>;
   readonly file: string;
 }): readonly Problem[] {
-  const shown = read.topology.edges.flatMap(({ name, tls, tcpTls }) =>
+  const certificates = read.topology.edges.flatMap(({ name, tls, tcpTls }) =>
     Object.entries({ tls, tcpTls }).flatMap(([part, listener]) =>
       (listener?.certificates ?? []).map((files, at) => ({
         ...files,
@@ -18,18 +18,18 @@ export function certificateWarnings(read: {
       })),
     ),
   );
-  return shown.flatMap(({ certFile, keyFile, path }) => {
-    const place = read.places.get(path);
+  return certificates.flatMap(({ certFile, keyFile, path }) => {
+    const span = read.places.get(path);
     const [cert, key] = [readIfHere(certFile), readIfHere(keyFile)];
-    if (!place || !cert) return [];
-    const told = { file: read.file, path, related: [], ...place };
+    if (!span || !cert) return [];
+    const location = { file: read.file, path, related: [], ...span };
     try {
       const now = Date.now();
-      const doubts = key ? pairOf(cert, key).warningsAt(now) : warningsWithoutKey(cert, now);
-      return doubts.map((doubt): Problem => ({ severity: "warning", ...doubt, ...told }));
+      const warnings = key ? pairOf(cert, key).warningsAt(now) : warningsWithoutKey(cert, now);
+      return warnings.map((warning): Problem => ({ severity: "warning", ...warning, ...location }));
     } catch (error) {
       const message = `the edge cannot use the certificate ${certFile} with the key ${keyFile}`;
-      return [{ severity: "error", message, hint: (error as Error).message, ...told } satisfies Problem];
+      return [{ severity: "error", message, hint: (error as Error).message, ...location } satisfies Problem];
     }
   });
 }

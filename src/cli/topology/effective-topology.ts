@@ -56,9 +56,9 @@ export function warnIfRunningDiffers(
   { name, digest }: { readonly name: string; readonly digest: string },
 ): void {
   const file = resolve(fileFor(named));
-  const kept = readStoredTopology(hostOf(file).stateDir);
-  const runs = kept && compileInPlace(file, kept.changed ?? kept.text);
-  if (runs?.kind === "valid" && runs.topology.name === name && runs.topology.digest !== digest)
+  const stored = readStoredTopology(hostOf(file).stateDir);
+  const running = stored && compileInPlace(file, stored.changed ?? stored.text);
+  if (running?.kind === "valid" && running.topology.name === name && running.topology.digest !== digest)
     process.stderr.write(
       `warning: ${file} differs from the topology that this host runs, and is used as it is; "holdfast config apply --print" prints the running one\n`,
     );
@@ -70,29 +70,41 @@ export function effectiveTopology(
   stateDir: string,
   options: LoadOptions = {},
 ): TopologyInForce & { readonly loaded: Extract<LoadedTopology, { kind: "valid" }> } {
-  const kept = readStoredTopology(stateDir);
-  const compiled = kept && compileInPlace(file, kept.text);
-  if (kept === null || compiled?.kind !== "valid") {
+  const stored = readStoredTopology(stateDir);
+  const compiled = stored && compileInPlace(file, stored.text);
+  if (stored === null || compiled?.kind !== "valid") {
     const loaded = requireTopology(file, options);
     return { loaded, topology: loaded.topology, text: loaded.text, number: 0, overrides: null };
   }
-  const own = loadTopology(file);
-  if (own.kind === "valid" && own.text === kept.text)
-    return { loaded: own, topology: own.topology, text: own.text, number: kept.number, overrides: null };
-  if (own.kind === "valid" && kept.file !== digestOf(file))
-    return { loaded: own, topology: own.topology, text: own.text, number: 0, overrides: kept.number || null };
-  const keptFile = join(stateDir, storedTopologyName);
-  if (own.kind !== "valid") {
+  const local = loadTopology(file);
+  if (local.kind === "valid" && local.text === stored.text)
+    return {
+      loaded: local,
+      topology: local.topology,
+      text: local.text,
+      number: stored.number,
+      overrides: null,
+    };
+  if (local.kind === "valid" && stored.file !== digestOf(file))
+    return {
+      loaded: local,
+      topology: local.topology,
+      text: local.text,
+      number: 0,
+      overrides: stored.number || null,
+    };
+  const storedFile = join(stateDir, storedTopologyName);
+  if (local.kind !== "valid") {
     process.stderr.write(
       `warning: ${file} cannot be used (see "holdfast config validate ${file}"); the last topology that this host ran is in force\n`,
     );
-    const text = kept.changed ?? "";
+    const text = stored.changed ?? "";
     const changed = compileInPlace(file, text);
     if (changed.kind === "valid") {
-      const loaded = { ...changed, file: keptFile, text };
-      return { loaded, topology: changed.topology, text, number: 0, overrides: kept.number || null };
+      const loaded = { ...changed, file: storedFile, text };
+      return { loaded, topology: changed.topology, text, number: 0, overrides: stored.number || null };
     }
   }
-  const loaded = { ...compiled, file: keptFile, text: kept.text };
-  return { loaded, topology: compiled.topology, text: kept.text, number: kept.number, overrides: null };
+  const loaded = { ...compiled, file: storedFile, text: stored.text };
+  return { loaded, topology: compiled.topology, text: stored.text, number: stored.number, overrides: null };
 }

@@ -10,15 +10,16 @@ import { loadHostNetwork } from "./host-network.ts";
 import { defaultFile, fileFor } from "./topology-file.ts";
 
 /** Returns the state directory recorded in `configDir`, or null. */
-export const recordedStateDir = (configDir: string) => noteIn(configDir).HOLDFAST_STATE_DIR || null;
+export const recordedStateDir = (configDir: string) => readHostSettings(configDir).HOLDFAST_STATE_DIR || null;
 
 /** Returns the region recorded beside this topology file, or null. */
-export const recordedRegion = (file: string) => noteIn(dirname(resolve(fileFor(file)))).REGION || null;
+export const recordedRegion = (file: string) =>
+  readHostSettings(dirname(resolve(fileFor(file)))).REGION || null;
 
-function noteIn(configDir: string): Readonly<Record<string, string | undefined>> {
+function readHostSettings(configDir: string): Readonly<Record<string, string | undefined>> {
   try {
-    const note = join(configDir, "region");
-    return statSync(note).isFile() ? readEnvironment(note) : {};
+    const settingsFile = join(configDir, "region");
+    return statSync(settingsFile).isFile() ? readEnvironment(settingsFile) : {};
   } catch {
     // This is not a host's configuration directory, or this user cannot read it.
     return {};

@@ -5,7 +5,7 @@ import { firstTable } from "../../core/machine/routing.ts";
 import type { Topology } from "../../core/model/topology.ts";
 
 /** `validate` warns above this fraction of the limit. */
-const nearlyFull = 0.8;
+const warningThreshold = 0.8;
 
 export interface TableSize {
   readonly bytes: number;
@@ -26,7 +26,7 @@ export function tableSizeWarnings(
   const text = encodeTable({ table, keyId: "0".repeat(16), signature: "0".repeat(88) });
   const room = { bytes: Buffer.byteLength(text), bytesMax: tableBytesMax };
   const path = `Topology/${read.topology.name}`;
-  const told = {
+  const location = {
     file: read.file,
     path,
     related: [],
@@ -37,14 +37,14 @@ export function tableSizeWarnings(
     const [message = "", hint = ""] = because.split(": ");
     return {
       room,
-      doubts: [{ severity: "error", message: `${message}, so no edge would receive it`, hint, ...told }],
+      doubts: [{ severity: "error", message: `${message}, so no edge would receive it`, hint, ...location }],
     };
   }
-  if (room.bytes <= nearlyFull * room.bytesMax) return { room, doubts: [] };
+  if (room.bytes <= warningThreshold * room.bytesMax) return { room, doubts: [] };
   const message = `the routing table takes ${describeTableSize(room)}`;
   const hint =
     "shorten the services' pages (levels.page.body) or split the topology before the table reaches the limit";
-  return { room, doubts: [{ severity: "warning", message, hint, ...told }] };
+  return { room, doubts: [{ severity: "warning", message, hint, ...location }] };
 }
 
 export function describeTableSize({ bytes, bytesMax }: TableSize): string {

@@ -54,12 +54,12 @@ export interface LoadOptions {
 /** `-` reads standard input. */
 export function loadTopology(named: string, options: LoadOptions = {}): LoadedTopology {
   const file = fileFor(named);
-  const shown = file === "-" ? "<stdin>" : file;
+  const displayName = file === "-" ? "<stdin>" : file;
   const read = readTextOf(file);
-  if (read.kind === "unreadable") return { ...read, file: shown };
+  if (read.kind === "unreadable") return { ...read, file: displayName };
   const { text } = read;
   const baseDir = options.baseDir ?? baseDirOf(file);
-  return { ...compileTopology({ text, file: shown, baseDir }, digest), file: shown, text };
+  return { ...compileTopology({ text, file: displayName, baseDir }, digest), file: displayName, text };
 }
 
 export function fileFor(named: string): string {
@@ -95,7 +95,7 @@ function readTextOf(file: string): ReadText {
 /** Reads a text file other than a topology, or exits. */
 export function requireText(file: string): string {
   const read = readTextOf(file);
-  return read.kind === "read" ? read.text : fail(complaint({ ...read, file }), exit.invalid);
+  return read.kind === "read" ? read.text : fail(formatLoadError({ ...read, file }), exit.invalid);
 }
 
 /** The directory that relative paths in a topology file start from. */
@@ -105,11 +105,11 @@ export function baseDirOf(file: string): string {
 
 /** Fails with the problems of an invalid file. */
 export function requireTopology(file: string, options: LoadOptions = {}) {
-  const read = options.isStrict ? lookedInto(loadTopology(file, options)) : loadTopology(file, options);
+  const read = options.isStrict ? withStrictChecks(loadTopology(file, options)) : loadTopology(file, options);
   const isRefused = options.isStrict && read.kind === "valid" && read.doubts.some(isError);
   if (read.kind === "valid" && !isRefused) return read;
   const loaded = read.kind === "valid" ? { ...read, kind: "invalid" as const, problems: read.doubts } : read;
-  if (!options.json) fail(complaint(loaded), exit.invalid);
+  if (!options.json) fail(formatLoadError(loaded), exit.invalid);
   const problems = loaded.kind === "invalid" ? loaded.problems : [];
   const because = loaded.kind === "unreadable" ? { because: loaded.because } : {};
   printJson({ valid: false, file: loaded.file, ...because, problems });
@@ -120,11 +120,11 @@ export function requireTopology(file: string, options: LoadOptions = {}) {
 export function requireValid(text: string, file: string): Topology {
   const compiled = compileTopology({ text, file, baseDir: dirname(file) }, digest);
   if (compiled.kind === "valid") return compiled.topology;
-  fail(complaint({ ...compiled, file, text }), exit.invalid);
+  fail(formatLoadError({ ...compiled, file, text }), exit.invalid);
 }
 
 /** Adds problems that need more than the text: the size of the routing table, certificates and zone files. */
-function lookedInto(read: LoadedTopology): LoadedTopology {
+function withStrictChecks(read: LoadedTopology): LoadedTopology {
   if (read.kind !== "valid") return read;
   const { room, doubts } = tableSizeWarnings(read, digest);
   return {
@@ -147,7 +147,7 @@ export function printWarnings({
   readonly text: string;
 }): void {
   const paint = paintFor(process.stderr);
-  for (const doubt of doubts) process.stderr.write(`${frameProblem(doubt, text, paint)}\n`);
+  for (const warning of doubts) process.stderr.write(`${frameProblem(warning, text, paint)}\n`);
 }
 
 /** Prints warnings in one line each, for the log of a process that starts despite them. */
@@ -159,15 +159,15 @@ export function logWarnings({ doubts }: { readonly doubts: readonly Problem[] })
 /** Limits the printed problems, because the file may not be a topology at all. */
 const shownMax = 100;
 
-function complaint(loaded: Exclude<LoadedTopology, { kind: "valid" }>): string {
+function formatLoadError(loaded: Exclude<LoadedTopology, { kind: "valid" }>): string {
   const paint = paintFor(process.stderr);
   if (loaded.kind === "unreadable") {
     const hint =
-      loaded.file === defaultFile && loaded.because === absent
+      loaded.file === defaultFile && loaded.because === notFoundReason
         ? `go to the directory that has it, or name another file. "holdfast init" creates one, and there are examples in ${join(packageDirectory, "examples", "topologies")}`
         : loaded.isUndecodable
           ? "open it in an editor that saves it as UTF-8, or copy it from another host"
-          : loaded.because === folder
+          : loaded.because === isDirectoryReason
             ? `name a file. If several files make one topology: cat ${join(loaded.file, "*.yaml")} | holdfast COMMAND -`
             : "check the path and the permissions";
     return `${paint("red", paint("bold", "error"))}: cannot read ${loaded.file}: ${loaded.because}\n  = help: ${hint}`;
@@ -180,13 +180,13 @@ function complaint(loaded: Exclude<LoadedTopology, { kind: "valid" }>): string {
   return `${frames.join("\n")}\n${paint("bold", `${file} is not valid: ${count}`)}`;
 }
 
-const absent = "no such file";
-const folder = "it is a directory, not a file";
+const notFoundReason = "no such file";
+const isDirectoryReason = "it is a directory, not a file";
 
 function reason(error: unknown): string {
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
-  if (code === "ENOENT") return absent;
+  if (code === "ENOENT") return notFoundReason;
   if (code === "EACCES") return "permission denied";
-  if (code === "EISDIR") return folder;
+  if (code === "EISDIR") return isDirectoryReason;
   return error instanceof Error ? error.message : String(error);
 }

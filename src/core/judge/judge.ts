@@ -42,20 +42,20 @@ export function combineObservations(
   existing: number,
 ): CombinedHealth {
   const credible = trusted.filter(({ sees, unlisted }) => (sees[target] ?? unlisted) !== undefined);
-  const accusers = credible.filter((vantage) => vantage.sees[target] === "down");
-  const doubters = credible.filter((vantage) => vantage.sees[target] === "suspected");
+  const seeDown = credible.filter((vantage) => vantage.sees[target] === "down");
+  const seeSuspected = credible.filter((vantage) => vantage.sees[target] === "suspected");
   const needed = Math.max(majorityOf(credible), Math.min(2, existing));
   const names = (list: readonly VantagePoint[]) => list.map((vantage) => vantage.region).join(", ");
   if (credible.length === 0) return { kind: "unknown", because: `no trusted region has checked ${target}` };
-  if (accusers.length >= needed)
+  if (seeDown.length >= needed)
     return {
       kind: "down",
-      because: `${target} is down for ${names(accusers)}: ${accusers.length} of ${credible.length}`,
+      because: `${target} is down for ${names(seeDown)}: ${seeDown.length} of ${credible.length}`,
     };
-  if (accusers.length + doubters.length > 0)
+  if (seeDown.length + seeSuspected.length > 0)
     return {
       kind: credible.length < needed ? "unknown" : "suspected",
-      because: `${target} is suspected by ${names([...accusers, ...doubters])}; ${needed} of ${credible.length} regions must report it as down`,
+      because: `${target} is suspected by ${names([...seeDown, ...seeSuspected])}; ${needed} of ${credible.length} regions must report it as down`,
     };
   return { kind: "up", because: `${target} is up for ${names(credible)}` };
 }
@@ -63,6 +63,6 @@ export function combineObservations(
 /** VERDICT-2 needs at least two targets, so the failure of a single target is believed. */
 function isCutOff({ sees, unlisted }: VantagePoint): boolean {
   if (unlisted !== undefined) return false;
-  const sights = Object.values(sees);
-  return sights.length > 1 && sights.every((sight) => sight === "down");
+  const observations = Object.values(sees);
+  return observations.length > 1 && observations.every((observation) => observation === "down");
 }

@@ -82,17 +82,17 @@ const key = recordKeys.topology;
 /** A change of primary that takes longer is considered stuck. */
 const busyMaxMs = 15_000;
 /** A failed switch may have paused the agent, which must renew its lease before the next attempt. */
-const againAfterMs = 5000;
+const retryAfterMs = 5000;
 
 export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout {
   const { region } = options;
   const { clock, log } = runtime;
   let watch: RolloutWatch | null = null;
   let watched: { readonly digest: string; readonly names: ReadonlySet<string> } | null = null;
-  let keptFor: Revision = 0;
+  let savedRevision: Revision = 0;
   let busySince: InstantMs | null = null;
   let failure: { readonly digest: string; readonly at: InstantMs } | undefined;
-  let trouble = "";
+  let problem = "";
   const { compile, open } = createTopologyReader(options);
 
   const records = watchRecords<RolloutRecord>(runtime, key, (text, before) => {
@@ -108,10 +108,10 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
   });
   const current = () => records.seen.get(key)?.record;
 
-  const setTrouble = (now: string): null => {
-    if (now !== "" && now !== trouble)
+  const setProblem = (now: string): null => {
+    if (now !== "" && now !== problem)
       log("warning", `this agent keeps running its current topology: ${now}`);
-    trouble = now;
+    problem = now;
     return null;
   };
 
@@ -126,16 +126,20 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     if (wanted === null) {
       // This host's file may be the topology that was rolled back. The next start must not treat it as a
       // local edit.
-      if (record.ended !== null && overrides === null && keptFor !== revision) options.keep();
+      if (record.ended !== null && overrides === null && savedRevision !== revision) options.keep();
       // A file that was changed on this host says nothing of the other regions.
-      if (record.ended?.how === "kept" && record.next.digest === topology.digest && keptFor !== revision) {
+      if (
+        record.ended?.how === "kept" &&
+        record.next.digest === topology.digest &&
+        savedRevision !== revision
+      ) {
         const before = await open(record.before);
         if (typeof before !== "string") options.settled(before.topology, topology);
       }
-      keptFor = revision;
-      return setTrouble("");
+      savedRevision = revision;
+      return setProblem("");
     }
-    if (failure?.digest === wanted.digest && clock.now() - failure.at < againAfterMs) return null;
+    if (failure?.digest === wanted.digest && clock.now() - failure.at < retryAfterMs) return null;
     const next = await open(wanted);
     const [state, now, steps] = [options.state(), clock.now(), options.runningSteps?.() ?? ""];
     const busy = whyBusy(state) || (steps && `this agent is running a step of a plan: ${steps}`);
@@ -144,7 +148,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     const isUrgent = wanted === record.before && now - (busySince ?? now) >= busyMaxMs;
     const facts = { number: wanted.number, now, busy: isUrgent ? "" : busy };
     const because = whyNotAdopted(state, record, typeof next === "string" ? next : next.topology, facts);
-    return because === "" && typeof next !== "string" ? next : setTrouble(because);
+    return because === "" && typeof next !== "string" ? next : setProblem(because);
   };
 
   const watchedBefore = async ({ before }: RolloutRecord): Promise<ReadonlySet<string>> => {
@@ -164,23 +168,26 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     const troubles = problemsOf(agents, record, watchedNames, record.next);
     // Only agents with the new topology probe the new endpoints, and they discard the results on rollback.
     for (const target of Object.keys(troubles)) {
-      const got = options.healthProblems?.().get(target);
-      if (got !== undefined && watch?.troubles[target] === undefined && !record.known.includes(target))
-        log("warning", `${troubles[target]}: ${got}`);
+      const detail = options.healthProblems?.().get(target);
+      if (detail !== undefined && watch?.troubles[target] === undefined && !record.known.includes(target))
+        log("warning", `${troubles[target]}: ${detail}`);
     }
     const step = watchRollout(watch, record, {
       now: clock.now(),
       wall: clock.wall(),
       troubles,
       agents,
-      because: record.regions[record.reached - 1] === region ? trouble : "",
+      because: record.regions[record.reached - 1] === region ? problem : "",
     });
     watch = step.watch;
     return step.write;
   };
 
   startController<ControllerFacts<TopologyInForce>, RolloutRecord, TopologyInForce, never>(runtime, {
-    ...{ name: "the rollout of a topology", everyMs: 500, write: records.write, decide: decideRollout },
+    name: "the rollout of a topology",
+    everyMs: 500,
+    write: records.write,
+    decide: decideRollout,
     async *observe(tasks) {
       const [seen, task] = [records.seen.get(key), tasks.get(key)];
       // While the agent is being replaced, its view of the others is not updated.
@@ -193,10 +200,10 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     async perform(next) {
       try {
         await options.change(next);
-        setTrouble("");
+        setProblem("");
       } catch (error) {
         failure = { digest: next.topology.digest, at: clock.now() };
-        setTrouble(`the agent cannot switch to topology ${next.number}: ${(error as Error).message}`);
+        setProblem(`the agent cannot switch to topology ${next.number}: ${(error as Error).message}`);
       }
     },
   });
@@ -205,7 +212,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     ...rest,
     number: next.number,
     digest: next.digest,
-    problem: trouble,
+    problem,
   });
 
   const view = (): TopologyView => {
@@ -241,7 +248,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
    * Omits requirements that are already unmet. The status reports those, and they must not block another
    * change.
    */
-  const lacksFor = async (next: Topology): Promise<UnmetRequirements> => {
+  const newUnmetRequirements = async (next: Topology): Promise<UnmetRequirements> => {
     const { refused, missing } = await options.lacks(next);
     if (refused.length + missing.length === 0) return { refused, missing };
     const now = await options.lacks(options.inForce().topology);
@@ -259,7 +266,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
       if (body.act === "try") {
         const next = await compile(body.text);
         if (typeof next === "string") return refuse("HOLDFAST_REQUEST_INVALID", next);
-        return { kind: "answered", view: { ...view(), lacks: await lacksFor(next) } };
+        return { kind: "answered", view: { ...view(), lacks: await newUnmetRequirements(next) } };
       }
       const topology = body.act === "apply" ? await compile(body.text) : "";
       const found = await runtime.store
@@ -275,7 +282,8 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
       if ("code" in next) return { kind: "refused", problem: next };
       const whyNoStore = typeof topology === "string" ? "" : await options.whyNoStore(topology);
       if (whyNoStore !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", whyNoStore);
-      const { refused } = typeof topology === "string" ? { refused: [] } : await lacksFor(topology);
+      const { refused } =
+        typeof topology === "string" ? { refused: [] } : await newUnmetRequirements(topology);
       if (refused.length > 0) return refuse("HOLDFAST_REQUEST_CONFLICT", refused.join("; "));
       const outcome = await records.write(
         key,

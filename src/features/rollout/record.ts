@@ -13,10 +13,10 @@ import type { RecordSigner } from "../../ports/secrets.ts";
  */
 export const topologyBytesMax = 16 * 2 ** 20;
 
-const whole = z.number().int().nonnegative();
+const wholeNumber = z.number().int().nonnegative();
 const span = z.number().nonnegative();
 const stored = z.looseObject({
-  number: whole,
+  number: wholeNumber,
   digest: z.string(),
   profile: z.string().optional(),
   packed: z.string(),
@@ -33,7 +33,7 @@ const record = z.looseObject({
   why: z.string().default(""),
   at: z.number(),
   regions: z.array(z.string()).max(1000),
-  reached: whole,
+  reached: wholeNumber,
   isWell: z.boolean().default(false),
   known: z.array(z.string()).default([]),
   wellForMs: span,
@@ -56,15 +56,15 @@ export function packTopology(
   text: string,
   number: number,
   digest: string,
-  seal: RecordSigner,
+  signer: RecordSigner,
 ): StoredTopology {
   const packed = deflateRawSync(text).toString("base64");
-  return { number, digest, packed, ...seal.sign(signedText({ number, digest, packed })) };
+  return { number, digest, packed, ...signer.sign(signedText({ number, digest, packed })) };
 }
 
 /** Throws unless the topology was signed by a trusted key. */
-export function unpackTopology(stored: StoredTopology, seal: RecordSigner): string {
-  if (!seal.verify(signedText(stored), stored.keyId, stored.signature, stored.adminSignature))
+export function unpackTopology(stored: StoredTopology, signer: RecordSigner): string {
+  if (!signer.verify(signedText(stored), stored.keyId, stored.signature, stored.adminSignature))
     throw new Error("it is not signed by a key that this region accepts; apply it again");
   return inflateRawSync(Buffer.from(stored.packed, "base64"), { maxOutputLength: topologyBytesMax }).toString(
     "utf8",

@@ -35,24 +35,24 @@ const topologyBodySchema = z.discriminatedUnion("act", [
   }),
 ]);
 
-const whole = z.int().min(0);
+const wholeNumber = z.int().min(0);
 const millis = z.number();
 
-const topologyAnswer = z.looseObject({
+const topologyResponse = z.looseObject({
   region: text,
   digest: text,
   source: z.enum(["applied", "file"]),
-  number: whole.describe("increases with each rollout; 0: the topology comes from this host's file"),
+  number: wholeNumber.describe("increases with each rollout; 0: the topology comes from this host's file"),
   text: text.describe("holdfast.yaml"),
   rollout: z
     .looseObject({
-      number: whole,
+      number: wholeNumber,
       digest: text,
       by: text,
       why: text,
       at: millis,
       regions: z.array(text).describe("regions in rollout order"),
-      reached: whole.describe("number of regions that have applied the topology or are about to"),
+      reached: wholeNumber.describe("number of regions that have applied the topology or are about to"),
       isWell: z
         .boolean()
         .describe("all regions are healthy with the new topology: only the confirmation is missing"),
@@ -78,14 +78,14 @@ export const rolloutRoutes = {
   topology: {
     ...readRoute,
     path: "/v1/topology",
-    gives: topologyAnswer,
+    gives: topologyResponse,
     summary: "The topology that this region runs, and the last one that was applied",
     answers: { 200: "a TopologyView" },
   },
   changeTopology: {
     ...writeRoute,
     path: "/v1/topology",
-    gives: topologyAnswer,
+    gives: topologyResponse,
     summary: "Roll out a topology to all regions, one after the other; confirm it, or roll it back",
     needs: ["apply", "end-apply", "try-apply"],
     takes: topologyBodySchema,

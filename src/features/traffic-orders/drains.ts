@@ -30,7 +30,7 @@ export function orderDrain(
 ): Promise<Update<DrainRecord>> {
   const key = recordKeys.drain(drainName({ region, service: body.service }));
   return placeOrder<DrainRecord>(ports, key, drainRecord, signal, (before, at) =>
-    ordered(before, state, region, body, at),
+    withDrainOrder(before, state, region, body, at),
   );
 }
 
@@ -41,21 +41,21 @@ const refusal = (detail: string) => problem("HOLDFAST_DRAIN_REFUSED", detail);
 export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBody): Problem | null {
   const { topology, drains = {} } = state;
   const { service, percent } = body;
-  const place = topology.regions.find(({ name }) => name === regionOfScope(region));
+  const found = topology.regions.find(({ name }) => name === regionOfScope(region));
   const serving = topology.regions.filter(({ role }) => role !== "witness").map(({ name }) => name);
   // A witness serves no requests, but can be put into maintenance, where it counts as absent.
-  if (place?.role === "witness" && !body.maintenance)
+  if (found?.role === "witness" && !body.maintenance)
     return invalid(`${region} only votes and serves no requests; regions that serve: ${serving.join(", ")}`);
   // A drain can still be ended after its region or service has left the topology.
   const known = drains[drainName({ region, service })]?.record;
   const isKnown = known !== undefined && isActiveDrain(known.order);
   if (percent === 0 && isKnown) return whyNotEnded(region, body, known?.order);
-  if (!place)
+  if (!found)
     return invalid(`no region ${region} in topology ${topology.name}; known regions: ${serving.join(", ")}`);
   if (isHostScope(region)) {
-    const hosts = (place.hosts ?? []).map(({ name }) => hostScope(topology, name));
+    const hosts = (found.hosts ?? []).map(({ name }) => hostScope(topology, name));
     if (!hosts.includes(region))
-      return invalid(`no host ${region}; known hosts: ${hosts.join(", ") || place.name}`);
+      return invalid(`no host ${region}; known hosts: ${hosts.join(", ") || found.name}`);
     if (!body.maintenance)
       return invalid(`requests are drained by region; for one host, use "holdfast maintenance ${region}"`);
   }
@@ -109,7 +109,7 @@ function whyNoTrial(
   state: AgentState,
   region: RegionName,
   { service, version }: DrainBody,
-  standing: DrainOrder | undefined,
+  existing: DrainOrder | undefined,
 ): Problem | null {
   const { endpoints = [], versions = [] } =
     state.topology.services.find(({ name }) => name === service) ?? {};
@@ -118,9 +118,9 @@ function whyNoTrial(
     return invalid(
       `no version ${version} of ${service} in ${region}; versions there: ${there.flatMap((one) => one.version ?? []).join(", ") || "no endpoint has a version"}`,
     );
-  if (standing?.version !== undefined && standing.version !== version && standing.percent === 100)
+  if (existing?.version !== undefined && existing.version !== version && existing.percent === 100)
     return refusal(
-      `all requests to ${service} in ${region} go to version ${standing.version}, and this drain would send the undrained requests back to the previous version: first make ${standing.version} the first endpoint of ${region} in holdfast.yaml, apply that, and run "holdfast traffic undrain ${region} --service ${service}"`,
+      `all requests to ${service} in ${region} go to version ${existing.version}, and this drain would send the undrained requests back to the previous version: first make ${existing.version} the first endpoint of ${region} in holdfast.yaml, apply that, and run "holdfast traffic undrain ${region} --service ${service}"`,
     );
   const [router] = state.topology.routers ?? [];
   if (router) return refusal(`${router.name} cannot share requests between two versions`);
@@ -138,7 +138,7 @@ function whyNotEnded(region: RegionName, body: DrainBody, order: DrainOrder | un
   );
 }
 
-function ordered(
+function withDrainOrder(
   before: DrainRecord | null,
   state: AgentState,
   region: RegionName,

@@ -44,36 +44,36 @@ export function adoptionOf(member: Member): Adoption | null {
 /** Inspects the cluster without a change. Rejects with DatabaseError if it cannot. */
 export async function inspectCluster(request: AdoptRequest): Promise<ClusterInspection> {
   const { member, dataDir, superuser } = request;
-  const folder = await realpath(dataDir).catch(() => dataDir);
-  const { uid } = await stat(join(folder, "PG_VERSION")).catch((cause: unknown) => {
+  const directory = await realpath(dataDir).catch(() => dataDir);
+  const { uid } = await stat(join(directory, "PG_VERSION")).catch((cause: unknown) => {
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
       `there is no PostgreSQL cluster in ${dataDir}: name its directory with --data-dir ("pg_lsclusters" lists them on Debian, and the statement "show data_directory" prints it)`,
       { cause },
     );
   });
-  const account = accountOf(uid, folder, request.runAs);
-  await requireNoLinks(folder, member.name);
-  const former = await findFormerCluster(folder, superuser ?? account.name);
+  const account = accountOf(uid, directory, request.runAs);
+  await requireNoLinks(directory, member.name);
+  const former = await findFormerCluster(directory, superuser ?? account.name);
   const survey = await surveyCluster(former, member, account);
   const obstacles = [
     ...survey.obstacles,
     ...(await findHostObstacles(member, former.port, account)),
-    ...(await findFolderObstacles(member, folder)),
+    ...(await findDirectoryObstacles(member, directory)),
   ];
-  const isLinked = (await realpath(member.dataDir).catch(() => "")) !== folder;
+  const isLinked = (await realpath(member.dataDir).catch(() => "")) !== directory;
   const { brings } = survey;
   const adoption: Adoption = { schema: 1, phase: "ready", former, brings, isLinked, problem: "" };
   return { account, adoption, survey: { ...survey, obstacles } };
 }
 
 /** PostgreSQL refuses data that belongs to another user. */
-function accountOf(uid: number, folder: string, runAs: string | undefined): OsUser {
+function accountOf(uid: number, directory: string, runAs: string | undefined): OsUser {
   const account = findOsUser(runAs);
   if (account.uid === uid) return account;
   throw new DatabaseError(
     "HOLDFAST_PG_USER",
-    `the cluster in ${folder} belongs to user ${uid}, but this command would run PostgreSQL as ${account.name}: run it as root with --pg-user and the owner's name, and run the agent as the owner too`,
+    `the cluster in ${directory} belongs to user ${uid}, but this command would run PostgreSQL as ${account.name}: run it as root with --pg-user and the owner's name, and run the agent as the owner too`,
   );
 }
 
@@ -96,7 +96,7 @@ export async function findHostObstacles(
       what: `the agent of this host runs as ${user}, and the cluster's files belong to ${account.name}`,
       command: `holdfast server units --user ${account.name} --install --force && chown -R ${account.name} /var/lib/holdfast /etc/holdfast/secrets/ && systemctl daemon-reload`,
     });
-  if (address.port !== oldPort && (await isTaken(address.port)))
+  if (address.port !== oldPort && (await isPortInUse(address.port)))
     found.push({
       what: `port ${address.port}, which the topology gives to ${name}, is in use`,
       command: `ss -ltnp 'sport = :${address.port}'`,
@@ -104,9 +104,12 @@ export async function findHostObstacles(
   return found;
 }
 
-async function findFolderObstacles({ name, dataDir }: Member, folder: string): Promise<readonly Obstacle[]> {
+async function findDirectoryObstacles(
+  { name, dataDir }: Member,
+  directory: string,
+): Promise<readonly Obstacle[]> {
   const isFree =
-    (await realpath(dataDir).catch(() => dataDir)) === folder ||
+    (await realpath(dataDir).catch(() => dataDir)) === directory ||
     (await readdir(dataDir).then(
       (names) => names.length === 0,
       () => true,
@@ -120,18 +123,18 @@ async function findFolderObstacles({ name, dataDir }: Member, folder: string): P
   ];
 }
 
-const answersWithinMs = 500;
+const connectTimeoutMs = 500;
 
-function isTaken(port: number): Promise<boolean> {
+function isPortInUse(port: number): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect({ host: "127.0.0.1", port, timeout: answersWithinMs });
-    const tell = (isThere: boolean) => {
+    const socket = connect({ host: "127.0.0.1", port, timeout: connectTimeoutMs });
+    const finish = (isListening: boolean) => {
       socket.destroy();
-      resolve(isThere);
+      resolve(isListening);
     };
-    socket.once("connect", () => tell(true));
-    socket.once("error", () => tell(false));
-    socket.once("timeout", () => tell(false));
+    socket.once("connect", () => finish(true));
+    socket.once("error", () => finish(false));
+    socket.once("timeout", () => finish(false));
   });
 }
 

@@ -20,13 +20,13 @@ import type { FormerCluster } from "../server/storage/adoption.ts";
 import { type ClusterConnection, commandFor, type ObjectCounts, rowsOf } from "./facts.ts";
 
 export function findObstacles(
-  place: ClusterConnection,
+  cluster: ClusterConnection,
   { name }: Member,
   { standby, schema, fsync }: ObjectCounts,
   roles: readonly { readonly name: string }[],
 ): readonly Obstacle[] {
-  const { major, isElsewhere } = place;
-  const psql = (statement: string) => commandFor(place, statement);
+  const { major, isElsewhere } = cluster;
+  const psql = (statement: string) => commandFor(cluster, statement);
   const found: Obstacle[] = [];
   if (major < 15)
     found.push({
@@ -41,7 +41,7 @@ export function findObstacles(
   if (!fsync && !isElsewhere)
     found.push({
       what: "its fsync is off: what it has written may be in memory only, and a power cut would destroy it, even with Holdfast",
-      command: `${place.psql} -c 'alter system set fsync = on' -c 'select pg_reload_conf()' && sync`,
+      command: `${cluster.psql} -c 'alter system set fsync = on' -c 'select pg_reload_conf()' && sync`,
     });
   // Patroni also has a role named replicator, which is unused once the old primary has stopped.
   const taken = isElsewhere ? [] : reservedRoles;
@@ -59,12 +59,15 @@ export function findObstacles(
 }
 
 /** Finds roles, databases and subscriptions whose commits wait for no standby. They could lose commits that were confirmed. */
-export async function findUnsafe(client: Client, place: ClusterConnection): Promise<readonly Obstacle[]> {
+export async function findAsyncCommits(
+  client: Client,
+  cluster: ClusterConnection,
+): Promise<readonly Obstacle[]> {
   const found = await rowsOf<AsyncCommitRow>(client, asyncCommitsQuery.text);
   return found.map((row) => ({
     what: `${describeScope(row)} confirms commits before another region has them, and a failover would lose them (synchronous_commit)`,
     command: commandFor(
-      place,
+      cluster,
       synchronousCommitSql(row),
       row.subscription === null ? undefined : (row.database ?? ""),
     ),
@@ -77,7 +80,7 @@ export async function findUnsafe(client: Client, place: ClusterConnection): Prom
  */
 export async function findConfigErrors(
   client: Client,
-  place: ClusterConnection,
+  cluster: ClusterConnection,
 ): Promise<readonly Obstacle[]> {
   const rows = await rowsOf<{ file: string; line: number; error: string }>(
     client,
@@ -88,7 +91,7 @@ export async function findConfigErrors(
   );
   return rows.map(({ file, line, error }) => ({
     what: `PostgreSQL cannot read line ${line} of ${file} (${error}), and still uses its previous configuration`,
-    command: `correct that line, and run: ${commandFor(place, "select pg_reload_conf()")}`,
+    command: `correct that line, and run: ${commandFor(cluster, "select pg_reload_conf()")}`,
   }));
 }
 
@@ -98,7 +101,6 @@ export interface Obstacle {
   /** The command that removes the obstacle. */
   readonly command: string;
 }
-
 
 /** Twice the WAL that a primary retains for its standbys by default, to leave space for new writes. */
 const walBytes = 512 * 2 ** 20;
@@ -117,7 +119,7 @@ export async function findClusterObstacles(
   ] as const;
   const found: Obstacle[] = [];
   for (const [folder, needed] of needs) {
-    const free = await freeIn(folder);
+    const free = await freeBytesIn(folder);
     if (free !== null && free < needed && found.length === 0)
       found.push({
         what: `the disk of ${folder} has free space for ${describeSize(free)}, and Holdfast needs ${describeSize(needed)} there`,
@@ -134,7 +136,7 @@ export async function findClusterObstacles(
 }
 
 /** Only PostgreSQL writes to these, and they may contain a million files. */
-const ownFolders = ["base", "pg_wal", "pg_tblspc"];
+const skippedDirectories = ["base", "pg_wal", "pg_tblspc"];
 const unreadableMax = 3;
 
 /**
@@ -144,18 +146,22 @@ export function findUnreadable(
   dataDir: string,
   { name, uid, gid }: Pick<OsUser, "name" | "uid" | "gid">,
 ): readonly Obstacle[] {
-  const below = (folder: string): readonly string[] =>
-    namesIn(folder).flatMap((entry) => {
-      const path = join(folder, entry);
+  const scan = (directory: string): readonly string[] =>
+    namesIn(directory).flatMap((entry) => {
+      const path = join(directory, entry);
       const found = lstatSync(path, { throwIfNoEntry: false });
-      if (found === undefined || found.isSymbolicLink() || (folder === dataDir && ownFolders.includes(entry)))
+      if (
+        found === undefined ||
+        found.isSymbolicLink() ||
+        (directory === dataDir && skippedDirectories.includes(entry))
+      )
         return [];
       // Assume that the user may be in any supplementary group except root's.
       const mayRead = found.uid === uid ? 0o400 : found.gid === gid || found.gid !== 0 ? 0o044 : 0o004;
       if ((found.mode & mayRead) === 0) return [path];
-      return found.isDirectory() ? below(path) : [];
+      return found.isDirectory() ? scan(path) : [];
     });
-  return below(dataDir)
+  return scan(dataDir)
     .slice(0, unreadableMax)
     .map((path) => ({
       what: `${name} may not read ${path}, so no standby can be cloned from the cluster`,
@@ -167,10 +173,10 @@ export function findUnreadable(
  * Returns the bytes available to an unprivileged user, or null if unknown. Uses the parent of a directory
  * that does not exist yet.
  */
-export async function freeIn(folder: string): Promise<number | null> {
-  const found = await statfs(folder).catch(() => null);
+export async function freeBytesIn(directory: string): Promise<number | null> {
+  const found = await statfs(directory).catch(() => null);
   if (found !== null) return found.blocks === 0 ? null : found.bavail * found.bsize;
-  return folder === dirname(folder) ? null : freeIn(dirname(folder));
+  return directory === dirname(directory) ? null : freeBytesIn(dirname(directory));
 }
 
 /**
@@ -183,13 +189,13 @@ const managers = [
 ];
 
 function findManager(dataDir: string): string | null {
-  const left = managers.filter(({ file }) => existsSync(join(dataDir, file)));
-  if (left.length === 0) return null;
-  const words = readdirSync("/proc").flatMap((pid) => (/^\d+$/.test(pid) ? wordsOf(pid) : []));
-  return left.find(({ program }) => words.some((word) => program.test(word)))?.name ?? null;
+  const candidates = managers.filter(({ file }) => existsSync(join(dataDir, file)));
+  if (candidates.length === 0) return null;
+  const words = readdirSync("/proc").flatMap((pid) => (/^\d+$/.test(pid) ? programAndScriptOf(pid) : []));
+  return candidates.find(({ program }) => words.some((word) => program.test(word)))?.name ?? null;
 }
 
 /** Returns an empty list if the process has exited. */
-function wordsOf(pid: string): readonly string[] {
+function programAndScriptOf(pid: string): readonly string[] {
   return commandLineOf(pid).slice(0, 2);
 }

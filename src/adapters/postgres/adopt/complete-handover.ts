@@ -41,31 +41,31 @@ import { dropWatchRoles } from "./old-primary-watch.ts";
 import { createOwnRoles } from "./own-roles.ts";
 
 /** The lag allowed when the old primary is stopped. It is sent within tens of milliseconds. */
-const nearBytes = 1024 * 1024;
-const nearWithinMs = 30_000;
+const lagMaxBytes = 1024 * 1024;
+const catchUpTimeoutMs = 30_000;
 /** How long the operator's command may take to stop the old primary. */
-const endsWithinMs = 60_000;
-const lookWithinMs = 500;
+const stopTimeoutMs = 60_000;
+const inspectTimeoutMs = 500;
 
 export async function completeHandover(
   server: Server,
   file: MemberFile,
-  copy: ExternalStandby,
+  standby: ExternalStandby,
   epoch: Epoch,
   signal: AbortSignal,
 ): Promise<Incarnation> {
   const { incarnation, member, unfinished } = file.state;
   if (incarnation === null || unfinished !== "" || !server.hasData())
     throw new DatabaseError("HOLDFAST_PG_STATE", `${member} has no standby yet that could take over`);
-  const handover = orderOf(copy);
+  const handover = requireRequest(standby);
   if (!server.hasProcesses()) {
     // A standby that has never run has only its backup label.
     const isCopy = ["standby.signal", "backup_label"].some((name) => existsSync(join(server.dataDir, name)));
-    if (isCopy) await copy.start(signal);
+    if (isCopy) await standby.start(signal);
     else await startPromoted(server, signal);
   }
   if (await isStandby(server)) {
-    await endOld(server, copy, handover, signal);
+    await stopOldPrimary(server, standby, handover, signal);
     await sealStandby(server, file, 0, signal);
     await server.query("select pg_promote(false)");
     await until(async () => ((await isStandby(server)) ? undefined : true), 2, signal);
@@ -87,12 +87,12 @@ export async function completeHandover(
     quorum: { epoch, acknowledgements: 0, standbys: [] },
     isMounted: await isMountPoint(server.dataDir),
   });
-  await copy.end();
+  await standby.end();
   return incarnation;
 }
 
 /** The operator may cancel the request until the old primary is about to be stopped. */
-function orderOf({ handover }: ExternalStandby): Handover {
+function requireRequest({ handover }: ExternalStandby): Handover {
   if (handover !== null && ["ready", "taken", "fenced"].includes(handover.phase)) return handover;
   throw new DatabaseError("HOLDFAST_PG_STATE", "the request to take over writes was cancelled");
 }
@@ -108,30 +108,30 @@ async function isStandby(server: Server): Promise<boolean> {
   return row?.standby !== false;
 }
 
-async function endOld(
+async function stopOldPrimary(
   server: Server,
-  copy: ExternalStandby,
+  standby: ExternalStandby,
   handover: Handover,
   signal: AbortSignal,
 ): Promise<void> {
   const { from, phase, stop } = handover;
   const where = addressesOf(from);
-  const seen = await inspectOldPrimary(from);
+  const oldPrimary = await inspectOldPrimary(from);
   if (stop === "gone") {
-    if (seen.kind === "ended" || seen.kind === "silent") return await copy.carryOut();
+    if (oldPrimary.kind === "ended" || oldPrimary.kind === "silent") return await standby.carryOut();
     const because = `${where} is still running: a server responds at that address`;
-    if (phase === "ready") return goBack(copy, handover, because);
-    if (seen.kind === "writes") return giveUp(copy, handover, seen, 0, because);
+    if (phase === "ready") return resumeFollowing(standby, handover, because);
+    if (oldPrimary.kind === "writes") return giveUp(standby, handover, oldPrimary, 0, because);
   }
-  if (seen.kind === "writes") {
-    await awaitNear(server, handover, signal);
-    await copy.carryOut();
-    await copy.write({ phase: "taken", problem: "", fencedAt: seen.address });
+  if (oldPrimary.kind === "writes") {
+    await awaitCatchUp(server, handover, signal);
+    await standby.carryOut();
+    await standby.write({ phase: "taken", problem: "", fencedAt: oldPrimary.address });
     // TAKEWRITES-2
     const fencedAt = await withWriter(from, (client) => runOnOldPrimary(client, "refuse")).catch(
-      (error: Error) => giveUpFencing(copy, handover, error),
+      (error: Error) => giveUpFencing(standby, handover, error),
     );
-    await copy.write({ phase: "fenced", fencedAt });
+    await standby.write({ phase: "fenced", fencedAt });
     // The connection ends with the server.
     if (stop === "agent")
       await withWriter({ ...from, addresses: [fencedAt] }, (client) => runOnOldPrimary(client, "stop")).catch(
@@ -139,28 +139,28 @@ async function endOld(
       );
   } else if (phase !== "fenced" && !(await isFenced(handover))) {
     // Whoever stopped it may have promoted another server.
-    const because = `${where} accepts no writes (${"because" in seen ? seen.because : "no primary runs there"}): start it, or, if it is gone for good and no other server has replaced it as primary, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
-    if (phase === "ready") return goBack(copy, handover, because);
+    const because = `${where} accepts no writes (${"because" in oldPrimary ? oldPrimary.because : "no primary runs there"}): start it, or, if it is gone for good and no other server has replaced it as primary, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
+    if (phase === "ready") return resumeFollowing(standby, handover, because);
     // It may already be set to start as a standby, so the handover cannot be cancelled.
     throw new DatabaseError("HOLDFAST_PG_UPSTREAM", because, { retryable: true });
   }
-  await awaitEnd(server, copy, signal);
+  await awaitOldPrimaryStop(server, standby, signal);
 }
 
 /** The SQLSTATEs for a failed program and for insufficient privilege. */
-const runsNothing = ["38000", "42501"];
+const programErrorCodes = ["38000", "42501"];
 
 /** TAKEWRITES-3, for a server that could never be fenced. */
 async function giveUpFencing(
-  copy: ExternalStandby,
+  standby: ExternalStandby,
   handover: Handover,
   error: Error & { readonly code?: string },
 ): Promise<never> {
-  if (!runsNothing.includes(error.code ?? "")) throw error;
+  if (!programErrorCodes.includes(error.code ?? "")) throw error;
   // The file may have been created despite the error.
   await withWriter(handover.from, (client) => runOnOldPrimary(client, "allow")).catch(() => undefined);
   const because = `the old primary cannot be made to refuse writes at its next start (${error.message}): stop it, make sure that nothing starts it again, and run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
-  return goBack(copy, handover, because);
+  return resumeFollowing(standby, handover, because);
 }
 
 /** Whether an interrupted attempt has made the old primary a standby. */
@@ -168,38 +168,44 @@ async function isFenced({ phase, from, fencedAt }: Handover): Promise<boolean> {
   return phase === "taken" && fencedAt !== null && (await inspectAddress(from, fencedAt)).kind === "reads";
 }
 
-const lookEveryMs = 250;
+const inspectIntervalMs = 250;
 
 /** TAKEWRITES-1 */
-async function awaitEnd(server: Server, copy: ExternalStandby, signal: AbortSignal): Promise<void> {
-  const patience = performance.now() + endsWithinMs;
-  let lookAt = performance.now() + lookEveryMs;
+async function awaitOldPrimaryStop(
+  server: Server,
+  standby: ExternalStandby,
+  signal: AbortSignal,
+): Promise<void> {
+  const deadline = performance.now() + stopTimeoutMs;
+  let nextInspectionAt = performance.now() + inspectIntervalMs;
   let isAttached = false;
   for (;;) {
     signal.throwIfAborted();
     const row = await lookAtStandby(server);
     const end = positionOf(row);
     const isStreaming = row.receiver_status === "streaming";
-    const isOver = !isStreaming && endsWithShutdown(server.dataDir, end);
-    const { handover } = copy;
+    const hasShutDown = !isStreaming && endsWithShutdown(server.dataDir, end);
+    const { handover } = standby;
     if (handover === null) return;
-    if (isOver || lookAt < performance.now()) {
+    if (hasShutDown || nextInspectionAt < performance.now()) {
       const { from, fencedAt } = handover;
-      const problem = handover.problem || (await copy.stopFailure());
-      const seen = await inspectOldPrimary(from, lookWithinMs);
-      const isQuiet = seen.kind !== "writes" && seen.kind !== "changes";
-      if (isOver && isQuiet) return;
-      if (handover.stop === "gone" && (seen.kind === "ended" || seen.kind === "silent")) return;
-      const fenced = fencedAt && isQuiet ? await inspectAddress(from, fencedAt, lookWithinMs) : seen;
+      const problem = handover.problem || (await standby.stopFailure());
+      const oldPrimary = await inspectOldPrimary(from, inspectTimeoutMs);
+      const isQuiet = oldPrimary.kind !== "writes" && oldPrimary.kind !== "changes";
+      if (hasShutDown && isQuiet) return;
+      if (handover.stop === "gone" && (oldPrimary.kind === "ended" || oldPrimary.kind === "silent")) return;
+      const fenced =
+        fencedAt && isQuiet ? await inspectAddress(from, fencedAt, inspectTimeoutMs) : oldPrimary;
       if (fenced.kind === "reads" && fenced.end !== null) {
         if (fenced.end <= end) return;
         // The old primary crashed with WAL that it had not sent.
-        if (!isAttached) await copy.followAt(fenced.address);
+        if (!isAttached) await standby.followAt(fenced.address);
         isAttached = true;
       }
-      if (seen.kind === "writes" && problem !== "") return giveUp(copy, handover, seen, end, problem);
-      if (patience < performance.now()) return giveUp(copy, handover, fenced, end);
-      lookAt = performance.now() + lookEveryMs;
+      if (oldPrimary.kind === "writes" && problem !== "")
+        return giveUp(standby, handover, oldPrimary, end, problem);
+      if (deadline < performance.now()) return giveUp(standby, handover, fenced, end);
+      nextInspectionAt = performance.now() + inspectIntervalMs;
     }
     // Reading the end of the WAL is more expensive than checking whether it still streams.
     await pause(isStreaming ? 5 : 50);
@@ -208,22 +214,22 @@ async function awaitEnd(server: Server, copy: ExternalStandby, signal: AbortSign
 
 /** TAKEWRITES-3 */
 async function giveUp(
-  copy: ExternalStandby,
+  standby: ExternalStandby,
   handover: Handover,
-  seen: OldPrimaryState,
+  oldPrimary: OldPrimaryState,
   end: Lsn,
-  failure = `the old primary did not stop within ${endsWithinMs / 1000} s`,
+  failure = `the old primary did not stop within ${stopTimeoutMs / 1000} s`,
 ): Promise<never> {
   const where = addressesOf(handover.from);
-  if (seen.kind === "writes") {
+  if (oldPrimary.kind === "writes") {
     // HANDOVER-1: if this agent dies after the next step, the old primary may accept writes at its next
     // start.
-    await copy.write({ phase: "taken" });
+    await standby.write({ phase: "taken" });
     await withWriter(handover.from, (client) => runOnOldPrimary(client, "allow"));
-    return goBack(copy, handover, failure);
+    return resumeFollowing(standby, handover, failure);
   }
   const because =
-    seen.kind === "reads"
+    oldPrimary.kind === "reads"
       ? "the old primary no longer accepts writes, but has writes that the standby lacks"
       : `the old primary did not shut down cleanly, and may have writes that the standby lacks: start it again, and it sends them as a standby; if it is gone for good, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
   throw new DatabaseError(
@@ -235,21 +241,25 @@ async function giveUp(
   );
 }
 
-async function goBack(copy: ExternalStandby, { from }: Handover, because: string): Promise<never> {
+async function resumeFollowing(
+  standby: ExternalStandby,
+  { from }: Handover,
+  because: string,
+): Promise<never> {
   const problem = `the handover was cancelled, and ${addressesOf(from)} is still the primary: ${because}`;
-  await copy.write({ phase: "following", stop: "agent", problem });
+  await standby.write({ phase: "following", stop: "agent", problem });
   throw new DatabaseError("HOLDFAST_PG_STATE", problem);
 }
 
 /** TAKEWRITES-4 */
-async function awaitNear(server: Server, { from }: Handover, signal: AbortSignal): Promise<void> {
+async function awaitCatchUp(server: Server, { from }: Handover, signal: AbortSignal): Promise<void> {
   await withWriter(from, async (client) => {
     await client.query("checkpoint");
     const { rows: now } = await client.query<{ end: string }>(
       "select pg_current_wal_flush_lsn()::text as end",
     );
     const checkpointed = parseLsn(now[0]?.end ?? "0/0");
-    const giveUpAt = performance.now() + nearWithinMs;
+    const giveUpAt = performance.now() + catchUpTimeoutMs;
     await until(
       async () => {
         const row = await lookAtStandby(server);
@@ -261,11 +271,11 @@ async function awaitNear(server: Server, { from }: Handover, signal: AbortSignal
         // Otherwise the WAL could end with an earlier shutdown record, which would be mistaken for the coming
         // one.
         const isFollowing = row.receiver_status === "streaming" && checkpointed <= position;
-        if (isFollowing && Number(rows[0]?.bytes) < nearBytes) return true;
+        if (isFollowing && Number(rows[0]?.bytes) < lagMaxBytes) return true;
         if (giveUpAt < performance.now())
           throw new DatabaseError(
             "HOLDFAST_PG_UPSTREAM",
-            `the standby is ${rows[0]?.bytes} bytes behind ${addressesOf(from)}${isFollowing ? "" : ", and does not replicate from it"}; the handover needs a lag of at most ${nearBytes} bytes`,
+            `the standby is ${rows[0]?.bytes} bytes behind ${addressesOf(from)}${isFollowing ? "" : ", and does not replicate from it"}; the handover needs a lag of at most ${lagMaxBytes} bytes`,
             { retryable: true },
           );
         return undefined;

@@ -14,7 +14,7 @@ export interface ClassifiedSetting {
 const readsLog = "the agent parses the log, which must be in English";
 
 /** Settings that only describe how the old service found its files and its clients. */
-const ofService: Readonly<Record<string, string>> = {
+const serviceSettings: Readonly<Record<string, string>> = {
   external_pid_file: "the setting belongs to the former service",
   unix_socket_group: "only its agent may use the socket",
   ident_file: "Holdfast generates this file",
@@ -31,7 +31,7 @@ const ofService: Readonly<Record<string, string>> = {
 };
 
 /** With lower values, no standby could be made or follow. */
-const least: Readonly<Record<string, number>> = { max_wal_senders: 16, max_replication_slots: 10 };
+const minimums: Readonly<Record<string, number>> = { max_wal_senders: 16, max_replication_slots: 10 };
 
 /** The settings in the files, where the last line counts, including those that wait for a restart. */
 export async function findSettings(client: Client): Promise<readonly ClassifiedSetting[]> {
@@ -50,13 +50,13 @@ export async function findSettings(client: Client): Promise<readonly ClassifiedS
 function whyReplaced(name: string, value: string): string {
   const owned = managedSettingReason(name, value).replace("Holdfast sets it: ", "");
   if (owned !== "") return owned;
-  if (Object.hasOwn(ofService, name)) return ofService[name] as string;
+  if (Object.hasOwn(serviceSettings, name)) return serviceSettings[name] as string;
   if (name === "huge_pages" && /^(on|true|yes|1)$/i.test(value))
     return "a host with too few huge pages could not start its standby; the default, try, uses them when they are available";
   if (name === "log_destination" && value.toLowerCase() !== "stderr") return readsLog;
   if (name === "lc_messages" && !/^(|c|posix|en)([._].*)?$/i.test(value))
     return `${readsLog}; for clients: alter database ... set lc_messages = '${value}'`;
-  const needed = least[name];
+  const needed = minimums[name];
   return needed !== undefined && Number(value) < needed ? `standbys need ${needed}` : "";
 }
 

@@ -55,15 +55,15 @@ interface Row {
 }
 
 /** `latest_end_lsn` is the old primary's WAL end, as reported in its last message. */
-const look: PreparedQuery = {
+const lagQuery: PreparedQuery = {
   name: "copy-of-old",
   text: `select r.status, r.latest_end_lsn::text as sent, pg_last_wal_replay_lsn()::text as replayed
          from (select 1) as one left join pg_stat_wal_receiver as r on true`,
 };
 
-const lookEveryMs = 500;
+const lagIntervalMs = 500;
 /** A WAL receiver that has lost its primary tries again three times a second. */
-const mendAfterMs = 5000;
+const repairAfterMs = 5000;
 const retryEveryMs = 5000;
 const samplesMax = 600;
 
@@ -76,8 +76,8 @@ export class ExternalStandby {
   /** Timestamped samples of the old primary's WAL end, oldest first. */
   #samples: readonly { readonly at: InstantMs; readonly end: Lsn }[] = [];
   #lag: Pick<ExternalPrimary, "behindBytes" | "behindMs"> = { behindBytes: null, behindMs: null };
-  readonly #beside = new BackgroundTask();
-  #tendAt: InstantMs = 0;
+  readonly #lagTask = new BackgroundTask();
+  #nextRepairAt: InstantMs = 0;
   #streamedAt: InstantMs = performance.now();
   #problem = "";
 
@@ -141,31 +141,31 @@ export class ExternalStandby {
   }
 
   /** The inspection as the other agents have to see it (ADOPT-5). */
-  describe(seen: MemberInspection, timeoutMs: SpanMs): MemberInspection {
+  describe(inspection: MemberInspection, timeoutMs: SpanMs): MemberInspection {
     const { handover } = this;
-    if (handover === null) return seen;
+    if (handover === null) return inspection;
     if (handover.phase === "cancelled")
       return {
-        ...seen,
+        ...inspection,
         problem: `the member no longer replicates from ${addressesOf(handover.from)}: remove the data store from holdfast.yaml, or run "holdfast adopt DATA-STORE --from URL" again`,
       };
-    this.#beside.run(lookEveryMs, () =>
-      this.#server.monitoringQuery<Row>(look, timeoutMs).then(
-        ([row]) => this.#take(row),
-        () => this.#take(undefined),
+    this.#lagTask.run(lagIntervalMs, () =>
+      this.#server.monitoringQuery<Row>(lagQuery, timeoutMs).then(
+        ([row]) => this.#updateLag(row),
+        () => this.#updateLag(undefined),
       ),
     );
-    const activity = seen.problem || this.#problem || handover.problem;
+    const activity = inspection.problem || this.#problem || handover.problem;
     const follows = {
       address: addressesOf(handover.from),
       ...this.#lag,
       ...(activity !== "" && { activity }),
     };
-    if (handover.phase === "following") return { ...seen, follows, problem: activity };
-    return { ...seen, state: "stopped", incarnation: null, adoptable: true, follows, problem: "" };
+    if (handover.phase === "following") return { ...inspection, follows, problem: activity };
+    return { ...inspection, state: "stopped", incarnation: null, adoptable: true, follows, problem: "" };
   }
 
-  #take(row: Row | undefined): void {
+  #updateLag(row: Row | undefined): void {
     const now = performance.now();
     if (row?.status !== "streaming" || row.sent === null || row.replayed === null) {
       this.#lag = { behindBytes: null, behindMs: null };
@@ -187,29 +187,29 @@ export class ExternalStandby {
   /** Whether `tend` has something to do. */
   get isDue(): boolean {
     const phase = this.handover?.phase;
-    if ((phase !== "following" && phase !== "ready") || performance.now() < this.#tendAt) return false;
+    if ((phase !== "following" && phase !== "ready") || performance.now() < this.#nextRepairAt) return false;
     if (!this.#server.hasData() || this.#file.state.unfinished !== "") return true;
-    return this.#streamedAt + mendAfterMs < performance.now() || !this.#server.hasProcesses();
+    return this.#streamedAt + repairAfterMs < performance.now() || !this.#server.hasProcesses();
   }
 
   /** Creates, starts or repairs the standby. */
   async tend(onProgress: (text: string) => void, signal: AbortSignal): Promise<void> {
     const { handover } = this;
     if (handover === null) return;
-    this.#tendAt = performance.now() + retryEveryMs;
+    this.#nextRepairAt = performance.now() + retryEveryMs;
     try {
       const isMissing = !this.#server.hasData() || this.#file.state.unfinished !== "";
-      if (isMissing || (await this.#isHopeless(handover, signal)))
-        await this.#make(handover, onProgress, signal);
+      if (isMissing || (await this.#needsReseed(handover, signal)))
+        await this.#seed(handover, onProgress, signal);
       else {
-        const kept = withWriter(handover.from, (client) => keepSlot(client, this.#slot));
+        const slotReady = withWriter(handover.from, (client) => ensureSlot(client, this.#slot));
         if (this.#server.hasProcesses()) {
-          await kept;
+          await slotReady;
           // The operator may have changed the address or password.
           await this.#follow(handover.from);
         } else {
           // The standby can start and answer queries while the old primary is unreachable.
-          await kept.catch(() => undefined);
+          await slotReady.catch(() => undefined);
           await this.start(signal);
         }
       }
@@ -220,7 +220,7 @@ export class ExternalStandby {
       throw error;
     } finally {
       this.#streamedAt = performance.now();
-      this.#tendAt = performance.now() + retryEveryMs;
+      this.#nextRepairAt = performance.now() + retryEveryMs;
     }
   }
 
@@ -229,7 +229,7 @@ export class ExternalStandby {
   }
 
   /** COPY-2. A copy that does not stream is compared with the old primary. */
-  async #isHopeless({ from }: Handover, signal: AbortSignal): Promise<boolean> {
+  async #needsReseed({ from }: Handover, signal: AbortSignal): Promise<boolean> {
     if (!this.#server.hasProcesses()) return false;
     const end = endOfRecords(this.#server.dataDir, await readStandbyStatus(this.#server));
     let isKept = false;
@@ -256,11 +256,11 @@ export class ExternalStandby {
     return ReplicationConnection.open({ address, ...login, timeoutMs: 5000 }, "physical", signal);
   }
 
-  async #make(handover: Handover, onProgress: (text: string) => void, signal: AbortSignal): Promise<void> {
+  async #seed(handover: Handover, onProgress: (text: string) => void, signal: AbortSignal): Promise<void> {
     const { from, major } = handover;
     await this.#server.files.resolveBinaries(major);
     // COPY-1
-    const address = await withWriter(handover.from, (client) => keepSlot(client, this.#slot));
+    const address = await withWriter(handover.from, (client) => ensureSlot(client, this.#slot));
     const connection = await this.#connect(from, address, signal);
     const { systemId } = await connection.identify().finally(() => connection.close());
     const upstream = { member: addressesOf(from), address, epoch: 0 };
@@ -324,10 +324,13 @@ export class ExternalStandby {
 }
 
 /** Resolves with the address that accepts writes. */
-export async function withWriter(from: OldPrimary, act: (client: Client) => Promise<void>): Promise<Address> {
+export async function withWriter(
+  from: OldPrimary,
+  action: (client: Client) => Promise<void>,
+): Promise<Address> {
   const { client, address } = await connectToWriter(from);
   try {
-    await act(client);
+    await action(client);
     return address;
   } finally {
     await client.end();
@@ -335,7 +338,7 @@ export async function withWriter(from: OldPrimary, act: (client: Client) => Prom
 }
 
 /** COPY-1 */
-async function keepSlot(client: Client, name: string): Promise<void> {
+async function ensureSlot(client: Client, name: string): Promise<void> {
   const { rows } = await client.query<{ lost: boolean }>(
     "select coalesce(wal_status = 'lost', false) as lost from pg_replication_slots where slot_name = $1 and not active",
     [name],

@@ -77,7 +77,7 @@ export function commandFor({ psql }: ClusterConnection, statement: string, datab
 
 export async function findDatabases(
   client: Client,
-  place: ClusterConnection,
+  cluster: ClusterConnection,
 ): Promise<readonly FoundDatabase[]> {
   // The column of `pg_database` with the ICU locale has had several names.
   const rows = await rowsOf<{ name: string; bytes: string; about: Record<string, string | null> }>(
@@ -85,22 +85,23 @@ export async function findDatabases(
     "select datname as name, pg_database_size(oid) as bytes, to_jsonb(d) as about from pg_database as d where datallowconn and not datistemplate order by 1",
   );
   const found: FoundDatabase[] = [];
-  for (const { name, bytes, about } of rows) {
-    const inside = name === maintenanceDatabase ? client : await place.connect(name);
+  for (const { name, bytes, about: attributes } of rows) {
+    const session = name === maintenanceDatabase ? client : await cluster.connect(name);
     try {
       const [row] = await rowsOf<Omit<FoundDatabase, "name" | "bytes" | "locale">>(
-        inside,
+        session,
         `select (select count(*)::int from pg_policy) as policies,
          (select count(*)::int from pg_class where relpersistence = 'u' and relkind = 'r') as unlogged,
          array(select srvname::text from pg_foreign_server order by 1) as servers,
          array(select extname::text from pg_extension where extname <> 'plpgsql' order by 1) as extensions`,
       );
-      const icu = about.datlocale ?? about.daticulocale;
-      const locale = about.datlocprovider === "i" && icu ? `${icu} (ICU)` : (about.datcollate ?? "");
+      const icu = attributes.datlocale ?? attributes.daticulocale;
+      const locale =
+        attributes.datlocprovider === "i" && icu ? `${icu} (ICU)` : (attributes.datcollate ?? "");
       if (row === undefined) throw new Error("a query without FROM has one row");
       found.push({ name, bytes: Number(bytes), locale, ...row });
     } finally {
-      if (inside !== client) await inside.end();
+      if (session !== client) await session.end();
     }
   }
   return found;

@@ -39,7 +39,7 @@ export async function beginCopy(
   member: Member,
   { account, handover, keepsIn }: RemoteInspection,
 ): Promise<string> {
-  await endOrder(member);
+  await requireNoHandover(member);
   const stateDir = stateDirectoryOf(member);
   let watch = "";
   // Each agent logs in to its standby as this role. It has no password, which prevents remote logins.
@@ -76,10 +76,10 @@ export async function findHandoverObstacles(handover: Handover): Promise<readonl
 /** Returns notes for the operator, or none if the old primary does not respond. */
 export async function findHandoverNotes(handover: Handover): Promise<readonly string[]> {
   let found: readonly string[] = [];
-  const look = async (client: Client) => {
+  const collect = async (client: Client) => {
     found = await noteOnConsumers(client);
   };
-  await withWriter(handover.from, look).catch(() => undefined);
+  await withWriter(handover.from, collect).catch(() => undefined);
   return found;
 }
 
@@ -89,7 +89,7 @@ export async function orderHandover(member: Member, stop: Handover["stop"]): Pro
   if (handover === null) return;
   // The old primary was lost while it was being stopped.
   if (["taken", "fenced"].includes(handover.phase))
-    return stop === "gone" ? change(member, { stop }) : undefined;
+    return stop === "gone" ? updateHandover(member, { stop }) : undefined;
   if (!["following", "ready"].includes(handover.phase)) return;
   // The first checkpoint is slow on a server with much memory. Running it now keeps it from delaying the
   // agent.
@@ -97,11 +97,11 @@ export async function orderHandover(member: Member, stop: Handover["stop"]): Pro
     await withWriter(handover.from, async (client) => void (await client.query("checkpoint")));
   const stateDir = stateDirectoryOf(member);
   // Meanwhile the agent may have executed an earlier request, or another operator may have cancelled.
-  const now = handoverOf(member);
-  if (now?.phase === "following") await removeRequestFiles(stateDir);
-  else if (now?.phase !== "ready" || now.stop === stop) return;
-  else if ((await decideHandoverRequest(stateDir, now, "taken back")) !== "taken back") return;
-  await change(member, { phase: "ready", stop, problem: "", order: `order-${randomUUID()}` });
+  const current = handoverOf(member);
+  if (current?.phase === "following") await removeRequestFiles(stateDir);
+  else if (current?.phase !== "ready" || current.stop === stop) return;
+  else if ((await decideHandoverRequest(stateDir, current, "taken back")) !== "taken back") return;
+  await updateHandover(member, { phase: "ready", stop, problem: "", order: `order-${randomUUID()}` });
 }
 
 /** Records that the operator's command could not stop the old primary. */
@@ -117,12 +117,12 @@ export async function cancelHandoverOrder(member: Member): Promise<boolean> {
   if (handover?.phase !== "ready") return false;
   if ((await decideHandoverRequest(stateDirectoryOf(member), handover, "taken back")) !== "taken back")
     return false;
-  await change(member, { phase: "following", stop: "agent" });
+  await updateHandover(member, { phase: "following", stop: "agent" });
   return true;
 }
 
 /** Cancels a pending request. Rejects if the handover has begun or finished. */
-async function endOrder(member: Member): Promise<void> {
+async function requireNoHandover(member: Member): Promise<void> {
   const handover = handoverOf(member);
   if (handover === null || ["following", "cancelled"].includes(handover.phase)) return;
   if (await cancelHandoverOrder(member)) return;
@@ -132,7 +132,7 @@ async function endOrder(member: Member): Promise<void> {
   );
 }
 
-const endWithinMs = 30_000;
+const killTimeoutMs = 30_000;
 
 /**
  * Stops the standby, keeps its data, and removes its slot and roles from the old primary. Resolves with a
@@ -148,9 +148,9 @@ export async function cancelCopy(member: Member): Promise<string> {
   if (handover === null || handover.phase === "adopted")
     throw new DatabaseError("HOLDFAST_PG_STATE", `${member.name} no longer replicates from an old primary`);
   if (handover.phase === "cancelled" && handover.watch === undefined) return "";
-  await endOrder(member);
-  await change(member, { phase: "cancelled", problem: "" });
-  await killTree(treePathsOf(member.dataDir), AbortSignal.timeout(endWithinMs));
+  await requireNoHandover(member);
+  await updateHandover(member, { phase: "cancelled", problem: "" });
+  await killTree(treePathsOf(member.dataDir), AbortSignal.timeout(killTimeoutMs));
   try {
     await withWriter(handover.from, async (client) => {
       const slot = quoteText(slotOf(member.name));
@@ -170,7 +170,7 @@ export async function cancelCopy(member: Member): Promise<string> {
       );
     });
     // The passwords are needed only to replicate or to retry this cleanup.
-    await change(member, { from: { ...handover.from, password: "" }, watch: undefined });
+    await updateHandover(member, { from: { ...handover.from, password: "" }, watch: undefined });
     await rm(join(stateDirectoryOf(member), oldPrimaryPassFile), { force: true });
     return "";
   } catch (error) {
@@ -179,7 +179,7 @@ export async function cancelCopy(member: Member): Promise<string> {
   }
 }
 
-async function change(member: Member, to: Partial<Handover>): Promise<void> {
+async function updateHandover(member: Member, to: Partial<Handover>): Promise<void> {
   const before = handoverOf(member);
   if (before) await writeHandover(stateDirectoryOf(member), { ...before, ...to }, findOsUser(before.runAs));
 }

@@ -27,60 +27,63 @@ export interface ConvertedRule {
 }
 
 /** Methods that trust an address. Behind a gate, they would admit every client that reaches the gate. */
-const byAddress = ["trust", "ident", "peer"];
-const byTransport = ["cert", "gss", "sspi"];
+const addressMethods = ["trust", "ident", "peer"];
+const transportMethods = ["cert", "gss", "sspi"];
 
 /** Methods that let a role with an MD5 password in. `md5` also admits one with a SCRAM password, by SCRAM. */
-const oldAndNew = ["md5", "password", ...byAddress];
+const md5Methods = ["md5", "password", ...addressMethods];
 
 /**
  * `hasMd5` is true if some roles have MD5 passwords. All clients now match the first rule, including those
  * that used to match a later one.
  */
 export function convertRulesForGate(rules: readonly HbaRule[], hasMd5 = false): readonly ConvertedRule[] {
-  const said = new Set<string>();
+  const emitted = new Set<string>();
   const admitsMd5 =
-    hasMd5 && rules.some(({ type, method }) => type !== "local" && oldAndNew.includes(method));
+    hasMd5 && rules.some(({ type, method }) => type !== "local" && md5Methods.includes(method));
   return rules.map((rule) => {
-    const judged = judge(rule, admitsMd5 ? "md5" : "scram-sha-256");
-    if (judged.becomes === null || !said.has(judged.becomes)) {
-      if (judged.becomes !== null) said.add(judged.becomes);
-      return judged;
+    const converted = convertRule(rule, admitsMd5 ? "md5" : "scram-sha-256");
+    if (converted.becomes === null || !emitted.has(converted.becomes)) {
+      if (converted.becomes !== null) emitted.add(converted.becomes);
+      return converted;
     }
-    return { ...judged, becomes: null, because: "behind a gate, an earlier rule has the same effect" };
+    return { ...converted, becomes: null, because: "behind a gate, an earlier rule has the same effect" };
   });
 }
 
-function judge(rule: HbaRule, password: string): ConvertedRule {
+function convertRule(rule: HbaRule, passwordMethod: string): ConvertedRule {
   const { type, method, address, netmask, options } = rule;
   const databases = rule.databases.filter((name) => name !== "replication");
-  const whom = (names: readonly string[]) => names.map(quoteHbaToken).join(",");
+  const formatNames = (names: readonly string[]) => names.map(quoteHbaToken).join(",");
   const rest = [method, ...(options ?? []).map(quoteOption)].join(" ");
   const where = netmask === null ? (address ?? "") : `${address}/${prefixOf(netmask)}`;
-  const was = [type, whom(rule.databases), whom(rule.users), where, rest].filter(Boolean).join(" ");
-  const leftOut = (because: string): ConvertedRule => ({ was, becomes: null, because });
-  if (databases.length === 0) return leftOut("Holdfast writes the rules for replication");
+  const was = [type, formatNames(rule.databases), formatNames(rule.users), where, rest]
+    .filter(Boolean)
+    .join(" ");
+  const omit = (because: string): ConvertedRule => ({ was, becomes: null, because });
+  if (databases.length === 0) return omit("Holdfast writes the rules for replication");
   if (type === "local") return { was, becomes: was, because: "" };
-  const becomes = (how: string) => `host ${whom(databases)} ${whom(rule.users)} samehost ${how}`;
+  const becomes = (how: string) =>
+    `host ${formatNames(databases)} ${formatNames(rule.users)} samehost ${how}`;
   // A rule against connections without TLS would keep everybody out.
   if (method === "reject" && type !== "host")
-    return leftOut("PostgreSQL does not see how clients encrypt: their TLS ends at the edge");
+    return omit("PostgreSQL does not see how clients encrypt: their TLS ends at the edge");
   if (method === "reject")
     return isEverywhere(address)
       ? { was, becomes: becomes("reject"), because: "" }
-      : leftOut("PostgreSQL cannot block addresses behind a gate: use the firewall of the edge's host");
-  if (byTransport.includes(method))
-    return leftOut(`${method} does not work through a gate: give these users passwords`);
-  if (byAddress.includes(method))
+      : omit("PostgreSQL cannot block addresses behind a gate: use the firewall of the edge's host");
+  if (transportMethods.includes(method))
+    return omit(`${method} does not work through a gate: give these users passwords`);
+  if (addressMethods.includes(method))
     return {
       was,
-      becomes: becomes(password),
+      becomes: becomes(passwordMethod),
       because: `behind a gate, ${method} would admit every client: the rule now requires a password`,
     };
-  if (method === "scram-sha-256" && method !== password)
+  if (method === "scram-sha-256" && method !== passwordMethod)
     return {
       was,
-      becomes: becomes(password),
+      becomes: becomes(passwordMethod),
       because: "roles with an MD5 password used to match another rule, and now match this one first",
     };
   return {
@@ -92,8 +95,10 @@ function judge(rule: HbaRule, password: string): ConvertedRule {
 
 /** `255.255.255.0` -> 24, `ffff::` -> 16. */
 function prefixOf(netmask: string): number {
-  const isOld = netmask.includes(".");
-  const parts = netmask.split(isOld ? "." : ":").map((part) => Number.parseInt(part || "0", isOld ? 10 : 16));
+  const isIpv4 = netmask.includes(".");
+  const parts = netmask
+    .split(isIpv4 ? "." : ":")
+    .map((part) => Number.parseInt(part || "0", isIpv4 ? 10 : 16));
   return parts.reduce((sum, part) => sum + part.toString(2).replaceAll("0", "").length, 0);
 }
 
@@ -108,11 +113,11 @@ function quoteOption(option: string): string {
     : option;
 }
 
-const words = /^(all|replication|sameuser|samerole|samegroup|[+/].*)$/;
+const keywords = /^(all|replication|sameuser|samerole|samegroup|[+/].*)$/;
 
 /** The views of PostgreSQL show names without their quotes. In quotes, a word loses its meaning, and so does the `+` of a group. */
 export function quoteHbaToken(word: string): string {
-  if (words.test(word) && !/[\s,"#]/.test(word)) return word;
+  if (keywords.test(word) && !/[\s,"#]/.test(word)) return word;
   const group = word.startsWith("+") ? "+" : "";
   return `${group}"${word.slice(group.length).replaceAll('"', '""')}"`;
 }

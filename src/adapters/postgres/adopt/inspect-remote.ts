@@ -19,7 +19,7 @@ import { requireNoForeignFiles } from "../server/storage/directory-checks.ts";
 import { type Handover, type OldPrimary, readHandover } from "../server/storage/handover.ts";
 import { markerFile } from "../server/storage/member-file.ts";
 import { findAgentUser, findHostObstacles, stateDirectoryOf } from "./adopt.ts";
-import { freeIn, type Obstacle } from "./cluster-obstacles.ts";
+import { freeBytesIn, type Obstacle } from "./cluster-obstacles.ts";
 import {
   addressesOf,
   connectTo,
@@ -309,7 +309,7 @@ async function findLocalObstacles(
     await requireNoForeignFiles(dataDir, name).catch((error: Error) =>
       found.push({ what: error.message, command: `mv ${dataDir} ${dataDir}.before` }),
     );
-  const freeBytes = await freeIn(dataDir);
+  const freeBytes = await freeBytesIn(dataDir);
   if (freeBytes !== null && freeBytes < bytes * spareRatio)
     found.push({
       what: `its data takes ${describeSize(bytes)}, and the disk of ${dataDir} has free space for ${describeSize(freeBytes)}`,

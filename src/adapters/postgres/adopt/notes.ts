@@ -79,17 +79,17 @@ export function notesOn(
   return notes;
 }
 
-export async function noteOnLogins(client: Client, place: ClusterConnection): Promise<readonly string[]> {
+export async function noteOnLogins(client: Client, cluster: ClusterConnection): Promise<readonly string[]> {
   const rows = await rowsOf<{ name: string }>(
     client,
     `select rolname as name from pg_authid where rolcanlogin and rolpassword is null
-       and rolname <> ${quoteText(place.superuser)} order by 1`,
+       and rolname <> ${quoteText(cluster.superuser)} order by 1`,
   );
   const [first] = rows;
   if (first === undefined) return [];
   const names = rows.map(({ name }) => name).join(", ");
   return [
-    `roles without a password cannot log in any more (${names}). To give each one: ${commandFor(place, `\\password ${quoteIdentifier(first.name)}`)}`,
+    `roles without a password cannot log in any more (${names}). To give each one: ${commandFor(cluster, `\\password ${quoteIdentifier(first.name)}`)}`,
   ];
 }
 

@@ -19,8 +19,8 @@ import type { MemberFile } from "../server/storage/member-file.ts";
 import { inspectOldPrimary, textOf } from "./old-primary.ts";
 
 const watchComment = "Holdfast asks with this role whether this server accepts writes after their handover";
-const lookEveryMs: SpanMs = 10_000;
-const lookWithinMs: SpanMs = 3000;
+const checkIntervalMs: SpanMs = 10_000;
+const checkTimeoutMs: SpanMs = 3000;
 
 /** The role bears the name of the copy's slot. */
 export const watchRoleOf = slotOf;
@@ -51,8 +51,8 @@ export async function unwatchableReason(
   member: MemberName,
   watch: string,
 ): Promise<string> {
-  const seen = await inspectOldPrimary(loginOf(from, member, watch), lookWithinMs);
-  return "because" in seen ? seen.because : "";
+  const state = await inspectOldPrimary(loginOf(from, member, watch), checkTimeoutMs);
+  return "because" in state ? state.because : "";
 }
 
 function loginOf(from: OldPrimary, member: MemberName, password: string): OldPrimary {
@@ -61,7 +61,7 @@ function loginOf(from: OldPrimary, member: MemberName, password: string): OldPri
 
 export class OldPrimaryWatch {
   readonly #file: MemberFile;
-  readonly #beside = new BackgroundTask();
+  readonly #task = new BackgroundTask();
   /** The address at which the old primary accepts writes again. Empty if none is known. */
   writesAt = "";
 
@@ -71,13 +71,13 @@ export class OldPrimaryWatch {
 
   /** Starts a check in the background, if one is due. */
   look(): void {
-    this.#beside.run(lookEveryMs, async () => {
+    this.#task.run(checkIntervalMs, async () => {
       const handover = readHandover(this.#file.stateDir);
       const isWatched = handover?.phase === "adopted" && handover.watch;
-      const seen =
+      const state =
         isWatched &&
-        (await inspectOldPrimary(loginOf(handover.from, this.#file.state.member, isWatched), lookWithinMs));
-      this.writesAt = seen && seen.kind === "writes" ? textOf(seen.address) : "";
+        (await inspectOldPrimary(loginOf(handover.from, this.#file.state.member, isWatched), checkTimeoutMs));
+      this.writesAt = state && state.kind === "writes" ? textOf(state.address) : "";
     });
   }
 }

@@ -20,7 +20,7 @@ export function parseOldPrimary(url: string, environment: NodeJS.ProcessEnv = pr
   const example = "such as postgres://postgres@10.1.0.7:5432";
   if (hosts === "") throw new RangeError(`--from needs the address of the old primary, ${example}`);
   const addresses = hosts.split(",").map((each): Address => {
-    const [, six, host = six, port = "5432"] = /^(?:\[([^\]]+)\]|([^:]+))(?::(\d+))?$/.exec(each) ?? [];
+    const [, ipv6, host = ipv6, port = "5432"] = /^(?:\[([^\]]+)\]|([^:]+))(?::(\d+))?$/.exec(each) ?? [];
     if (host === undefined || 65535 < Number(port) || Number(port) < 1)
       throw new RangeError(`${each} in --from is not a host with a port, ${example}`);
     return { host, port: Number(port) };
@@ -28,10 +28,10 @@ export function parseOldPrimary(url: string, environment: NodeJS.ProcessEnv = pr
   const [user = "", password] = /^([^:]*)(?::(.*))?$/.exec(login ?? "")?.slice(1) ?? [];
   const known = ["sslmode", "sslrootcert", "sslcert", "sslkey"];
   const parameters = [...new URLSearchParams(query)];
-  const [strange] = parameters.find(([name]) => !known.includes(name)) ?? [];
-  if (strange !== undefined)
+  const [unknown] = parameters.find(([name]) => !known.includes(name)) ?? [];
+  if (unknown !== undefined)
     throw new RangeError(
-      `--from has an unknown parameter ${strange}; supported parameters: ${known.join(", ")}`,
+      `--from has an unknown parameter ${unknown}; supported parameters: ${known.join(", ")}`,
     );
   return {
     addresses,
@@ -132,7 +132,7 @@ export type OldPrimaryState =
   | { readonly kind: "silent"; readonly because: string };
 
 /** States that are most dangerous for a new primary come first. */
-const order = ["writes", "changes", "refuses", "silent", "reads", "ended"];
+const statePriority = ["writes", "changes", "refuses", "silent", "reads", "ended"];
 
 /** Returns the state with the highest priority among the old primary's addresses. */
 export async function inspectOldPrimary(
@@ -140,7 +140,9 @@ export async function inspectOldPrimary(
   withinMs = connectWithinMs,
 ): Promise<OldPrimaryState> {
   const all = await Promise.all(old.addresses.map((address) => inspectAddress(old, address, withinMs)));
-  return all.toSorted((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind))[0] as OldPrimaryState;
+  return all.toSorted(
+    (a, b) => statePriority.indexOf(a.kind) - statePriority.indexOf(b.kind),
+  )[0] as OldPrimaryState;
 }
 
 interface Row {
@@ -149,7 +151,7 @@ interface Row {
 }
 
 /** The startup process waits like this only when it has found no further record in any source. */
-const look = `select pg_is_in_recovery() as standby,
+const stateQuery = `select pg_is_in_recovery() as standby,
   (select greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())::text from pg_stat_activity
      where backend_type = 'startup' and wait_event in ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream', 'RecoveryWalAll')
        and not exists (select from pg_stat_wal_receiver where status = 'streaming')) as end`;
@@ -162,7 +164,10 @@ export async function inspectAddress(
   let client: Client | undefined;
   try {
     client = await connectTo(old, address, maintenanceDatabase, withinMs);
-    const { rows } = await client.query<Row>({ text: look, ...({ query_timeout: withinMs } as object) });
+    const { rows } = await client.query<Row>({
+      text: stateQuery,
+      ...({ query_timeout: withinMs } as object),
+    });
     const [{ standby, end } = { standby: false, end: null }] = rows;
     return standby
       ? { kind: "reads", address, end: end === null ? null : parseLsn(end) }

@@ -176,11 +176,11 @@ export async function maskUnit({ unit }: FormerCluster, isMasked: boolean): Prom
 /** FORMER-1. */
 export async function awaitUnit({ unit }: FormerCluster, signal: AbortSignal): Promise<void> {
   if (unit === "") return;
-  const isOver = async () => {
+  const isStopped = async () => {
     const { stdout } = await run("systemctl", ["show", "--property=ActiveState", "--value", unit]);
     return ["inactive", "failed"].includes(stdout.trim()) ? true : undefined;
   };
-  await until(isOver, 20, signal);
+  await until(isStopped, 20, signal);
 }
 
 /** Restores all files that Holdfast has overwritten. */
@@ -222,7 +222,7 @@ export async function startFormer(former: FormerCluster, account: OsUser): Promi
   if (unit !== "" && process.getuid?.() === 0) await runStart(log, "systemctl", ["start", unit]);
   else if (kind === "debian") await runStart(log, "pg_ctlcluster", [String(major), name, "start"]);
   else {
-    const options = withoutFolder(args, dataDir).map(quoteWord).join(" ");
+    const options = withoutDataDir(args, dataDir).map(quoteWord).join(" ");
     const how = ["start", "-w", "-D", dataDir, "-l", log, ...(options === "" ? [] : ["-o", options])];
     // The server would inherit our output, and keep it open for as long as it lives.
     await runStart(log, join(program, "..", "pg_ctl"), how, { ...asAccount, cwd: dataDir });
@@ -252,10 +252,10 @@ async function runStart(
   } catch (cause) {
     const { code, message, stderr } = cause as ExecFileException;
     if (program === "pg_ctlcluster" && code === alreadyRuns) return;
-    const said = readLogTail(log, logFrom) || String(stderr ?? "").trim() || message;
+    const output = readLogTail(log, logFrom) || String(stderr ?? "").trim() || message;
     throw new DatabaseError(
       "HOLDFAST_PG_START",
-      `the cluster did not start as before ("${[program, ...args].join(" ")}"): ${said.replace(/\s*\n\s*/g, "; ")}`,
+      `the cluster did not start as before ("${[program, ...args].join(" ")}"): ${output.replace(/\s*\n\s*/g, "; ")}`,
       { cause },
     );
   }
@@ -270,11 +270,12 @@ async function removeStaleLocks({ dataDir, socketDir, port }: FormerCluster): Pr
   await rm(join(dataDir, "postmaster.pid"), { force: true });
   const lock = join(socketDir, `.s.PGSQL.${port}.lock`);
   // The second line is the data directory, or a link to it: another cluster may use the port by now.
-  const folder = (await loadFileIfAny(lock))?.split("\n")[1];
-  if (folder && (await realpath(folder).catch(() => folder)) === dataDir) await rm(lock, { force: true });
+  const directory = (await loadFileIfAny(lock))?.split("\n")[1];
+  if (directory && (await realpath(directory).catch(() => directory)) === dataDir)
+    await rm(lock, { force: true });
 }
 
-function withoutFolder(args: readonly string[], dataDir: string): readonly string[] {
+function withoutDataDir(args: readonly string[], dataDir: string): readonly string[] {
   const at = args.indexOf("-D");
   return at < 0
     ? args.filter((one) => one !== `-D${dataDir}`)

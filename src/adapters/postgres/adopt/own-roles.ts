@@ -33,15 +33,15 @@ export async function createOwnRoles(server: Server, superuser: string): Promise
     ["holdfast", "superuser", await verifierOf(admin)],
     ["replicator", "replication", await verifierOf(replicator)],
   ] as const;
-  const made = roles.map(
-    ([name, right, verifier]) => `
+  const statements = roles.map(
+    ([name, attribute, verifier]) => `
       if not exists (select from pg_roles where rolname = '${name}') then create role ${name}; end if;
-      alter role ${name} login ${right} password ${quoteText(verifier)};`,
+      alter role ${name} login ${attribute} password ${quoteText(verifier)};`,
   );
   try {
     await session.query(
       `set ${withoutTriggers};
-       do ${quoteBody(`begin ${made.join("")} end`)};
+       do ${quoteBody(`begin ${statements.join("")} end`)};
        grant pg_checkpoint to replicator;
        ${disableLoginTriggersSql}
        ${publicSearchPathSql}
@@ -74,17 +74,17 @@ export async function removeOwnRoles(former: FormerCluster, account: OsUser): Pr
        from pg_roles as r where rolname = any ($1)`,
       [reservedRoles],
     );
-    const heir = quoteIdentifier(former.superuser);
+    const newOwner = quoteIdentifier(former.superuser);
     for (const { role, databases } of rows) {
       for (const name of new Set([...databases, maintenanceDatabase])) {
-        const inside = name === maintenanceDatabase ? client : await connectToFormer(former, account, name);
+        const session = name === maintenanceDatabase ? client : await connectToFormer(former, account, name);
         try {
           // This drops the capture triggers too, whose log would otherwise grow without limit.
-          await inside.query(
-            `set ${withoutTriggers}; drop schema if exists ${schema} cascade; reassign owned by ${role} to ${heir}; drop owned by ${role}`,
+          await session.query(
+            `set ${withoutTriggers}; drop schema if exists ${schema} cascade; reassign owned by ${role} to ${newOwner}; drop owned by ${role}`,
           );
         } finally {
-          if (inside !== client) await inside.end();
+          if (session !== client) await session.end();
         }
       }
       await client.query(`drop role ${role}`);

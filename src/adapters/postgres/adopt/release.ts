@@ -27,7 +27,7 @@ const leftovers = ["member.json", "settings.json", "pgpass", "socket"];
 
 /** An agent that kills its member keeps searching until it finds no process. */
 const quietMs = 300;
-const endWithinMs = 60_000;
+const stopTimeoutMs = 60_000;
 const removalsMax = 6;
 
 /**
@@ -37,7 +37,7 @@ const removalsMax = 6;
  */
 export async function releaseCluster(
   member: Member,
-  letLive: () => Promise<void>,
+  disarmFencer: () => Promise<void>,
   runAs?: string,
 ): Promise<FormerCluster> {
   const stateDir = stateDirectoryOf(member);
@@ -48,8 +48,8 @@ export async function releaseCluster(
   if (adoption.phase === "released") return former;
   const account = findOsUser(runAs);
   if (adoption.phase !== "releasing") {
-    await letLive();
-    await endOurs(former.dataDir);
+    await disarmFencer();
+    await stopManagedServer(former.dataDir);
     await writeAdoption(stateDir, { ...adoption, phase: "releasing" }, account);
   }
   await awaitQuiet(former.dataDir);
@@ -57,7 +57,7 @@ export async function releaseCluster(
   await moveTablespacesOut(former.dataDir, stateDir, account);
   await restoreFiles(former, account);
   await maskUnit(former, false);
-  await letLive();
+  await disarmFencer();
   await startFormer(former, account);
   // A failed cleanup is reported, but is no reason to stop the cluster again.
   const remove = () =>
@@ -65,18 +65,18 @@ export async function releaseCluster(
       () => "",
       (error: Error) => error.message,
     );
-  let left = await remove();
-  await letLive();
+  let cleanupError = await remove();
+  await disarmFencer();
   if (findTree(treePathsOf(former.dataDir)).length === 0) await startFormer(former, account);
   // The fencer may have ended the server meanwhile, or a busy host may have answered too late.
-  for (let tries = 1; left !== "" && tries < removalsMax; tries++) left = await remove();
+  for (let tries = 1; cleanupError !== "" && tries < removalsMax; tries++) cleanupError = await remove();
   for (const name of leftovers) await rm(join(stateDir, name), { recursive: true, force: true });
   if (adoption.isLinked) await rm(member.dataDir, { force: true });
   await writeAdoption(stateDir, { ...adoption, phase: "released" }, account);
-  if (left !== "")
+  if (cleanupError !== "")
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
-      `the cluster runs again on port ${former.port}, as before its adoption, but the roles holdfast and replicator are still in it: ${left}; to remove them, run as its superuser "drop schema if exists holdfast cascade" in postgres, then in each database "reassign owned by holdfast, replicator to current_user; drop owned by holdfast, replicator", and at last "drop role holdfast, replicator"`,
+      `the cluster runs again on port ${former.port}, as before its adoption, but the roles holdfast and replicator are still in it: ${cleanupError}; to remove them, run as its superuser "drop schema if exists holdfast cascade" in postgres, then in each database "reassign owned by holdfast, replicator to current_user; drop owned by holdfast, replicator", and at last "drop role holdfast, replicator"`,
     );
   return former;
 }
@@ -92,31 +92,31 @@ export async function prepareRelease(member: Member, runAs?: string): Promise<vo
       "HOLDFAST_PG_STATE",
       `${member.name} was upgraded to PostgreSQL ${major}, and its former service would start version ${former.major}; nothing was changed: to leave Holdfast, stop it on every host, and set up a service of version ${major} for ${former.dataDir}`,
     );
-  const ours = { ...former, socketDir: join(stateDir, "socket"), port: member.address.port };
+  const managed = { ...former, socketDir: join(stateDir, "socket"), port: member.address.port };
   // If the checkpoint fails, the pause is only longer.
-  await checkpointFormer(ours, findOsUser(runAs)).catch(() => undefined);
+  await checkpointFormer(managed, findOsUser(runAs)).catch(() => undefined);
 }
 
 /** Shuts the server down cleanly, so that no recovery is needed. */
-async function endOurs(dataDir: string): Promise<void> {
-  const place = treePathsOf(dataDir);
-  const postmaster = findTree(place).find((each) => each.isPostmaster);
+async function stopManagedServer(dataDir: string): Promise<void> {
+  const paths = treePathsOf(dataDir);
+  const postmaster = findTree(paths).find((each) => each.isPostmaster);
   if (postmaster) {
     process.kill(postmaster.pid, "SIGINT");
-    const isGone = () => (findTree(place).length === 0 ? true : undefined);
-    await until(isGone, 50, AbortSignal.timeout(endWithinMs)).catch(() => undefined);
+    const isGone = () => (findTree(paths).length === 0 ? true : undefined);
+    await until(isGone, 50, AbortSignal.timeout(stopTimeoutMs)).catch(() => undefined);
   }
-  await killTree(place, AbortSignal.timeout(endWithinMs));
+  await killTree(paths, AbortSignal.timeout(stopTimeoutMs));
 }
 
 async function awaitQuiet(dataDir: string): Promise<void> {
-  const place = treePathsOf(dataDir);
+  const paths = treePathsOf(dataDir);
   let since = performance.now();
   const isQuiet = () => {
-    if (0 < findTree(place).length) since = performance.now();
+    if (0 < findTree(paths).length) since = performance.now();
     return since + quietMs < performance.now() ? true : undefined;
   };
   // A server that the old service started before an interruption has to start again with the old files.
-  await killTree(place, AbortSignal.timeout(endWithinMs));
-  await until(isQuiet, 20, AbortSignal.timeout(endWithinMs));
+  await killTree(paths, AbortSignal.timeout(stopTimeoutMs));
+  await until(isQuiet, 20, AbortSignal.timeout(stopTimeoutMs));
 }

@@ -4,11 +4,11 @@ import { type OsUser, runAsPrefix } from "../server/os-user.ts";
 import { type AdoptedSettings, maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import type { FormerCluster } from "../server/storage/adoption.ts";
 import {
+  findAsyncCommits,
   findClusterObstacles,
   findConfigErrors,
   findObstacles,
   findUnreadable,
-  findUnsafe,
   type Obstacle,
 } from "./cluster-obstacles.ts";
 import { type ClassifiedSetting, findIdent, findRules, findSettings } from "./existing-settings.ts";
@@ -41,14 +41,14 @@ export interface Survey {
 export async function surveyCluster(former: FormerCluster, member: Member, account: OsUser): Promise<Survey> {
   const { major, superuser, socketDir, port } = former;
   const user = superuser === account.name ? "" : ` -U ${superuser}`;
-  const place = {
+  const cluster = {
     major,
     superuser,
     psql: `${runAsPrefix(account)} psql -h ${socketDir || "127.0.0.1"} -p ${port}${user} -d ${maintenanceDatabase}`,
     isElsewhere: false,
     connect: (database: string) => connectToFormer(former, account, database),
   };
-  const survey = await surveyConnection(place, member);
+  const survey = await surveyConnection(cluster, member);
   return {
     ...survey,
     obstacles: [
@@ -59,16 +59,16 @@ export async function surveyCluster(former: FormerCluster, member: Member, accou
   };
 }
 
-export async function surveyConnection(place: ClusterConnection, member: Member): Promise<Survey> {
-  const client = await place.connect(maintenanceDatabase);
+export async function surveyConnection(cluster: ClusterConnection, member: Member): Promise<Survey> {
+  const client = await cluster.connect(maintenanceDatabase);
   try {
     const settings = await findSettings(client);
-    const [old] = await rowsOf(
+    const [md5Role] = await rowsOf(
       client,
       "select from pg_authid where rolcanlogin and rolpassword ~ '^md5' limit 1",
     );
-    const rules = convertRulesForGate(await findRules(client), old !== undefined);
-    const databases = await findDatabases(client, place);
+    const rules = convertRulesForGate(await findRules(client), md5Role !== undefined);
+    const databases = await findDatabases(client, cluster);
     const tablespaces = await rowsOf<{ name: string; location: string }>(
       client,
       "select spcname as name, pg_tablespace_location(oid) as location from pg_tablespace where spcname !~ '^pg_' order by 1",
@@ -88,23 +88,23 @@ export async function surveyConnection(place: ClusterConnection, member: Member)
       rules,
       sessions: counted.sessions,
       obstacles: [
-        ...findObstacles(place, member, counted, roles),
-        ...(await findUnsafe(client, place)),
-        ...(await findConfigErrors(client, place)),
+        ...findObstacles(cluster, member, counted, roles),
+        ...(await findAsyncCommits(client, cluster)),
+        ...(await findConfigErrors(client, cluster)),
       ],
       notes: [
-        ...notesOn(place, member, counted, tablespaces.length, databases),
-        ...(await noteOnLogins(client, place)),
+        ...notesOn(cluster, member, counted, tablespaces.length, databases),
+        ...(await noteOnLogins(client, cluster)),
       ],
       brings: {
         schema: 1,
         database: maintenanceDatabase,
-        superuser: place.superuser,
+        superuser: cluster.superuser,
         settings: Object.fromEntries(
           settings.filter(({ because }) => because === "").map(({ name, value }) => [name, value]),
         ),
         hba: rules.flatMap(({ becomes }) => (becomes === null ? [] : [becomes])),
-        ident: await findIdent(client, place.major),
+        ident: await findIdent(client, cluster.major),
       },
     };
   } finally {

@@ -44,7 +44,7 @@ export async function takeOver(
   if (marked.phase === "failed") throw new DatabaseError("HOLDFAST_PG_STATE", marked.problem);
   // TAKEOVER-1. A cluster that has ended since it was marked needs no checkpoint.
   const isRunning = marked.phase === "ready" && server.hasProcesses();
-  const adoption = isRunning ? await lookAgain(server, marked) : marked;
+  const adoption = isRunning ? await reinspect(server, marked) : marked;
   const { former } = adoption;
   if (isRunning) await checkpointFormer(former, account);
   signal.throwIfAborted();
@@ -66,7 +66,7 @@ export async function takeOver(
     // An aborted takeover continues at the next call. One that failed is undone.
     if (signal.aborted) throw error;
     const because = error instanceof Error ? error : new Error(String(error));
-    throw await goBack(server, adoption, isStopped, because);
+    throw await rollBack(server, adoption, isStopped, because);
   }
   await file.writeMarker(dataDir, incarnation);
   await file.update({
@@ -85,7 +85,7 @@ export async function takeOver(
 }
 
 /** The settings may have changed in the days since the mark was written. */
-async function lookAgain(server: Server, marked: Adoption): Promise<Adoption> {
+async function reinspect(server: Server, marked: Adoption): Promise<Adoption> {
   const { account, conf, stateDir } = server.context;
   const former = await findFormerCluster(marked.former.dataDir, marked.former.superuser);
   const { brings, obstacles } = await surveyCluster(former, conf.member, account);
@@ -97,7 +97,7 @@ async function lookAgain(server: Server, marked: Adoption): Promise<Adoption> {
 }
 
 /** TAKEOVER-2. Resolves with the error to report. */
-async function goBack(
+async function rollBack(
   server: Server,
   adoption: Adoption,
   isStopped: boolean,
@@ -109,11 +109,11 @@ async function goBack(
   await restoreFiles(adoption.former, account);
   // Before its stop, the old server has noticed nothing.
   if (isStopped) await startFormer(adoption.former, account);
-  const left = await removeOwnRoles(adoption.former, account).then(
+  const cleanupError = await removeOwnRoles(adoption.former, account).then(
     () => "",
     (error: Error) => `; its roles holdfast and replicator could not be removed: ${error.message}`,
   );
-  const problem = `the cluster was not taken over, and runs as before: ${because.message}${left}`;
+  const problem = `the cluster was not taken over, and runs as before: ${because.message}${cleanupError}`;
   await writeAdoption(stateDir, { ...adoption, phase: "failed", problem }, account);
   server.log(problem);
   return new DatabaseError("HOLDFAST_PG_START", problem, { cause: because });

@@ -17,10 +17,10 @@ export function inOrder(
   alive: readonly RegionName[],
   holders: readonly string[],
 ): RegionName[] {
-  const leading = dataStores.flatMap((store) =>
+  const primaryRegions = dataStores.flatMap((store) =>
     holders.flatMap((holder) => hostOfMember(store, holder) ?? []),
   );
-  const last = leading.length > 0 ? [...new Set(leading)].reverse() : alive.slice(0, 1);
+  const last = primaryRegions.length > 0 ? [...new Set(primaryRegions)].reverse() : alive.slice(0, 1);
   return [...alive.filter((name) => !last.includes(name)), ...last.filter((name) => alive.includes(name))];
 }
 
@@ -36,9 +36,9 @@ export function leaseHoldersOf({ dataStores }: Pick<AgentState, "dataStores">): 
  * checked before the rollout began, but a failover may have happened since.
  */
 export function whyAbandoned(state: Pick<AgentState, "dataStores">, next: Topology): string {
-  const leaders = leaseHoldersOf(state);
+  const holders = leaseHoldersOf(state);
   for (const { dataStore, member } of Object.values(state.dataStores)) {
-    if (member === null || !leaders.includes(member)) continue;
+    if (member === null || !holders.includes(member)) continue;
     const members = next.dataStores.find(({ name }) => name === dataStore.name)?.members ?? [];
     if (!members.some(({ name }) => name === member))
       return `${member} has become the primary of ${dataStore.name}, and would be removed: run "holdfast switchover ${dataStore.name}", and apply the topology again`;

@@ -62,14 +62,14 @@ export function wantedIn(
   running: RunningTopology,
 ): StoredTopology | null {
   if (ended?.how === "unknown") return null;
-  const has = ended === null ? regions.slice(0, reached).includes(region) : ended.how === "kept";
-  const wanted = has ? next : before;
+  const isReached = ended === null ? regions.slice(0, reached).includes(region) : ended.how === "kept";
+  const wanted = isReached ? next : before;
   const runs = ({ digest, profile = running.profile }: StoredTopology) =>
     digest === running.digest && profile === running.profile;
   if (runs(wanted)) return null;
   const runsNext = runs(next);
   if (running.overrides !== null && wanted.number <= running.overrides && !runsNext) return null;
-  return has || runsNext || 0 < before.number ? wanted : null;
+  return isReached || runsNext || 0 < before.number ? wanted : null;
 }
 
 /** Descriptions of problems, by subject. */
@@ -104,16 +104,16 @@ export function problemsOf(
 ): Problems {
   const found: Record<string, string> = {};
   for (const region of regions) {
-    const heard = agents[region];
-    if (!heard || silentMs < heard.silentForMs) {
+    const agent = agents[region];
+    if (!agent || silentMs < agent.silentForMs) {
       found[`agent ${region}`] = `the agent of ${region} is silent`;
       continue;
     }
-    const { sees, members, topology } = heard.record;
+    const { sees, members, topology } = agent.record;
     if (next === null || topology === next.digest)
-      for (const [target, sight] of Object.entries(sees)) {
+      for (const [target, health] of Object.entries(sees)) {
         const [service, where] = target.split("/");
-        if (sight === "down" && watched.has(target))
+        if (health === "down" && watched.has(target))
           found[target] ??= `${region} gets no answer from ${service} in ${where}`;
       }
     for (const [name, { state, streaming }] of Object.entries(members)) {
@@ -145,9 +145,9 @@ export interface RolloutFacts {
 }
 
 /** An agent applies a topology in less than a second, unless a member is being copied or promoted. */
-const takeWithinMs = 15_000;
+const applyTimeoutMs = 15_000;
 /** Shorter than the timeout, so that the agent that knows the reason writes the rollback. */
-const saysWhyAfterMs = 12_000;
+const reportReasonAfterMs = 12_000;
 /** Twice the slowest heartbeat, and more than a change of the topology delays one. */
 const silentAfterMs = 6000;
 
@@ -162,7 +162,9 @@ export function watchRollout(
   const step = `${next.number}/${isWell ? "well" : reached}`;
   const same = before?.step === step ? before : { step, since: now, runsSince: null, troubles: {} };
   // Problems of an earlier rollout may have been resolved since.
-  const lasted: RolloutWatch["troubles"] = before?.step.startsWith(`${next.number}/`) ? before.troubles : {};
+  const problemsSince: RolloutWatch["troubles"] = before?.step.startsWith(`${next.number}/`)
+    ? before.troubles
+    : {};
   const region = regions[reached - 1] ?? "";
   const runs = facts.agents[region]?.record.topology === next.digest;
   const watch: RolloutWatch = {
@@ -170,33 +172,33 @@ export function watchRollout(
     runsSince: runs ? (same.runsSince ?? now) : null,
     troubles: Object.fromEntries(
       Object.keys(facts.troubles)
-        .filter((trouble) => !known.includes(trouble))
-        .map((trouble) => [trouble, lasted[trouble] ?? now]),
+        .filter((problem) => !known.includes(problem))
+        .map((problem) => [problem, problemsSince[problem] ?? now]),
     ),
   };
   const end = (how: RolloutEnd["how"], because: string) => ({
     watch,
     write: { ...record, ended: { how, because, at: wall } },
   });
-  const lasting = Object.entries(watch.troubles).find(([, since]) => since + wellForMs <= now);
-  if (lasting)
+  const persistent = Object.entries(watch.troubles).find(([, since]) => since + wellForMs <= now);
+  if (persistent)
     return end(
       "taken-back",
-      `${facts.troubles[lasting[0]]} since ${region} ${runs ? "applied the topology" : "was due to apply the topology"}`,
+      `${facts.troubles[persistent[0]]} since ${region} ${runs ? "applied the topology" : "was due to apply the topology"}`,
     );
   if (watch.runsSince === null) {
-    if (facts.because !== "" && watch.since + saysWhyAfterMs <= now)
+    if (facts.because !== "" && watch.since + reportReasonAfterMs <= now)
       return end("taken-back", `${region} did not apply the topology: ${facts.because}`);
-    const isLate = watch.since + takeWithinMs <= now;
+    const isLate = watch.since + applyTimeoutMs <= now;
     return isLate
       ? end(
           "taken-back",
-          `${region} did not apply the topology within ${takeWithinMs / 1000} s: ${whyLate(facts.agents[region])}`,
+          `${region} did not apply the topology within ${applyTimeoutMs / 1000} s: ${whyLate(facts.agents[region])}`,
         )
       : { watch, write: null };
   }
-  const isQuiet = Object.keys(watch.troubles).length === 0;
-  if (!isWell && (!isQuiet || now < watch.runsSince + wellForMs)) return { watch, write: null };
+  const isHealthy = Object.keys(watch.troubles).length === 0;
+  if (!isWell && (!isHealthy || now < watch.runsSince + wellForMs)) return { watch, write: null };
   if (reached < regions.length) return { watch, write: { ...record, reached: reached + 1 } };
   if (confirmWithinMs === 0) return end("kept", "agents, members and endpoints work as before");
   if (confirmedBy !== "")
@@ -213,6 +215,6 @@ function whyLate(agent: ObservedAgent | undefined): string {
   const { record, silentForMs } = agent;
   if (silentAfterMs <= silentForMs)
     return `its agent has not reported for the last ${Math.round(silentForMs / 1000)} s`;
-  const theirs = record.version ?? firstVersion;
-  return `${theirs === version ? "" : `its agent has version ${theirs}, and others ${version}; `}see the log of its agent`;
+  const agentVersion = record.version ?? firstVersion;
+  return `${agentVersion === version ? "" : `its agent has version ${agentVersion}, and others ${version}; `}see the log of its agent`;
 }
