@@ -1,4 +1,4 @@
-/** Writes a `holdfast.yaml` from regions, ports and folders, for the demo, the lab and tests. */
+/** Writes a `holdfast.yaml` from regions, ports and directories, for the demo, the lab and tests. */
 import { stringify } from "yaml";
 import { formatAddress } from "../core/config/decoding/units.ts";
 import { apiVersion, type KindName } from "../core/config/language.ts";
@@ -27,24 +27,24 @@ export interface Composition {
   readonly dataStore?: string;
   readonly objectives?: Objectives;
   readonly demandRps?: number;
-  /** Every region writes these tables. Absent: one region at a time writes. */
+  /** Active-active tables. Without them, one region at a time accepts writes. */
   readonly tables?: Readonly<Record<string, object>>;
-  /** Jurisdictions that may hold the rows of the data store; empty: any. */
+  /** The jurisdictions that may store the data. An empty list allows any. */
   readonly jurisdictions?: readonly string[];
-  /** Bandwidth limit for new standbys; absent: no limit. */
+  /** The bandwidth limit for seeding standbys. Unlimited by default. */
   readonly seedMegabytesPerSecondMax?: number;
   readonly readLagMaxMs?: number;
   readonly backups?: DataStore["backups"];
   readonly walCopy?: { readonly region: string; readonly folder: string };
   readonly archive?: Pick<ArchivePolicy, "places"> & Partial<ArchivePolicy>;
-  /** Databases and roles, as they stand in `holdfast.yaml`. */
+  /** Databases and roles, in the syntax of `holdfast.yaml`. */
   readonly databases?: object;
-  /** How edges share requests among regions, as it stands there. */
+  /** The service's traffic settings, in the syntax of `holdfast.yaml`. */
   readonly traffic?: object;
   /** Default: `/healthz`. */
   readonly healthPath?: string;
   readonly rules?: Partial<ServiceRules>;
-  /** Steps of the journey; absent: no journey. */
+  /** The steps of an optional synthetic check. */
   readonly journey?: readonly SyntheticCheckStep[];
   /** In the order of the failover plan and of preference. */
   readonly regions: readonly ComposedRegion[];
@@ -64,7 +64,7 @@ export interface ComposedRegion {
   readonly role?: Region["role"];
   readonly failureDomains?: Readonly<Record<string, string>>;
   readonly capacityRps?: number;
-  /** Port of the agent. Absent: the region serves without one. */
+  /** Omitted for a region without an agent. */
   readonly agentPort?: number;
   /** The member of the data store here. */
   readonly member?: {
@@ -84,16 +84,16 @@ export interface ComposedRegion {
     /** For clients that only read. */
     readonly readsPort?: number;
     readonly stateDir: string;
-    /** Another address than the region's, for people. */
+    /** The address for HTTP clients, if it differs from the region's. */
     readonly httpHost?: string;
     readonly dnsPort?: number;
     readonly processes?: number;
-    /** To SQL clients. */
+    /** Whether the edge offers TLS to SQL clients. */
     readonly offersTls?: boolean;
   };
 }
 
-/** Relative folders stay relative, so the text is valid in any folder. */
+/** Relative directories stay relative, so the text is valid in any directory. */
 export function composeTopology(composition: Composition): string {
   const { service = "orders", dataStore = "orders-db", regions, store, comment = "" } = composition;
   const documents = [
@@ -131,7 +131,7 @@ function document(kind: KindName, name: string, spec: object): string {
   );
 }
 
-/** Without fields that are undefined, and objects that have only such fields. */
+/** Recursively removes undefined fields, and objects that become empty. */
 function withoutGaps(value: object): object {
   const kept = Object.entries(value).flatMap(([key, field]: [string, unknown]) => {
     if (field === undefined) return [];
@@ -162,7 +162,7 @@ function dataStoreOf(composition: Composition): object {
       replication?.kind === "asynchronous"
         ? { asynchronous: { rpo: formatDuration(replication.rpoMs) } }
         : replication && unkind(replication),
-    // Its regions share one host, which serves other things too, and none of them lives long.
+    // Small, because the regions are short-lived and share one host with other work.
     settings: { shared_buffers: "32MB", max_wal_size: "512MB" },
     sovereignty: { jurisdictions: composition.jurisdictions },
     seeding: { megabytesPerSecondMax: composition.seedMegabytesPerSecondMax },

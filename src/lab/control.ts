@@ -22,7 +22,7 @@ export interface DrillView {
   readonly detail: string;
   readonly epochBefore: number;
   readonly epochAfter: number | null;
-  /** From the fault to the commit of another primary; null: the primary did not move. */
+  /** The time from the fault to the commit of another primary, or null if the primary did not move. */
   readonly committedAfterMs: number | null;
   /** From the fault until all standbys stream again. */
   readonly wholeAfterMs: number | null;
@@ -176,7 +176,7 @@ export class DrillControl {
   }
 }
 
-/** The agents of the lab show it among the drills. It has no objectives: nobody measures what clients feel. */
+/** Records the drill with the lab's agents. It has no objectives, because client impact is not measured. */
 async function file({ observer, say }: ControlParts, drill: DrillView, at: number): Promise<void> {
   const { fault, region, status, detail, epochBefore, committedAfterMs, wholeAfterMs } = drill;
   const change = [...observer.seen.incidents.values()]

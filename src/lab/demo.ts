@@ -29,26 +29,26 @@ export interface DemoOptions {
   readonly witness: boolean;
   readonly store: "embedded" | "etcd";
   readonly rtoMs: number;
-  /** 0: synchronous replication; more: asynchronous. */
+  /** Zero selects synchronous replication, and any other value asynchronous. */
   readonly rpoMs: number;
-  /** null: a new folder in the system's temporary one, removed at the end. */
+  /** If null, a temporary directory is created and removed at the end. */
   readonly folder: string | null;
   readonly stateFile: string | null;
   readonly mode?: PolicyMode;
-  /** For a fitted lease: how late agents were before. Absent: nobody knows. */
+  /** The agents' past scheduling delays, from which the lease is sized. */
   readonly delaysMs?: number;
   /** Whether processes speak TLS to one another. */
   readonly tls?: boolean;
-  /** Whether each member gets a volume that can hang. Needs root, and a folder that is removed at the end. */
+  /** Whether each member gets a volume that can hang. Needs root, and a directory that is removed at the end. */
   readonly withDisks?: boolean;
   /** Between any two regions, which then have networks of their own. Needs root. */
   readonly roundTripMs?: number | undefined;
   readonly withLoad: boolean;
   /** Whether clients find the service through a DNS name. */
   readonly withNames?: boolean;
-  /** Whom clients ask for names. Absent: a real resolver. */
+  /** Replaces the real DNS resolver in tests. */
   readonly startResolver?: typeof startResolver;
-  /** Makes the archive of the data store, given the lab's folder. Absent: there is none. */
+  /** Creates an archive for the data store in the lab's directory. */
   readonly archive?: (root: string) => NonNullable<Composition["archive"]>;
   readonly rates: { readonly orders: number; readonly reads: number };
   readonly version: string;
@@ -64,9 +64,9 @@ export interface Demo {
   readonly topology: Topology;
   readonly control: DrillControl;
   readonly load: Load | null;
-  /** null: clients do not use names. */
+  /** Null unless clients use DNS names. */
   readonly nameClient: DnsClient | null;
-  /** null: the regions share the loopback interface. */
+  /** Null if the regions share the loopback interface. */
   readonly network: Network | null;
   /** Between each two regions of `network`. */
   setRoundTrips(ms: readonly (readonly number[])[]): void;
@@ -91,7 +91,7 @@ export async function startDemo(options: DemoOptions): Promise<Demo> {
   }
 }
 
-/** `network` null: the regions share the loopback interface. */
+/** Without `network`, the regions share the loopback interface. */
 async function startIn(network: Network | null, options: DemoOptions): Promise<Demo> {
   const { say, signal } = options;
   const root = options.folder ?? mkdtempSync(join(tmpdir(), "holdfast-"));

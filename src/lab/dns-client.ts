@@ -1,4 +1,4 @@
-/** A client that knows only the name of the service, and asks all the time whether any region answers. */
+/** A client that knows only the service's DNS name, and continuously checks that some region responds. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { SpanMs } from "../core/model/time.ts";
 import { monotonicNow } from "../host/monotonic.ts";

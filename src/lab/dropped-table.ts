@@ -1,4 +1,7 @@
-/** A person's mistake: a table is dropped under load, and comes back from the archive, by the commands that a person types. */
+/**
+ * The fault `drop-table`: a table is dropped under load, and restored from the archive with the operator's
+ * commands.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync } from "node:fs";
@@ -15,7 +18,7 @@ import type { World } from "./world.ts";
 
 const table = "orders";
 
-/** An archive beside the regions: a folder for each of `regions`. */
+/** An archive beside the regions: a directory for each of `regions`. */
 export function archiveIn(
   root: string,
   regions: readonly string[] = [regionNames[2]],
@@ -29,7 +32,7 @@ export function archiveIn(
   return { places };
 }
 
-/** Resolves when each place of each archive has a base backup. */
+/** Resolves when every archive destination has a base backup. */
 export async function untilBackedUp({ dataStores }: Topology, signal: AbortSignal): Promise<void> {
   for (const { name, archive } of dataStores)
     for (const place of archive?.places ?? [])
@@ -37,7 +40,9 @@ export async function untilBackedUp({ dataStores }: Topology, signal: AbortSigna
         await pause(200, signal);
 }
 
-/** Resolves when the table is back. `at`, `until`: without it, by CLOCK_MONOTONIC in milliseconds. */
+/**
+ * Resolves when the table is restored. `at` and `until` bound its absence, in CLOCK_MONOTONIC milliseconds.
+ */
 export async function dropAndRestore({
   world,
   topology,
@@ -58,7 +63,7 @@ export async function dropAndRestore({
   await using client = await openSession(world.databaseUrl(region.ports.edgeTcp, region.host));
   const at = monotonicNow();
 
-  // Nobody writes to it between that moment and its end.
+  // The lock prevents writes between the recovery target and the drop.
   await client.query(`begin; lock table ${table} in access exclusive mode`);
   const { rows } = await client.query<{ now: Date }>("select clock_timestamp() as now, pg_sleep(0.01)");
   const to = rows[0]?.now.toISOString() ?? "";

@@ -1,4 +1,7 @@
-/** `holdfast demo --eventual`: two regions that hear nothing of each other both go on selling, and what their carts have afterwards. */
+/**
+ * `holdfast demo --eventual`: two partitioned regions keep accepting writes, and their carts are merged
+ * afterwards.
+ */
 
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync } from "node:fs";
@@ -13,10 +16,10 @@ import { prepareDirectories, World } from "./world.ts";
 
 export interface EventualDemo {
   readonly say: (text: string) => void;
-  /** For what is to be read afterwards. */
+  /** Prints results, as opposed to progress. */
   readonly print: (text: string) => void;
   readonly signal: AbortSignal;
-  /** It goes on until the signal aborts, and commands find it by this file; null: it ends by itself. */
+  /** If set, the demo runs until the signal aborts, and commands find it through this file. */
   readonly stateFile: string | null;
 }
 
@@ -50,7 +53,7 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     control: "http://127.0.0.1:1",
     removeFolder: true,
   });
-  /** As a service of the region has it: through its edge. */
+  /** Connects through the region's edge, as its service would. */
   const urlOf = (region: string) => world.databaseUrl(world.region(region).ports.edgeTcp);
   const ask = async (region: string, text: string) => {
     await using client = await openSession(urlOf(region), 10_000, 10_000);
@@ -81,7 +84,7 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
   try {
     say(`starting three regions in ${root}: each has a PostgreSQL of its own that accepts writes`);
     await world.start(signal);
-    // Until then another region takes them.
+    // Until the local member is ready, writes go to another region.
     for (const { name, member } of layout.regions)
       await until(`${name} accepts writes`, async () => (await serverOf(name)) === member?.name);
     await ask(

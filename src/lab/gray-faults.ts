@@ -1,4 +1,7 @@
-/** Faults after which a service passes its health check and fails its users, and how the lab sees that its traffic has left. */
+/**
+ * Gray failures, in which a service passes its health check but fails requests, and the wait for its
+ * evacuation.
+ */
 import { join } from "node:path";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import { monotonicNow } from "../host/monotonic.ts";
@@ -19,12 +22,12 @@ export function isGrayFault(name: string): name is GrayFault {
   return Object.hasOwn(grayFaults, name);
 }
 
-/** From which the demo's service reads its fault. */
+/** The file from which the demo's service reads its fault. */
 export function faultFileOf(root: string, region: string): string {
   return join(root, `fault-${region}.json`);
 }
 
-/** When the routing table was seen to drain a service in the region; null: not within `withinMs`. */
+/** Returns the time when the routing table was seen to drain a service in the region, or null on timeout. */
 export async function untilEvacuated(
   observer: Observer,
   region: string,

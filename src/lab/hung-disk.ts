@@ -6,7 +6,7 @@ import { type BrokenDisk, breakDisk, isDisk, makeDisk, removeDisksBelow } from "
 import { findTool } from "./net/tool.ts";
 import { isRootOfMachine } from "./net/user-namespace.ts";
 
-/** Why this process cannot make volumes that hang; null: it can. */
+/** Returns why this process cannot create freezable volumes, or null. */
 export function whyNoHungDisk(): string | null {
   if (process.platform !== "linux") return `the fault disk-hang needs Linux, but this is ${process.platform}`;
   if (!isRootOfMachine())
@@ -17,7 +17,7 @@ export function whyNoHungDisk(): string | null {
     : `the fault disk-hang needs ${missing.join(" and ")} (Debian: e2fsprogs, mount, util-linux)`;
 }
 
-/** Mounts all volumes or none. They are removed with the lab's folder. */
+/** Mounts all volumes or none. They are removed with the lab's directory. */
 export function mountMemberDisks({ root, regions }: LabLayout): void {
   try {
     for (const { member } of regions) if (member) makeDisk(dirname(member.dataDir));
@@ -28,7 +28,7 @@ export function mountMemberDisks({ root, regions }: LabLayout): void {
   }
 }
 
-/** null: the volume of the region's member can hang. */
+/** Returns null if the volume of the region's member can be frozen. */
 export function whyDiskCannotHang({ name, member }: RegionLayout): string | null {
   if (member === null) return `${name} is a witness, and has no database volume`;
   return isDisk(dirname(member.dataDir))

@@ -1,4 +1,4 @@
-/** The layout of a lab: folders, ports, names, and the topology that describes them. */
+/** The layout of a lab: directories, ports, names, and the topology that describes them. */
 
 import { join } from "node:path";
 import { findFreePorts } from "../adapters/adapters.ts";
@@ -16,7 +16,7 @@ export interface LabLayout {
   readonly secretsDir: string;
   readonly storeFile: string;
   readonly regions: readonly RegionLayout[];
-  /** Absent: clients have the addresses of the edges. */
+  /** Set if clients find the edges through DNS. */
   readonly names?: DnsLayout;
 }
 
@@ -37,7 +37,7 @@ export interface RegionLayout {
   readonly host: string;
   /** The name of the host in the topology. */
   readonly hostName: string;
-  /** Prefix of every command of the region; empty: it shares the network of the lab. */
+  /** The prefix of the region's commands. Empty if it shares the lab's network. */
   readonly prefix: readonly string[];
   readonly ports: RegionPorts;
   /** Address on which the region's edge accepts clients. */
@@ -92,22 +92,21 @@ export async function layOut(options: {
   /** `etcd`: one etcd member per region. */
   readonly store: "embedded" | "etcd";
   readonly rtoMs: number;
-  /** Absent: `auto`. */
+  /** Defaults to `auto`. */
   readonly mode?: PolicyMode;
-  /** 0 or absent: synchronous replication; more: asynchronous. */
+  /** A positive value selects asynchronous replication. */
   readonly rpoMs?: number;
-  /** Region -> its network. Absent: all regions share loopback and differ in their ports. */
+  /** The network of each region. By default all regions share loopback and use different ports. */
   readonly networks?: Readonly<Record<string, RegionNetwork>>;
   readonly seedMegabytesPerSecondMax?: number;
-  /** How old the data may be that clients read from a standby. Absent: edges have no address for reads. */
+  /** The staleness allowed for reads from a standby. Without it, edges have no read-only listener. */
   readonly readLagMaxMs?: number;
   /** Whether clients find regions through a DNS name. Each edge then has its own address, and all use the same port. */
   readonly withNames?: boolean;
   /** Whether the topology has backups. */
   readonly withBackups?: boolean;
-  /** Every region writes these tables. Absent: one region at a time writes. */
+  /** Active-active tables. Without them, one region at a time accepts writes. */
   readonly tables?: Readonly<Record<string, object>>;
-  /** Absent: none. */
   readonly archive?: Composition["archive"];
   /** Whether the service has the default rules and edges offer TLS to SQL clients, as after `holdfast init`. */
   readonly withDefaults?: boolean;
@@ -214,7 +213,7 @@ export async function layOut(options: {
   };
 }
 
-/** Ports and folders of three regions. */
+/** Ports and directories of three regions. */
 export async function layOutRegions(options: {
   readonly root: string;
   readonly witness: boolean;

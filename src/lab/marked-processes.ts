@@ -1,18 +1,19 @@
 /**
- * Finds every process that a command of users has started, by a variable that all of them inherit.
+ * Finds every process that a user's command has started, by a variable that all of them inherit.
  *
- * `npm start` starts a shell, which starts Node, which may start others: in new sessions, and with parents that have died.
+ * `npm start` starts a shell, which starts Node, which may start others: in new sessions, and with parents
+ * that have died.
  */
 
 import { readdirSync } from "node:fs";
 import { textIn } from "../host/files/best-effort.ts";
 
-/** The environment of a command that can be found again. */
+/** Adds the marker variable to an environment. */
 export function markedEnvironment(env: NodeJS.ProcessEnv, mark: string): NodeJS.ProcessEnv {
   return { ...env, HOLDFAST_DEV: mark };
 }
 
-/** Ids of living processes; those of other users cannot be seen. */
+/** Returns the PIDs of live processes with this marker. Those of other users are not visible. */
 export function markedWith(mark: string): readonly number[] {
   const wanted = `HOLDFAST_DEV=${mark}\0`;
   return readdirSync("/proc")

@@ -4,7 +4,8 @@
 export function prepareEnvironment(): void {
   forgetPostgresVariables();
   reachRegionsDirectly();
-  // Under a root with 077, as hardened hosts have it, PostgreSQL's user could not enter the lab's folders.
+  // With a umask of 077, as on hardened hosts, PostgreSQL's user could not enter directories that root
+  // creates.
   process.umask(0o022);
 }
 

@@ -21,9 +21,9 @@ export interface ProcessSpec {
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string>>;
   readonly logFile: string;
-  /** Text in its output that shows that it is ready. Empty: it counts as ready at once. */
+  /** The output that signals readiness. If empty, the process is ready at once. */
   readonly readyText: string;
-  /** Only of a command of users, which may start others: each of them bears this mark, and gets every signal. */
+  /** Set for a user's command. All its descendants inherit this marker and receive every signal. */
   readonly mark?: string;
   readonly cwd?: string;
   /** Not started with its region, but by name. */
@@ -61,7 +61,7 @@ export class LabProcess {
     this.spec = spec;
   }
 
-  /** The process id; null: the process does not run. */
+  /** Null if the process is not running. */
   get pid(): number | null {
     const child = this.#child;
     return child && child.exitCode === null && child.signalCode === null ? (child.pid ?? null) : null;
@@ -152,7 +152,7 @@ export class LabProcess {
     for (const pid of this.pids) signalTo(pid, signal);
   }
 
-  /** Of the process, of an edge's workers, and of the processes that a user's command has started. */
+  /** The PIDs of the process and of an edge's workers, or of everything that a user's command has started. */
   get pids(): readonly number[] {
     const { pid, spec } = this;
     if (spec.mark !== undefined) return markedWith(spec.mark);
@@ -161,7 +161,7 @@ export class LabProcess {
     return [pid, ...workers.split(" ").filter(Boolean).map(Number)];
   }
 
-  /** Stops the process in order, and by force after `graceMs`. Resolves when it is gone. */
+  /** Stops the process gracefully, and by force after `graceMs`. Resolves when it is gone. */
   async end(graceMs = 3000): Promise<void> {
     this.#wanted = false;
     if (this.spec.mark !== undefined) return this.#endAll(graceMs);
@@ -175,7 +175,7 @@ export class LabProcess {
     clearTimeout(force);
   }
 
-  /** Resolves when it is gone, after SIGKILL. What a command of users starts meanwhile is killed too. */
+  /** Waits for the exit after SIGKILL. Processes that a user's command starts meanwhile are killed too. */
   async gone(): Promise<void> {
     while (this.pid !== null) await sleep(5);
     if (this.spec.mark !== undefined) await this.#endAll(0);
@@ -210,7 +210,7 @@ export class LabProcess {
   #died(child: ChildProcess, how: string): void {
     if (this.#child !== child || !this.#wanted) return;
     if (child !== this.#killed) this.crashes.push(how);
-    // What it has left behind would be in the way of the next one.
+    // Surviving descendants would interfere with the restart.
     if (this.spec.mark !== undefined) this.signal("SIGKILL");
     this.spec.onEnd?.(how);
     const inMs = this.#restartMs;
@@ -230,12 +230,12 @@ export function compileCache(): Readonly<Record<string, string>> {
   return path ? { NODE_COMPILE_CACHE: path } : {};
 }
 
-/** Creates the folder if it is missing. False if another user owns it or may write to it, because code is run from there. */
+/** Creates the directory if it is missing. False if another user owns it or may write to it, because code is run from there. */
 export function isOwnDirectory(path: string): boolean {
   try {
     mkdirSync(path, { mode: 0o700 });
   } catch {
-    // The folder exists, or cannot be created.
+    // The directory exists, or cannot be created.
   }
   const found = lstatSync(path, { throwIfNoEntry: false });
   return found?.isDirectory() === true && found.uid === process.getuid?.() && (found.mode & 0o022) === 0;

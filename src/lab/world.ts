@@ -39,14 +39,16 @@ export interface WorldOptions {
   readonly withService: boolean;
   /** Agents get the memory settings of an installation, and agents and edges handle `collectSignal`. */
   readonly isInstalled?: boolean;
-  /** Further processes. Those of no region of the layout start with the lab, and no fault hits them. */
+  /**
+   * Additional processes. Those outside the layout's regions start with the lab and are exempt from faults.
+   */
   readonly more?: readonly ProcessSpec[];
   /** Role and database of the service. Default: `app` and `orders`. */
   readonly client?: { readonly role: string; readonly database: string };
-  /** State file for other commands; null: only the one in the lab's own folder. */
+  /** An additional state file for other commands, besides the one in the lab's directory. */
   readonly stateFile: string | null;
   readonly control: string;
-  /** Whether the lab's folder is removed at the end, also if the lab is killed. */
+  /** Whether the lab's directory is removed at the end, also if the lab is killed. */
   readonly removeFolder: boolean;
   /** Network namespaces of the processes, removed at the end. */
   readonly network?: NetworkRecord;
@@ -267,7 +269,7 @@ export class World {
       role,
       region: region.name,
       args,
-      // Members with a long path put their sockets into the temporary folder. This one is removed with the lab.
+      // Members with a long path put their sockets into the temporary directory. This one is removed with the lab.
       env: { TMPDIR: layout.root, ...env },
       logFile: dir("logs", `${role}.log`),
       readyText,
@@ -282,7 +284,7 @@ export class World {
       dir("state"),
       "--secrets-dir",
       layout.secretsDir,
-      // Files in the data folder instead of segments in /dev/shm, so that the remains of a killed server go with the folder.
+      // Files in the data directory instead of segments in /dev/shm, so that the remains of a killed server go with the directory.
       "--pg-setting",
       "dynamic_shared_memory_type=mmap",
     ];
@@ -345,12 +347,12 @@ export function prepareDirectories(layout: LabLayout): void {
     ...layout.regions.map((region) => region.dir),
   ])
     mkdirSync(folder, { recursive: true });
-  // Under root, PostgreSQL runs as another user, who must be able to reach the data folder.
+  // Under root, PostgreSQL runs as another user, who must be able to reach the data directory.
   chmodSync(layout.root, 0o755);
   writeFileSync(layout.topologyFile, layout.topologyText);
 }
 
-/** Agents begin as if they had run for an hour in which they were at most this late. */
+/** Seeds each agent with an hour of scheduling history, with delays of up to `longestMs`. */
 export async function giveDelays({ regions }: LabLayout, longestMs: SpanMs): Promise<void> {
   for (const { dir } of regions) {
     mkdirSync(join(dir, "state"), { recursive: true, mode: 0o755 });

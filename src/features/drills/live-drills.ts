@@ -1,4 +1,7 @@
-/** Live drills in an agent: takes orders, injects the fault in its own region, stops the drill, and files it (DRILL-1 to DRILL-6). */
+/**
+ * Runs live drills in an agent: accepts requests, injects the fault in its own region, stops the drill and
+ * records it (DRILL-1 to DRILL-6).
+ */
 
 import { z } from "zod";
 import type { ObservedRecord } from "../../core/model/decision.ts";
@@ -62,13 +65,13 @@ interface Options {
     readonly agents: Readonly<Record<RegionName, { readonly record: { readonly boot: string } }>>;
   };
   readonly view: () => StatusView;
-  /** Why the other regions cannot take the traffic of a service; empty: they can. */
+  /** Returns why the other regions cannot take a service's traffic, or an empty string. */
   readonly whyNoEvacuation: (service: string, region: RegionName) => string;
 }
 
 const drillsEveryMs: SpanMs = 500;
 
-/** Fields of later versions are carried on. */
+/** Preserves fields added by later versions. */
 const faultOrder = z.looseObject({
   ...{
     id: z.string(),
@@ -124,7 +127,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
       .catch(() => undefined);
   };
 
-  /** Resolves with what went wrong; empty: every edge has obeyed. */
+  /** Resolves with an error message, or an empty string if every edge accepted the fault. */
   const tellEdges = async ({ fault }: FaultOrder, forMs: SpanMs): Promise<string> => {
     if (fault.kind === "primary-crash") return "";
     const { kind, ...rest } = fault;
@@ -190,7 +193,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
     if ((await finish(over, step.result)) === "succeeded") note("stop the drill", order, step.result.because);
   };
 
-  /** Every agent files it: the same drill is stored once. */
+  /** Every agent records the drill. The write is idempotent. */
   const file = async (order: FaultOrder) => {
     if (order.result === null || filed.has(order.id)) return;
     const drill = drillOfOrder(order, order.result, version);

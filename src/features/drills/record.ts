@@ -1,4 +1,4 @@
-/** Drills that people have filed, in the control store, so that every region knows what was rehearsed. */
+/** Keeps drill results in the control store, so that every region knows what was rehearsed. */
 
 import { z } from "zod";
 import { recordKeys } from "../../core/model/record.ts";
@@ -11,14 +11,14 @@ import { failureOf, type StorePorts, storeTimeoutMs, writeUntilKnown } from "../
 export interface DrillRecords {
   /** The newest first. */
   all(): Promise<readonly DrillRecord[]>;
-  /** The same drill is filed once. Resolves with why not; empty: it is there. */
+  /** Records a drill idempotently. Resolves with an error message, or an empty string on success. */
   file(body: DrillBody, by: string, signal?: AbortSignal): Promise<string>;
 }
 
-/** The newest of each kind of failure stays beyond them. */
+/** The newest drill of each kind of failure is kept beyond this limit. */
 const keptMax = 100;
 
-/** Fields of later versions are carried on. */
+/** Preserves fields added by later versions. */
 export const drillRecord = z.looseObject({
   schema: z.literal(1),
   id: text,
@@ -75,7 +75,7 @@ export function createDrillRecords(ports: StorePorts): DrillRecords {
       const record: DrillRecord = { schema: 1, id: drillId(body), by, isSimulated: true, ...body };
       const key = recordKeys.drill(record.id);
       const outcome = await writeUntilKnown(ports, key, 0, JSON.stringify(record), signal);
-      // A drill too many does no harm, and the next one tries again.
+      // A failed cleanup is harmless, and is retried with the next drill.
       if (outcome.kind !== "unknown") await forgetOldest(signal).catch(() => undefined);
       return failureOf(outcome);
     },

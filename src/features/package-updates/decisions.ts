@@ -9,9 +9,9 @@ import type { PolicyMode } from "../../core/model/topology.ts";
 export interface UpdateFacts {
   readonly mode: PolicyMode;
   readonly isEnabled: boolean;
-  /** Of every member and WAL copy. Undefined: its agent is silent. */
+  /** The report of every member and WAL copy, or undefined if its agent is unresponsive. */
   readonly reports: ReadonlyMap<MemberName, MemberReport | undefined>;
-  /** Of this data store. */
+  /** The requests for this data store. */
   readonly requests: readonly { readonly record: RequestRecord; readonly ageMs: SpanMs }[];
   /** Another operation in progress, such as `a major upgrade`. */
   readonly operation: string | undefined;

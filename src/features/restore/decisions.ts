@@ -14,7 +14,7 @@ import { type ArchiveDestination, type DataStore, hasSameLocalPath } from "../..
 
 export interface RestoreEffect {
   readonly dataStore: DataStore;
-  /** null: remove restored data that no request waits for. */
+  /** If null, the effect removes restored data that no request needs. */
   readonly request: RequestRecord | null;
   /** In the order in which they are tried. */
   readonly places: readonly ArchiveDestination[];
@@ -70,7 +70,7 @@ export function readyIn(member: string): Progress {
   return { status: "running", detail: `${member} is starting from the restored data` };
 }
 
-/** The restore in place that has not finished; undefined: there is none. Every agent finds the same. */
+/** Returns the unfinished in-place restore, if any. Every agent selects the same one. */
 function openRestore({ requests, dataStores }: AgentState, name: StoreName): ObservedRequest | undefined {
   const lease = dataStores[name]?.lease?.record;
   return Object.values(requests)
@@ -96,7 +96,7 @@ function placesFor({ state, dataStore, archives }: RestoreFacts, { restore }: Re
   });
 }
 
-/** Why a request for a restore is refused; empty: it is not. */
+/** Returns why a restore request is refused, or an empty string. */
 export function whyNoRestore(state: AgentState, { name, archive, shared }: DataStore): string {
   if (shared)
     return `${name} is active-active: restore it to a separate directory, and copy the rows back from there`;

@@ -15,7 +15,7 @@ import { createSupervisor, type Supervisor } from "./supervisor.ts";
 
 export interface SingletonParts {
   readonly members: ReadonlyMap<MemberName, { readonly fencer: Fencer }>;
-  /** Absent: this agent runs no singletons and no hooks. */
+  /** Omitted if this agent runs no singletons or hooks. */
   readonly singletons?: {
     /** What this host allows. */
     readonly commands: HostCommands;

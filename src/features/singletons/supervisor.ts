@@ -13,7 +13,7 @@ export interface SupervisorOptions {
   readonly singletons: readonly Singleton[];
   readonly processes: Singletons;
   readonly order: () => SingletonAction;
-  /** Why the fencer would not kill the process in time; empty: it would. */
+  /** Returns why the fencer would not kill the process in time, or an empty string. */
   readonly whyUnguarded: (name: string, epoch: Epoch) => Promise<string>;
   readonly variables: Readonly<Record<string, string>>;
   readonly clock: Clock;
@@ -22,7 +22,7 @@ export interface SupervisorOptions {
 }
 
 export interface Supervisor {
-  /** Brings the processes in line with the order. Does not wait for a stop. */
+  /** Reconciles the processes with the desired action. Does not wait for a stop. */
   look(): Promise<void>;
   /** Stops all with their timeouts, and rejects if one is left. */
   stop(): Promise<void>;

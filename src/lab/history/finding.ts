@@ -28,7 +28,7 @@ export type FindingKind =
 
 export interface Finding {
   readonly kind: FindingKind;
-  /** Key of the object; empty: the finding concerns the whole history. */
+  /** The object's key. Empty if the finding concerns the whole history. */
   readonly key: string;
   readonly because: string;
   /** Numbers of the operations that contradict one another, ordered by sending. */
@@ -41,7 +41,7 @@ export type Verdict = "valid" | "invalid" | "unknown";
 export interface Checked {
   readonly verdict: Verdict;
   readonly findings: readonly Finding[];
-  /** Why the verdict is unknown; empty: it is not. */
+  /** Why the verdict is unknown. Otherwise empty. */
   readonly because: string;
   readonly steps: number;
 }

@@ -52,7 +52,7 @@ export interface HistoryVerdict {
   readonly found: Readonly<Partial<Record<FindingKind, number>>>;
   /** The first findings of each kind, at most 20. */
   readonly findings: readonly Finding[];
-  /** Why the verdict is unknown; empty: it is not. */
+  /** Why the verdict is unknown. Otherwise empty. */
   readonly problems: readonly string[];
   readonly outcomes: {
     readonly ok: number;

@@ -24,7 +24,7 @@ export interface Model<State> {
   readonly initial: State;
   /** States with the same name are equal. */
   nameOf(state: State): string | number;
-  /** The state after the operation; undefined: the answer that the client got is impossible in this state. */
+  /** Returns the state after the operation, or undefined if its result is impossible in this state. */
   step(state: State, operation: Operation): State | undefined;
   /**
    * SEARCH-4: selects the operations in `unknown` that are worth a try now, because alone or together they change the answer to

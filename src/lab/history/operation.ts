@@ -96,7 +96,7 @@ export function objectOf(ask: Invocation): ObjectKind {
   }
 }
 
-/** The answer to the operation; null: it was not acknowledged. */
+/** Returns the operation's result, or null if it was not acknowledged. */
 export function resultOf(operation: Operation): OperationResult | null {
   return operation.outcome.kind === "ok" ? operation.outcome.told : null;
 }

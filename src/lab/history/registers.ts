@@ -80,7 +80,7 @@ function writtenBy({ ask }: Operation): number | undefined {
   return ask.kind === "swap" ? ask.to : undefined;
 }
 
-/** The value that the operation proves to have existed; undefined: it proves none. */
+/** Returns the value that the operation proves to have existed, if any. */
 function seenBy(operation: Operation): number | null | undefined {
   const told = resultOf(operation);
   if (told === null) return undefined;

@@ -31,7 +31,7 @@ export class Session {
   readonly #client: pg.Client;
   readonly #socket: Socket;
   readonly #banks = new Set<string>();
-  /** A notice of PostgreSQL that makes a success doubtful; empty: none. */
+  /** A PostgreSQL notice that makes a success uncertain, or an empty string. */
   #doubt = "";
 
   private constructor(client: pg.Client, socket: Socket) {

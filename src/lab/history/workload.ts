@@ -159,7 +159,7 @@ class Client {
     return outcome;
   }
 
-  /** null: no session now. The next try uses the next place. */
+  /** Returns null if the connection fails. The next attempt uses the next address. */
   async #connect(): Promise<Session | null> {
     if (this.#session !== null) return this.#session;
     const { places } = this.#run.options;

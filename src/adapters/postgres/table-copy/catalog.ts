@@ -1,6 +1,9 @@
 /** Parts of the queries that turn PostgreSQL's catalog into statements. All arguments are SQL. */
 
-/** An object of `pg_depend`, for people: `view public.open_orders`. The same in every language of messages. */
+/**
+ * Describes an object of `pg_depend`, such as `view public.open_orders`, independently of the server's
+ * message language.
+ */
 export const titleOf = (catalog: string, id: string) =>
   `(select type || ' ' || identity from pg_identify_object(${catalog}, ${id}, 0))`;
 

@@ -20,7 +20,10 @@ const definition = `
 
 const dropWithinMs = 60_000;
 
-/** `into`: URLs of the new database. `from`: URLs of another one. `failure`: why `into` could not be opened. */
+/**
+ * `into` has the URLs of the new database, and `from` those of an existing one. `failure` is the error from
+ * opening `into`.
+ */
 export async function createDatabase(
   source: Client,
   into: readonly string[],

@@ -1,5 +1,6 @@
 /**
- * Everything that PostgreSQL removes with a table, by its own record (`pg_depend`). So a kind of object that is unknown here is still named.
+ * Lists everything that PostgreSQL drops with a table. It uses `pg_depend`, so even unsupported kinds of
+ * object are reported.
  */
 import type { Client } from "pg";
 import { titleOf } from "./catalog.ts";
@@ -8,17 +9,23 @@ export interface DependentObject {
   /** Its row in the catalog. */
   readonly catalog: string;
   readonly id: number;
-  /** For people: `trigger audit on public.orders`. */
+  /** A description such as `trigger audit on public.orders`. */
   readonly title: string;
   /** As `pg_get_object_address` takes it, in JSON. */
   readonly address: string;
   /** Whether it is part of the table or of a partition, and not of another object that has used the table. */
   readonly isOwn: boolean;
-  /** Creates it as it was; null: unknown here. */
+  /** The statement that recreates it, or null for an unsupported kind. */
   readonly create: string | null;
-  /** Creates it under a name that PostgreSQL chooses, on the table at `path`; null: it has no such form. */
+  /**
+   * The statement that creates it on the table at `path` with a generated name, or null if there is no such
+   * form.
+   */
   readonly unnamed: string | null;
-  /** Whether a table under another name gets it too. It ties that one to nothing else. */
+  /**
+   * Whether a copy of the table under another name gets it too. Such objects refer to nothing outside the
+   * table.
+   */
   readonly isForCopy: boolean;
   /** Checks the rows, where `create` leaves that out so that other tables are not locked meanwhile. */
   readonly validate: string | null;
@@ -29,7 +36,10 @@ export interface DependentObject {
   readonly isInherited: boolean;
 }
 
-/** `home`: the table that it is part of. What a partition takes from its parent comes with that of the parent. */
+/**
+ * `home` is the table that an object belongs to. Objects that a partition inherits are created through its
+ * parent.
+ */
 const belongings = `
   with tree as (select $1::regclass::oid as relid union select relid from pg_partition_tree($1)),
   hanging as (select distinct classid, objid from pg_depend, tree join pg_class t on t.oid = relid
@@ -95,7 +105,7 @@ const belongings = `
       from pg_description, pg_identify_object(classid, objid, 0) where (classoid, objoid, objsubid) = (classid, objid, 0)) as comment
   from everything order by rank, objid`;
 
-/** In an order in which they can be made. `path`: of the table that is made, quoted. */
+/** Returns the objects in creation order. `path` is the quoted name of the new table. */
 export async function dependentObjectsOf(
   source: Client,
   oid: number,

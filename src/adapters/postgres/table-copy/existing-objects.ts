@@ -52,7 +52,10 @@ export async function withoutExisting(
   return { contents: lines.join("\n"), remarks };
 }
 
-/** Why the load would fail on an object that the primary still has; null: none is known. `schema`: null for a database. */
+/**
+ * Describes an existing object on the primary that would fail the load, or returns null. `schema` is null for
+ * a whole database.
+ */
 export async function findConflict(
   source: Client,
   target: Client,

@@ -5,7 +5,7 @@ import { openRestored, type RestoredServer } from "./sessions.ts";
 
 export interface FoundScope {
   readonly database: string;
-  /** null: the whole database. */
+  /** Null for the whole database. */
   readonly schema: string | null;
   /** Such as `schema shop.billing`. */
   readonly title: string;
@@ -23,7 +23,7 @@ const schemas = `
 const refusal = (because: string) => new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
 const earlier = "If it was dropped before the recovery target, restore to an earlier time";
 
-/** `preferred`: the database that counts, if several have such a schema. */
+/** If several databases have the schema, `preferred` wins. */
 export async function findSchema(
   server: RestoredServer,
   text: string,

@@ -1,4 +1,7 @@
-/** Which table of a restored server a person means: `orders`, `billing.orders` or `shop.billing.orders`, in any of its databases. */
+/**
+ * Resolves a table name (`orders`, `billing.orders` or `shop.billing.orders`) across the databases of a
+ * restored server.
+ */
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import { openRestored, type RestoredServer } from "./sessions.ts";
@@ -30,7 +33,7 @@ const otherKinds: Readonly<Record<string, string>> = {
   f: "a foreign table, whose rows are on another server",
 };
 
-/** `preferred`: the database that counts, if several have such a table. */
+/** If several databases have the table, `preferred` wins. */
 export async function findTable(
   server: RestoredServer,
   text: string,
@@ -71,19 +74,22 @@ const refusal = (because: string) => new HoldfastError("HOLDFAST_RESTORE_IMPOSSI
 export async function databasesOf(server: RestoredServer, signal: AbortSignal): Promise<readonly string[]> {
   using client = await openRestored(server, maintenanceDatabase, signal);
   const { rows } = await client.query<{ name: string }>(
-    // -2: its removal was interrupted.
+    // A limit of -2 marks a database whose removal was interrupted.
     "select datname as name from pg_database where datallowconn and not datistemplate and datconnlimit <> -2 order by 1",
   );
   return rows.map(({ name }) => name);
 }
 
-/** As SQL reads a name, and as it was typed: a shell removes the quotes that a name with capitals needs. */
+/**
+ * Returns the name both case-folded and as typed, because a shell strips the quotes that a mixed-case name
+ * needs.
+ */
 export const spellingsOf = (text: string) => [
   partsOf(text, (part) => part.toLowerCase()),
   partsOf(text, (part) => part),
 ];
 
-/** The parts of a name between its dots. `unquoted`: what becomes of those without quotes. */
+/** Splits a qualified name. `unquoted` transforms the parts without quotes. */
 export function partsOf(text: string, unquoted: (part: string) => string): readonly string[] {
   return [...text.matchAll(/"((?:[^"]|"")*)"|[^."]+/g)].map(([whole, quoted]) =>
     quoted === undefined ? unquoted(whole) : quoted.replaceAll('""', '"'),

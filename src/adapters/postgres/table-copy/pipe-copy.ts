@@ -1,4 +1,4 @@
-/** Rows from one `COPY` into another, no faster than the second takes them. */
+/** Streams rows from one `COPY` into another, with backpressure. */
 import type { Duplex } from "node:stream";
 import type { Client } from "pg";
 
@@ -7,7 +7,7 @@ interface Statement {
   readonly text: string;
 }
 
-/** What `pg` has and its types lack. */
+/** Internals of `pg` that its types omit. */
 interface Wire {
   query(text: string): void;
   sendCopyFromChunk(bytes: Buffer): void;
@@ -18,7 +18,7 @@ interface Wire {
 /** Each row is a message of its own, and a write for each would take most of the time. */
 const batchBytes = 64 * 1024;
 
-/** Resolves with the number of rows. After a failure neither session is of use. */
+/** Resolves with the number of rows. After a failure, neither session can be reused. */
 export function pipeCopy(from: Statement, to: Statement): Promise<number> {
   return new Promise((resolve, reject) => {
     let rows = 0;
@@ -38,7 +38,7 @@ export function pipeCopy(from: Statement, to: Statement): Promise<number> {
       };
       run(from, {
         handleCopyData({ chunk }: { readonly chunk: Buffer }, { stream }: Wire) {
-          // `pg` uses the bytes behind a chunk again.
+          // `pg` reuses the chunk's buffer.
           batch.push(Buffer.from(chunk));
           bytes += chunk.length;
           if (bytes < batchBytes) return;

@@ -1,14 +1,19 @@
-/** What a table and its belongings stand on, by PostgreSQL's own record (`pg_depend`): `DROP SCHEMA` takes it all away with the table. */
+/**
+ * Uses `pg_depend` to find the objects that a table and its dependents require. `DROP SCHEMA` removes them
+ * together with the table.
+ */
 import type { Client } from "pg";
 import { grantsOf, titleOf } from "./catalog.ts";
 import type { DependentObject } from "./dependent-objects.ts";
 
 export interface Prerequisite {
-  /** For people: `type public.mood`. */
+  /** A description such as `type public.mood`. */
   readonly title: string;
   /** As `pg_get_object_address` takes it, in JSON. */
   readonly address: string;
-  /** null: a person has to. So it is with a function whose owner or grants decide what it may do. */
+  /**
+   * Null if the operator must create it, as for a function whose owner or grants determine its privileges.
+   */
   readonly create: string | null;
   /** Statements that give it its grants and its owner. */
   readonly rights: readonly string[];
@@ -16,7 +21,7 @@ export interface Prerequisite {
   readonly sequence: string | null;
 }
 
-/** Ends circles. A domain over an array of a composite of an enum in a schema takes six steps. */
+/** Bounds cycles. A domain over an array of a composite of an enum in a schema takes six steps. */
 const depthMax = 12;
 
 /** The walk ends at other tables, and at an extension, which brings its members. Objects below 16384 come with PostgreSQL. */
@@ -77,7 +82,7 @@ const needs = `
   from needed left join known using (classid, objid), lateral ${titleOf("classid", "objid")} as t (title)
   order by classid <> 'pg_namespace'::regclass, depth desc, objid`;
 
-/** Each comes after those that it stands on. */
+/** Returns the objects in dependency order. */
 export async function prerequisitesOf(
   source: Client,
   oid: number,

@@ -1,4 +1,7 @@
-/** Sessions of a copy of a table: both ends write and read names and values alike, whatever people have set for their databases and roles. */
+/**
+ * Opens the sessions of a table copy. Both sides format names and values identically, regardless of database
+ * and role settings.
+ */
 import { type Client, DatabaseError } from "pg";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeNetworkError } from "../../../host/network/failure.ts";
@@ -8,7 +11,7 @@ import { destroy } from "../server/session.ts";
 import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 
 export interface RestoredServer {
-  /** Folder of its socket. */
+  /** Directory of its socket. */
   readonly socketDir: string;
   readonly port: number;
 }
@@ -20,7 +23,7 @@ export type PrimaryClient = OwnClient & { readonly url: string };
 
 const connectWithinMs = 20_000;
 
-/** Beyond those of every privileged session. Versions that lack one of them pass it over. */
+/** Added to the settings of every privileged session. Those that a version lacks are skipped. */
 const settings = {
   // The queries of the catalog look costly to the planner: compiling them takes seconds, running them milliseconds.
   jit: "off",
@@ -53,7 +56,7 @@ async function open(config: PrivilegedConfig, signal: AbortSignal): Promise<OwnC
   return Object.assign(client, { [Symbol.dispose]: close });
 }
 
-/** As a role that may read everything and change nothing. */
+/** Connects as a role that can read everything and change nothing. */
 export async function openRestored(
   server: RestoredServer,
   database: string,
@@ -77,13 +80,13 @@ export async function openRestored(
   }
 }
 
-/** Takes the first of `urls` that lets it in. */
+/** Connects to the first of `urls` that accepts the login. */
 export async function openPrimary(urls: readonly string[], signal: AbortSignal): Promise<PrimaryClient> {
   const failures = new Map<string, string>();
   for (const connectionString of urls)
     try {
       const client = await open({ connectionString }, signal).catch((error: unknown) => {
-        // It demands TLS. As with `sslmode=require`, nothing is known of its certificate.
+        // The server may require TLS. As with `sslmode=require`, its certificate is not verified.
         if (!(error instanceof DatabaseError && error.code === "28000")) throw error;
         return open({ connectionString, ssl: { rejectUnauthorized: false } }, signal).catch(() => {
           throw error;

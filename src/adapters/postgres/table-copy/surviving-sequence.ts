@@ -2,7 +2,10 @@
 import type { Client } from "pg";
 import { quoteIdentifier, quoteText } from "../server/quote.ts";
 
-/** The statement that moves the sequence past the restored rows; null: it is past them, or cannot be compared. */
+/**
+ * Returns the statement that advances the sequence past the restored rows, or null if it is already past them
+ * or cannot be compared.
+ */
 export async function advanceStatement(
   target: Client,
   sequence: string,

@@ -1,33 +1,33 @@
-/** What a table must have before it takes rows, and what it says about itself: as statements for the same name, or for another. */
+/** Reads a table's definition as statements that recreate it, under the same name or another. */
 import type { Client } from "pg";
 import { grantsOf } from "./catalog.ts";
 
 export interface TableDefinition {
-  /** Creates it, as one table. */
+  /** Creates it as an unpartitioned table. */
   readonly create: string;
   /** Whether `create` makes it inherit from its parents. */
   readonly inherits: boolean;
-  /** To be added to `create`: partitions it as it was. Empty: it had no partitions. */
+  /** Appended to `create` to restore its partitioning. Empty if it had none. */
   readonly partitioning: string;
-  /** Those that rows fill, quoted. */
+  /** The quoted names of the columns to copy. */
   readonly columns: readonly string[];
   readonly encoding: string;
   readonly isUnlogged: boolean;
   readonly unloggedPartitions: readonly string[];
   readonly hasRowSecurity: boolean;
-  /** Those of its serial and identity columns. */
+  /** The sequences of its serial and identity columns. */
   readonly sequences: readonly {
     readonly name: string;
     readonly column: string;
     readonly isIdentity: boolean;
   }[];
-  /** Statement that makes it a partition or a child again; null: it had no parent. */
+  /** The statement that reattaches it to its parent, or null if it had none. */
   readonly attach: string | null;
   /** Tables that inherit from it, without partitions. */
   readonly children: readonly string[];
-  /** It and its partitions, under their own names. */
+  /** The original names of the table and its partitions. */
   readonly tables: readonly string[];
-  /** Statements for these: storage, comments, row security, grants. */
+  /** Statements for their storage, comments, row security and grants. */
   readonly settings: readonly string[];
   /** Statements that need their indexes. */
   readonly lastSettings: readonly string[];
@@ -100,7 +100,7 @@ const shape = `
     from pg_inherits where inhrelid = c.oid) as family
   where c.oid = $1`;
 
-/** `path`: where it is to be made, quoted. `parents`: the tables that it may inherit from. */
+/** `path` is the quoted name of the new table, and `parents` are the tables that it may inherit from. */
 export async function tableDefinitionOf(
   source: Client,
   oid: number,

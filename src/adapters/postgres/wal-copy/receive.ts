@@ -1,8 +1,10 @@
 /**
- * Receives WAL as a standby does, and confirms it: commits that wait for this copy return once their WAL is on its disk.
+ * Receives and acknowledges WAL like a standby. Commits that wait for this copy return once their WAL is on
+ * its disk.
  *
- * WALCOPY-1. Nothing is confirmed before it is on the disk, and nothing after `stop` has resolved.
- * WALCOPY-3. While its disk hangs it gives no sign of life, like a standby. Otherwise commits would wait for it for ever.
+ * - WALCOPY-1. Nothing is acknowledged before it is on disk, or after `stop` has resolved.
+ * - WALCOPY-3. While its disk hangs it sends no status updates, like a standby. Otherwise commits would wait
+ *   for it indefinitely.
  */
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -10,10 +12,10 @@ import type { TimelineRange } from "../replication/local-timeline.ts";
 import type { ReplicationConnection } from "../replication/replication.ts";
 import type { WalDirectory } from "./wal-directory.ts";
 
-/** How often the primary is asked for a sign of life, and how long it, or the disk, may give none. */
+/** The keepalive interval, and the timeout for both the primary and the disk. */
 const askEveryMs: SpanMs = 1000;
 const silentMs: SpanMs = 5000;
-/** What may wait for the disk. */
+/** Limits the WAL that is buffered for the disk. */
 const waitingMaxBytes = 8 * 1024 * 1024;
 
 export class WalReceiver {
@@ -25,7 +27,7 @@ export class WalReceiver {
   #isStopped = false;
   #heardAt = performance.now();
   hasHeard = false;
-  /** Since when the disk has owed an answer; null: it owes none. */
+  /** The start of the pending disk write, or null if there is none. */
   #writingSince: number | null = null;
 
   constructor(connection: ReplicationConnection, folder: WalDirectory) {
@@ -74,7 +76,7 @@ export class WalReceiver {
     else this.#writing.catch(() => this.#connection.close());
   }
 
-  /** One sync for all that came while the last one ran. */
+  /** Writes everything that arrived during the last sync with a single sync. */
   async #write(): Promise<void> {
     try {
       while (this.#waiting.length > 0) {
@@ -84,7 +86,7 @@ export class WalReceiver {
         this.#tell();
       }
     } finally {
-      // In the same moment as the last look at what waits: what comes a moment later starts the next write.
+      // Cleared synchronously after the buffer was found empty, so that the next message starts a new write.
       this.#writing = null;
     }
   }

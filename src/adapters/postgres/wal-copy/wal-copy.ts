@@ -1,11 +1,11 @@
 /**
- * The port `database` for a copy of the WAL alone: it follows, seals and proves as a standby does, and can do nothing that needs a
- * database.
+ * Implements the `database` port for a WAL-only copy. It follows, seals and proves like a standby, but
+ * supports nothing that needs a database.
  *
- * WALCOPY-2. It goes on where it ended if the primary has that WAL too. What only a lost primary had is cut off. If WAL is missing in between,
- *     it begins from nothing, as another incarnation.
- * WALCOPY-4. What it has of another cluster, as of an earlier installation on this host, is set aside and never removed: it may be the last
- *     that is left of it. The epochs of that cluster say nothing about this one.
+ * - WALCOPY-2. It resumes at its end if the primary has that WAL too. WAL that only a lost primary had is
+ *   truncated. If there is a gap, it starts empty as a new incarnation.
+ * - WALCOPY-4. WAL of another cluster, such as an earlier installation on this host, is set aside and never
+ *   removed, because it may be the last copy. That cluster's epochs do not apply to this one.
  */
 import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -41,7 +41,9 @@ const connectWithinMs: SpanMs = 3000;
 const againAfterMs: SpanMs = 300;
 const standstillMs: SpanMs = 10_000;
 const tidyEveryMs: SpanMs = 10_000;
-/** Compared at the end of what both have: commit records differ by their time in microseconds. */
+/**
+ * The amount compared at the end of the common WAL. Commit records differ by their microsecond timestamps.
+ */
 const comparedBytes = 16 * 1024;
 
 interface Memory {
@@ -69,7 +71,7 @@ export interface WalCopyRequest {
   readonly dataStore: string;
   readonly secrets: { readonly replicator: string; readonly digest?: string | undefined };
   readonly trust: LiveTrust;
-  /** The first position that a member still lacks; null: not known. */
+  /** Returns the first position that a member still lacks, or null if unknown. */
   readonly neededFrom: () => Lsn | null;
   readonly note: (text: string) => void;
 }
@@ -93,7 +95,10 @@ class WalCopyDatabase implements Database {
   #running: { readonly control: AbortController; readonly ended: Promise<void> } | null = null;
   #receiver: WalReceiver | null = null;
   #isUp = false;
-  /** The last connection brought nothing, as when the primary has removed the WAL: the next one counts only once it does. */
+  /**
+   * True if the last connection received nothing, as when the primary has removed the WAL. The next one then
+   * counts as streaming only after its first message.
+   */
   #wasInVain = false;
   #remembered: Promise<void> = Promise.resolve();
   #problem = "";
@@ -164,14 +169,14 @@ class WalCopyDatabase implements Database {
     });
   }
 
-  /** True: it has gone on where it ended. */
+  /** Returns true if the copy resumed at its end, and false if it started empty. */
   async #attach(upstream: Upstream, signal: AbortSignal): Promise<boolean> {
     const connection = await openUpstream(this.#follower, upstream, signal);
     let goesOn = false;
     let goal: Lsn;
     try {
       const isOfOther = await this.#isOfOther(upstream, connection);
-      // From here on nothing more comes, so that what the primary has is never less than what is here.
+      // Stop first, so that the local WAL cannot grow beyond the primary's position read below.
       await this.#rest();
       if (isOfOther) await this.#setAside();
       const { systemId, timeline, position } = await connection.identify();
@@ -224,7 +229,7 @@ class WalCopyDatabase implements Database {
     return goesOn;
   }
 
-  /** Whether what is here is of another cluster than that of `upstream` (WALCOPY-4). */
+  /** Checks whether the local WAL belongs to another cluster than `upstream` (WALCOPY-4). */
   async #isOfOther(upstream: Upstream, connection: ReplicationConnection): Promise<boolean> {
     const { systemId, floor } = this.#memory;
     if (systemId !== "" && systemId !== (await connection.identify()).systemId) return true;
@@ -250,7 +255,7 @@ class WalCopyDatabase implements Database {
     );
   }
 
-  /** WALCOPY-2. False: nothing of what is here can be used. */
+  /** WALCOPY-2. Returns false if none of the local WAL is usable. */
   async #cutToShared(
     theirs: Pick<Memory, "systemId" | "timeline" | "history"> & { readonly position: Lsn },
     connection: ReplicationConnection,
@@ -283,7 +288,7 @@ class WalCopyDatabase implements Database {
     }
   }
 
-  /** Until the signal aborts. Connects again as a standby does. */
+  /** Receives until the signal aborts, and reconnects like a standby. */
   async #receive(upstream: Upstream, signal: AbortSignal): Promise<void> {
     const { context, files } = this.#follower;
     const { timeline, history } = this.#memory;
@@ -313,7 +318,6 @@ class WalCopyDatabase implements Database {
     }
   }
 
-  /** Receives nothing from then on. */
   async #rest(): Promise<void> {
     const running = this.#running;
     this.#running = null;
@@ -343,7 +347,7 @@ class WalCopyDatabase implements Database {
     return { position };
   }
 
-  /** One after another, because each builds on the last. */
+  /** Saves are serialized, because each builds on the last. */
   #remember(change: Partial<Memory>): Promise<void> {
     const done = this.#remembered.then(async () => {
       const memory = { ...this.#memory, ...change };

@@ -1,6 +1,6 @@
 /**
- * WAL without a database: files of one segment each, named after the position where they begin. Bytes are only added at the end, and cut off
- * there when the primary that wrote them had no successor.
+ * Stores WAL without a database, in one file per segment, named after its start position. It is append-only,
+ * except for truncating WAL that the next primary does not have.
  */
 import { closeSync, openSync, readSync } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rm, stat, truncate } from "node:fs/promises";
@@ -15,7 +15,7 @@ const fileName = (begin: Lsn) => `${begin.toString(16).toUpperCase().padStart(16
 export class WalDirectory {
   readonly path: string;
   readonly segmentBytes: number;
-  /** Of the first file. */
+  /** The start position of the first file. */
   begins: Lsn;
   end: Lsn;
   #open: { readonly begin: Lsn; readonly file: FileHandle } | null = null;
@@ -27,7 +27,10 @@ export class WalDirectory {
     this.end = end;
   }
 
-  /** Everything that is there, up to the last whole record: the rest of one may not have reached the disk before a power cut. */
+  /**
+   * Opens the directory and truncates it to the last complete record, because a power cut may leave a partial
+   * one.
+   */
   static async open(path: string, segmentBytes: number): Promise<WalDirectory> {
     const starts = await startsIn(path);
     const [begins = 0, last = 0] = [starts[0], starts.at(-1)];
@@ -37,7 +40,7 @@ export class WalDirectory {
     return folder;
   }
 
-  /** Removes what is there. The next bytes are those at `begin`, where a segment begins. */
+  /** Deletes all WAL. The next append is at `begin`, which must be a segment boundary. */
   static async empty(path: string, segmentBytes: number, begin: Lsn): Promise<WalDirectory> {
     await mkdir(path, { recursive: true, mode: 0o700 });
     for (const each of await startsIn(path)) await rm(join(path, fileName(each)), { force: true });
@@ -45,13 +48,13 @@ export class WalDirectory {
     return new WalDirectory(path, segmentBytes, begin, begin);
   }
 
-  /** Adds `bytes` at the end. Resolves when they are on the disk for certain. */
+  /** Resolves when the bytes are durable. */
   async append(bytes: Buffer): Promise<void> {
     for (let done = 0; done < bytes.length; ) {
       const offset = this.end % this.segmentBytes;
       const part = bytes.subarray(done, done + this.segmentBytes - offset);
       const file = await this.#fileAt(this.end - offset);
-      // A disk without space for all of it takes a part.
+      // A nearly full disk may accept only part of the write.
       const { bytesWritten } = await file.write(part, 0, part.length, offset);
       await file.datasync();
       this.end += bytesWritten;
@@ -70,7 +73,7 @@ export class WalDirectory {
     return file;
   }
 
-  /** Gives up everything from `end` on, which is not before `begins`. */
+  /** Truncates the WAL at `end`, which must not be before `begins`. */
   async cutTo(end: Lsn): Promise<void> {
     if (this.end <= end) return;
     await this.close();
