@@ -100,7 +100,7 @@ export function composeTopology(composition: Composition): string {
     document("Topology", composition.name ?? service, {
       mode: composition.mode,
       leaseProfile: composition.profile,
-      store: unkind(store),
+      store: keyedByKind(store),
     }),
     ...regions
       .filter(({ neighbourOf }) => !neighbourOf)
@@ -126,17 +126,17 @@ export function composeTopology(composition: Composition): string {
 
 function document(kind: KindName, name: string, spec: object): string {
   return stringify(
-    { apiVersion, kind, metadata: { name }, spec: withoutGaps(spec) },
+    { apiVersion, kind, metadata: { name }, spec: omitUndefined(spec) },
     { lineWidth: 0, aliasDuplicateObjects: false },
   );
 }
 
 /** Recursively removes undefined fields, and objects that become empty. */
-function withoutGaps(value: object): object {
+function omitUndefined(value: object): object {
   const kept = Object.entries(value).flatMap(([key, field]: [string, unknown]) => {
     if (field === undefined) return [];
     if (field === null || typeof field !== "object" || Array.isArray(field)) return [[key, field]];
-    const inner = withoutGaps(field);
+    const inner = omitUndefined(field);
     return Object.keys(inner).length === 0 && Object.keys(field).length > 0 ? [] : [[key, inner]];
   });
   return Object.fromEntries(kept);
@@ -148,7 +148,7 @@ function agentsOf(region: ComposedRegion, all: readonly ComposedRegion[]): objec
   return { hosts: hosts.map((one) => ({ name: one.name, zone: one.name, agent: at(one, one.agentPort) })) };
 }
 
-function placeOf(
+function locationOf(
   { name, neighbourOf: region = name }: ComposedRegion,
   all: readonly ComposedRegion[],
 ): object {
@@ -161,7 +161,7 @@ function dataStoreOf(composition: Composition): object {
     replication:
       replication?.kind === "asynchronous"
         ? { asynchronous: { rpo: formatDuration(replication.rpoMs) } }
-        : replication && unkind(replication),
+        : replication && keyedByKind(replication),
     // Small, because the regions are short-lived and share one host with other work.
     settings: { shared_buffers: "32MB", max_wal_size: "512MB" },
     sovereignty: { jurisdictions: composition.jurisdictions },
@@ -177,7 +177,7 @@ function dataStoreOf(composition: Composition): object {
     },
     walCopy,
     archive: archive && {
-      places: archive.places.map(({ name, to }) => ({ name, to: unkind(to) })),
+      places: archive.places.map(({ name, to }) => ({ name, to: keyedByKind(to) })),
       backupHour: archive.backupHour,
       backupEvery: span(archive.backupEveryMs),
       keep: span(archive.keepMs),
@@ -189,7 +189,7 @@ function dataStoreOf(composition: Composition): object {
       if (region.member === undefined) return [];
       const { port, gatePort, ...member } = region.member;
       return [
-        { ...member, ...placeOf(region, regions), address: at(region, port), gate: at(region, gatePort) },
+        { ...member, ...locationOf(region, regions), address: at(region, port), gate: at(region, gatePort) },
       ];
     }),
   };
@@ -245,7 +245,7 @@ function edgeOf(
   const { name, httpPort, adminPort, tcpPort, readsPort, stateDir, httpHost, dnsPort } = region.edge;
   return [
     document("Edge", name, {
-      ...placeOf(region, all),
+      ...locationOf(region, all),
       processes: region.edge.processes,
       tcpTls: region.edge.offersTls ? { required: false } : undefined,
       http: at(region, httpPort, httpHost),
@@ -280,7 +280,7 @@ function zoneOf(domain: string, service: string, regions: readonly ComposedRegio
 }
 
 /** `{ kind: "etcd", endpoints }` -> `{ etcd: { endpoints } }`. */
-function unkind({ kind, ...rest }: { readonly kind: string }): object {
+function keyedByKind({ kind, ...rest }: { readonly kind: string }): object {
   return { [kind]: rest };
 }
 

@@ -46,7 +46,7 @@ export class DrillControl {
   readonly #server: Server;
 
   constructor() {
-    this.#server = createServer((request, response) => void this.#answer(request, response));
+    this.#server = createServer((request, response) => void this.#handle(request, response));
   }
 
   /** Resolves with its URL. The server refuses drills until `serve` is called. */
@@ -138,16 +138,16 @@ export class DrillControl {
         epochAfter,
         wholeAfterMs: monotonicNow() - injection.at,
       });
-      await file(parts, this.get(drill.id) ?? drill, at);
+      await recordDrill(parts, this.get(drill.id) ?? drill, at);
       parts.say(`drill ${drill.id}: every standby streams again`);
     } catch (error) {
       update({ status: "failed", detail: (error as Error).message });
-      if (!parts.signal.aborted) await file(parts, this.get(drill.id) ?? drill, at);
+      if (!parts.signal.aborted) await recordDrill(parts, this.get(drill.id) ?? drill, at);
       parts.say(`drill ${drill.id} failed: ${(error as Error).message}`);
     }
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const send = (status: number, body: object) => {
       response.writeHead(status, { "content-type": "application/json" });
       response.end(`${JSON.stringify(body)}\n`);
@@ -177,7 +177,7 @@ export class DrillControl {
 }
 
 /** Records the drill with the lab's agents. It has no objectives, because client impact is not measured. */
-async function file({ observer, say }: ControlParts, drill: DrillView, at: number): Promise<void> {
+async function recordDrill({ observer, say }: ControlParts, drill: DrillView, at: number): Promise<void> {
   const { fault, region, status, detail, epochBefore, committedAfterMs, wholeAfterMs } = drill;
   const change = [...observer.seen.incidents.values()]
     .filter(({ epoch }) => epochBefore < epoch)

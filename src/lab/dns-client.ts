@@ -9,14 +9,14 @@ const times = { attemptTimeoutMs: 500, deadlineMs: 30_000, avoidMs: 0 };
 
 export class DnsClient implements AsyncDisposable {
   readonly #client: Client;
-  readonly #asking: Promise<void>;
+  readonly #polling: Promise<void>;
   #isEnding = false;
   #longestMs: SpanMs = 0;
   answers = 0;
 
   constructor(place: ClientLocation) {
     this.#client = new Client(place, times);
-    this.#asking = this.#ask();
+    this.#polling = this.#poll();
   }
 
   /** The longest time without an answer so far. */
@@ -27,11 +27,11 @@ export class DnsClient implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isEnding = true;
     this.#client.close();
-    await this.#asking;
+    await this.#polling;
   }
 
-  async #ask(): Promise<void> {
-    const question = {
+  async #poll(): Promise<void> {
+    const request = {
       method: "GET",
       path: "/.holdfast/livez",
       headers: {},
@@ -40,7 +40,7 @@ export class DnsClient implements AsyncDisposable {
     } as const;
     while (!this.#isEnding) {
       const dueAt = monotonicNow();
-      const { failure, doneAt } = await this.#client.ask({ ...question, dueAt });
+      const { failure, doneAt } = await this.#client.ask({ ...request, dueAt });
       if (failure === "") this.answers++;
       if (!this.#isEnding) this.#longestMs = Math.max(this.#longestMs, doneAt - dueAt);
       await sleep(everyMs);

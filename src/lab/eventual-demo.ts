@@ -55,12 +55,12 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
   });
   /** Connects through the region's edge, as its service would. */
   const urlOf = (region: string) => world.databaseUrl(world.region(region).ports.edgeTcp);
-  const ask = async (region: string, text: string) => {
+  const query = async (region: string, text: string) => {
     await using client = await openSession(urlOf(region), 10_000, 10_000);
     return (await client.query<Item>(text)).rows;
   };
   const serverOf = async (region: string) =>
-    (await ask(region, "select current_setting('cluster_name') as product"))[0]?.product;
+    (await query(region, "select current_setting('cluster_name') as product"))[0]?.product;
   const until = async (what: string, holds: () => Promise<boolean>) => {
     const begun = performance.now();
     while (!(await holds().catch(() => false))) {
@@ -71,12 +71,12 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     }
     return Math.round(performance.now() - begun);
   };
-  const same = async () => {
-    const [first, ...others] = await Promise.all(layout.regions.map(({ name }) => ask(name, rows)));
+  const hasConverged = async () => {
+    const [first, ...others] = await Promise.all(layout.regions.map(({ name }) => query(name, rows)));
     return others.every((each) => JSON.stringify(each) === JSON.stringify(first));
   };
   /** Other regions read with this role. */
-  const cut = async (region: string, isCut: boolean) => {
+  const setPartitioned = async (region: string, isCut: boolean) => {
     await asAdmin(world, region, `alter role ${activeActiveRole} ${isCut ? "nologin" : "login"}`);
     const sessions = `select pg_terminate_backend(pid, 5000) from pg_stat_activity where usename = '${activeActiveRole}'`;
     if (isCut) await asAdmin(world, region, sessions);
@@ -87,34 +87,34 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     // Until the local member is ready, writes go to another region.
     for (const { name, member } of layout.regions)
       await until(`${name} accepts writes`, async () => (await serverOf(name)) === member?.name);
-    await ask(
+    await query(
       west,
       "create table cart_items (cart integer, product text, quantity integer not null, note text, primary key (cart, product))",
     );
-    await until("all regions have the table", same);
-    await ask(west, add("jam", 1));
-    await until('the item "jam" is in all regions', same);
-    await ask(west, add("tea", 1));
+    await until("all regions have the table", hasConverged);
+    await query(west, add("jam", 1));
+    await until('the item "jam" is in all regions', hasConverged);
+    await query(west, add("tea", 1));
     say(
-      `${west} puts a tea into cart 7: it is in all regions after ${await until('the item "tea" is in all regions', same)} ms`,
+      `${west} puts a tea into cart 7: it is in all regions after ${await until('the item "tea" is in all regions', hasConverged)} ms`,
     );
-    const before = await ask(west, rows);
-    for (const region of [west, central]) await cut(region, true);
+    const before = await query(west, rows);
+    for (const region of [west, central]) await setPartitioned(region, true);
     say(`${west} and ${central} are cut off from all other regions; both keep accepting writes`);
-    await ask(west, add("tea", 1));
-    await ask(west, "update cart_items set note = 'a gift' where product = 'tea'");
-    await ask(west, "delete from cart_items where product = 'jam'");
+    await query(west, add("tea", 1));
+    await query(west, "update cart_items set note = 'a gift' where product = 'tea'");
+    await query(west, "delete from cart_items where product = 'jam'");
     say(`${west} adds a tea, notes "a gift", and removes the jam`);
-    await ask(central, add("tea", 2));
-    await ask(central, "update cart_items set note = 'fragile' where product = 'tea'");
-    await ask(central, add("milk", 1));
+    await query(central, add("tea", 2));
+    await query(central, "update cart_items set note = 'fragile' where product = 'tea'");
+    await query(central, add("milk", 1));
     say(`${central} adds two teas, notes "fragile", and adds milk`);
-    const apart = [await ask(west, rows), await ask(central, rows)];
-    for (const region of [west, central]) await cut(region, false);
+    const diverged = [await query(west, rows), await query(central, rows)];
+    for (const region of [west, central]) await setPartitioned(region, false);
     say(
-      `the partition has healed: all regions are equal after ${await until("all regions are equal", same)} ms`,
+      `the partition has healed: all regions are equal after ${await until("all regions are equal", hasConverged)} ms`,
     );
-    print(tableOf([before, ...apart, await ask(west, rows)]));
+    print(tableOf([before, ...diverged, await query(west, rows)]));
     const lost = "select row->>'note' as note from holdfast_shared.lost where row->>'note' is not null";
     const kept = (await Promise.all(layout.regions.map(({ name }) => asAdmin(world, name, lost)))).flat();
     for (const note of new Set(kept.map((one) => one.note)))

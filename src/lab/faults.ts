@@ -72,18 +72,18 @@ export async function inject(
     case "region-kill": {
       // PostgreSQL and the agent die together, so that neither sees the other die.
       const postgres = world.postgresOf(region);
-      const bringBack = world.killRegion(region);
+      const restartRegion = world.killRegion(region);
       for (const pid of postgres) signalTo(pid, "SIGKILL");
       await Promise.all(processes.map((one) => one.gone()));
       await world.endPostgres(region);
-      return onceOnly(at, bringBack);
+      return onceOnly(at, restartRegion);
     }
     case "region-freeze": {
-      const letGo = await betweenCommits(world);
+      const releaseLock = await betweenCommits(world);
       const pids = [...processes.flatMap((one) => one.pids), ...world.postgresOf(region)];
       const stoppedAt = monotonicNow();
       for (const pid of pids) signalTo(pid, "SIGSTOP");
-      await letGo();
+      await releaseLock();
       // The lab may end these processes meanwhile, and has to wake them first. The ids belong to our own children or to
       // PostgreSQL.
       return onceOnly(stoppedAt, async () => {
@@ -95,10 +95,10 @@ export async function inject(
       return onceOnly(at, async () => undefined);
     case "agent-freeze": {
       const agent = world.one(region, "agent");
-      const letGo = await betweenCommits(world);
+      const releaseLock = await betweenCommits(world);
       const stoppedAt = monotonicNow();
       agent.signal("SIGSTOP");
-      await letGo();
+      await releaseLock();
       return onceOnly(stoppedAt, async () => agent.signal("SIGCONT"));
     }
     case "agent-kill":

@@ -14,13 +14,13 @@ export interface LiveParts {
 }
 
 /** Lines of the journal on the screen. */
-const storyMax = 10;
+const eventsMax = 10;
 const sparkMax = 60;
 const bars = "▁▂▃▄▅▆▇█";
 
 export class LiveView {
   readonly #parts: LiveParts;
-  readonly #story: string[] = [];
+  readonly #events: string[] = [];
   readonly #rate: number[] = [];
   readonly #timer: NodeJS.Timeout;
   readonly #startedAt = Date.now();
@@ -32,8 +32,8 @@ export class LiveView {
   }
 
   say(text: string): void {
-    this.#story.push(`${((Date.now() - this.#startedAt) / 1000).toFixed(1).padStart(6)} s  ${text}`);
-    if (this.#story.length > storyMax) this.#story.shift();
+    this.#events.push(`${((Date.now() - this.#startedAt) / 1000).toFixed(1).padStart(6)} s  ${text}`);
+    if (this.#events.length > eventsMax) this.#events.shift();
   }
 
   close(): void {
@@ -46,10 +46,10 @@ export class LiveView {
     const stats = this.#parts.stats();
     const lease = observer.seen.leases.get(dataStoreName);
     const lines = [paint("bold", "Holdfast demo"), ""];
-    const leads = lease?.phase === "committed" ? lease.holder : null;
+    const primary = lease?.phase === "committed" ? lease.holder : null;
     lines.push(
-      leads
-        ? `${paint("green", "●")} writes are served by ${paint("bold", memberRegion[leads] ?? "")} (${leads}), epoch ${lease?.epoch}; each commit waits for ${lease?.durable.acknowledgements} of ${lease?.durable.standbys.map((copy) => copy.member).join(", ") || "no standby"}`
+      primary
+        ? `${paint("green", "●")} writes are served by ${paint("bold", memberRegion[primary] ?? "")} (${primary}), epoch ${lease?.epoch}; each commit waits for ${lease?.durable.acknowledgements} of ${lease?.durable.standbys.map((copy) => copy.member).join(", ") || "no standby"}`
         : `${paint("red", "●")} ${lease ? `epoch ${lease.epoch} is ${lease.phase}: ${lease.because}` : "no primary yet"}`,
       "",
     );
@@ -77,7 +77,7 @@ export class LiveView {
         `  p50 ${stats.p50Ms.toFixed(1)} ms, p99 ${stats.p99Ms.toFixed(1)} ms; waiting ${stats.inFlight}; total ${stats.totals.ok} answered, ${stats.totals.failed > 0 ? paint("red", `${stats.totals.failed} failed`) : "0 failed"}, ${stats.totals.acknowledged} orders acknowledged`,
       );
     }
-    lines.push("", ...this.#story.map((line) => paint("dim", line)), "", this.#parts.hint);
+    lines.push("", ...this.#events.map((line) => paint("dim", line)), "", this.#parts.hint);
     process.stdout.write(`\u001b[2J\u001b[H${lines.join("\n")}\n`);
   }
 }

@@ -97,11 +97,11 @@ export class LabProcess {
             : markedEnvironment({ ...process.env, ...this.spec.env }, mark),
       });
       this.#child = child;
-      prefer(child, this.spec.priority);
+      trySetPriority(child, this.spec.priority);
       child.on("error", (error) => {
         if (child.pid === undefined) this.spec.onEnd?.(error.message);
       });
-      child.on("exit", (code, signal) => this.#died(child, signal ?? `exit code ${code}`));
+      child.on("exit", (code, signal) => this.#onExit(child, signal ?? `exit code ${code}`));
     } finally {
       closeSync(log);
     }
@@ -113,7 +113,7 @@ export class LabProcess {
    */
   async ready(signal: AbortSignal): Promise<boolean> {
     const until = performance.now() + readyWithinMs;
-    while (!this.#says(this.spec.readyText)) {
+    while (!this.#logContains(this.spec.readyText)) {
       if (signal.aborted) throw signal.reason;
       if (!this.#wanted) return false;
       if (performance.now() > until)
@@ -199,7 +199,7 @@ export class LabProcess {
     }
   }
 
-  #says(text: string): boolean {
+  #logContains(text: string): boolean {
     try {
       return readFileSync(this.spec.logFile).subarray(this.#logFrom).includes(text);
     } catch {
@@ -207,7 +207,7 @@ export class LabProcess {
     }
   }
 
-  #died(child: ChildProcess, how: string): void {
+  #onExit(child: ChildProcess, how: string): void {
     if (this.#child !== child || !this.#wanted) return;
     if (child !== this.#killed) this.crashes.push(how);
     // Surviving descendants would interfere with the restart.
@@ -241,7 +241,7 @@ export function isOwnDirectory(path: string): boolean {
   return found?.isDirectory() === true && found.uid === process.getuid?.() && (found.mode & 0o022) === 0;
 }
 
-function prefer({ pid }: ChildProcess, priority: number | undefined): void {
+function trySetPriority({ pid }: ChildProcess, priority: number | undefined): void {
   try {
     if (pid !== undefined && priority !== undefined) setPriority(pid, priority);
   } catch {

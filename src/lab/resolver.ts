@@ -17,19 +17,19 @@ export interface DemoResolver extends AsyncDisposable {
 
 /** The resolver ends with this process, even if this process is killed. */
 export async function startResolver(root: string, names: DnsLayout): Promise<DemoResolver> {
-  const folder = join(root, "resolver");
+  const directory = join(root, "resolver");
   const { domain, resolverPort: port } = names;
-  mkdirSync(folder, { recursive: true });
-  const file = join(folder, "unbound.conf");
-  writeFileSync(file, configuration(folder, names));
+  mkdirSync(directory, { recursive: true });
+  const file = join(directory, "unbound.conf");
+  writeFileSync(file, configuration(directory, names));
   const command = ["--pdeathsig", "KILL", "unbound", "-d", "-c", file];
   const child = spawn("setpriv", command, { stdio: ["ignore", "ignore", "pipe"] });
-  let said = "";
+  let stderr = "";
   child.stderr.on("data", (bytes: Buffer) => {
-    said = (said + bytes.toString()).slice(-2000);
+    stderr = (stderr + bytes.toString()).slice(-2000);
   });
   child.on("error", (error) => {
-    said += error.message;
+    stderr += error.message;
   });
   const question = {
     server: { host: "127.0.0.1", port },
@@ -38,15 +38,15 @@ export async function startResolver(root: string, names: DnsLayout): Promise<Dem
     wish: { recursionDesired: true },
   } as const;
   const addresses = async (): Promise<readonly string[]> => {
-    const told = await queryDnsServer(question);
-    return told.kind === "answer" ? told.answers.map(({ text }) => text).sort() : [];
+    const response = await queryDnsServer(question);
+    return response.kind === "answer" ? response.answers.map(({ text }) => text).sort() : [];
   };
   const until = performance.now() + readyWithinMs;
   while ((await addresses()).length === 0) {
     if (child.exitCode !== null || child.pid === undefined || until < performance.now()) {
       await end(child);
       throw new Error(
-        `--dns needs unbound (Debian: apt install unbound), and it does not answer: ${said.trim()}`,
+        `--dns needs unbound (Debian: apt install unbound), and it does not answer: ${stderr.trim()}`,
       );
     }
     await sleep(100);
@@ -61,7 +61,7 @@ async function end(child: ChildProcess): Promise<void> {
   await gone;
 }
 
-function configuration(folder: string, { domain, resolverPort, serverPorts }: DnsLayout): string {
+function configuration(directory: string, { domain, resolverPort, serverPorts }: DnsLayout): string {
   return `server:
   interface: 127.0.0.1
   port: ${resolverPort}
@@ -74,7 +74,7 @@ function configuration(folder: string, { domain, resolverPort, serverPorts }: Dn
   username: ""
   chroot: ""
   pidfile: ""
-  directory: "${folder}"
+  directory: "${directory}"
 remote-control:
   control-enable: no
 stub-zone:

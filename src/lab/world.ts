@@ -340,13 +340,13 @@ function startAny(one: LabProcess): boolean {
 }
 
 export function prepareDirectories(layout: LabLayout): void {
-  for (const folder of [
+  for (const directory of [
     layout.root,
     layout.secretsDir,
     dirname(layout.storeFile),
     ...layout.regions.map((region) => region.dir),
   ])
-    mkdirSync(folder, { recursive: true });
+    mkdirSync(directory, { recursive: true });
   // Under root, PostgreSQL runs as another user, who must be able to reach the data directory.
   chmodSync(layout.root, 0o755);
   writeFileSync(layout.topologyFile, layout.topologyText);
@@ -361,10 +361,10 @@ export async function giveDelays({ regions }: LabLayout, longestMs: SpanMs): Pro
 }
 
 /** Retries for a moment, because members of other users may still be closing files. Then it throws the reason. */
-async function removeTree(folder: string): Promise<void> {
-  for (let attempt = 1; existsSync(folder); attempt++) {
+async function removeTree(directory: string): Promise<void> {
+  for (let attempt = 1; existsSync(directory); attempt++) {
     try {
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     } catch (error) {
       if (attempt >= 20) throw error;
       await sleep(100);

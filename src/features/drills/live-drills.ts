@@ -73,15 +73,16 @@ const drillsEveryMs: SpanMs = 500;
 
 /** Preserves fields added by later versions. */
 const faultOrder = z.looseObject({
-  ...{
-    id: z.string(),
-    number: z.number(),
-    region: z.string(),
-    hostName: z.string().optional(),
-    boot: z.string(),
-    by: z.string(),
-  },
-  ...{ why: z.string(), at: z.number(), forMs: z.number(), injectedAt: z.number().nullable() },
+  id: z.string(),
+  number: z.number(),
+  region: z.string(),
+  hostName: z.string().optional(),
+  boot: z.string(),
+  by: z.string(),
+  why: z.string(),
+  at: z.number(),
+  forMs: z.number(),
+  injectedAt: z.number().nullable(),
   fault: z.looseObject({ kind: z.string() }),
   ended: z.looseObject({ at: z.number(), because: z.string() }).nullable(),
   result: z.looseObject({ outcome: z.string(), because: z.string() }).nullable(),
@@ -89,7 +90,7 @@ const faultOrder = z.looseObject({
 const faultRecord = z.looseObject({ schema: z.literal(1), order: faultOrder, before: z.array(faultOrder) });
 
 /** The record is null if it cannot be read. ORDER-2 counts from `seenAt`. */
-type Known = ObservedRecord<FaultRecord | null> | undefined;
+type Observed = ObservedRecord<FaultRecord | null> | undefined;
 
 export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills {
   const { topology, region, boot, parts, view } = options;
@@ -101,34 +102,40 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
   let injected: FaultOrder | null = null;
   /** The verdict stays while the control store does not accept it, so that a stopped fault never resumes. */
   let verdict: { readonly id: string; readonly result: FaultResult } | null = null;
-  const filed = new Set<string>();
+  const recorded = new Set<string>();
 
   const all = (record = known()?.record) => (record ? [record.order, ...record.before] : []);
   const running = () => all().find(({ ended }, index) => index === 0 && ended === null);
 
   /** ORDER-1 */
-  const write = async (over: Known, record: FaultRecord, signal?: AbortSignal) =>
-    (await records.write(recordKeys.fault, over?.revision ?? 0, record, signal)).kind;
-  const change = async (over: Known, fields: Partial<FaultOrder>, signal?: AbortSignal) =>
-    over?.record
-      ? write(over, { ...over.record, order: { ...over.record.order, ...fields } }, signal)
+  const write = async (observed: Observed, record: FaultRecord, signal?: AbortSignal) =>
+    (await records.write(recordKeys.fault, observed?.revision ?? 0, record, signal)).kind;
+  const change = async (observed: Observed, fields: Partial<FaultOrder>, signal?: AbortSignal) =>
+    observed?.record
+      ? write(observed, { ...observed.record, order: { ...observed.record.order, ...fields } }, signal)
       : "conflict";
-  const finish = (over: Known, result: FaultResult, signal?: AbortSignal) =>
-    change(over, { result, ended: { at: clock.wall(), because: result.because } }, signal);
+  const finish = (observed: Observed, result: FaultResult, signal?: AbortSignal) =>
+    change(observed, { result, ended: { at: clock.wall(), because: result.because } }, signal);
 
   const note = (act: string, order: FaultOrder, why: string) => {
     log("warning", `drill: ${act}`, { fault: faultText(order), by: order.by, why });
     // The audit must not delay the fault or its removal.
     void parts
       .audit?.({
-        ...{ who: `agent ${region}`, how: "rule", act, on: order.region, outcome: "done", why, epoch: 0 },
+        who: `agent ${region}`,
+        how: "rule",
+        act,
+        on: order.region,
+        outcome: "done",
+        why,
+        epoch: 0,
         evidence: { drill: order.id, orderedBy: order.by },
       })
       .catch(() => undefined);
   };
 
   /** Resolves with an error message, or an empty string if every edge accepted the fault. */
-  const tellEdges = async ({ fault }: FaultOrder, forMs: SpanMs): Promise<string> => {
+  const sendToEdges = async ({ fault }: FaultOrder, forMs: SpanMs): Promise<string> => {
     if (fault.kind === "primary-crash") return "";
     const { kind, ...rest } = fault;
     return await parts.planes.inject(edges, { ...rest, fails: kind === "region-errors", forMs });
@@ -151,12 +158,12 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
     const order = injected;
     injected = null;
     // An edge that misses this removes the fault after `edgeFaultMs`.
-    if (order) await tellEdges(order, 0);
+    if (order) await sendToEdges(order, 0);
   };
 
-  const inject = async (over: Known, order: FaultOrder) => {
+  const inject = async (observed: Observed, order: FaultOrder) => {
     // DRILL-4: recorded first, so that a crash of this agent cannot cause a second kill.
-    if ((await change(over, { injectedAt: clock.wall() })) !== "succeeded") return;
+    if ((await change(observed, { injectedAt: clock.wall() })) !== "succeeded") return;
     const { fault } = order;
     // The write may have taken seconds.
     const refusal = refuseDrill(order, { topology, view: view() });
@@ -172,12 +179,12 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
   };
 
   const renew = async (order: FaultOrder) => {
-    const because = await tellEdges(order, edgeFaultMs);
+    const because = await sendToEdges(order, edgeFaultMs);
     if (because !== "") verdict = { id: order.id, result: stopped("interrupted", "unproven", because) };
   };
 
-  const advance = async (over: Known, order: FaultOrder) => {
-    const elapsedMs = clock.now() - (over?.seenAt ?? 0);
+  const advance = async (observed: Observed, order: FaultOrder) => {
+    const elapsedMs = clock.now() - (observed?.seenAt ?? 0);
     const isCrashed = order.fault.kind === "primary-crash" && order.injectedAt !== null;
     const incidents = isCrashed ? await options.incidents() : [];
     const isInjector = injected?.id === order.id;
@@ -185,26 +192,27 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
       verdict?.id === order.id
         ? ({ kind: "stop", result: verdict.result } as const)
         : nextDrillStep({ topology, view: view(), order, boot, isInjector, elapsedMs, incidents });
-    if (step.kind === "inject") return await inject(over, order);
+    if (step.kind === "inject") return await inject(observed, order);
     if (step.kind !== "stop") return isInjector ? await renew(order) : undefined;
     // An agent that has just started knows too little for its verdict to last.
     if (isInjector) verdict = { id: order.id, result: step.result };
     await remove();
-    if ((await finish(over, step.result)) === "succeeded") note("stop the drill", order, step.result.because);
+    if ((await finish(observed, step.result)) === "succeeded")
+      note("stop the drill", order, step.result.because);
   };
 
   /** Every agent records the drill. The write is idempotent. */
   const file = async (order: FaultOrder) => {
-    if (order.result === null || filed.has(order.id)) return;
+    if (order.result === null || recorded.has(order.id)) return;
     const drill = drillOfOrder(order, order.result, version);
-    if ((await createDrillRecords(parts).file(drill, order.by)) === "") filed.add(order.id);
+    if ((await createDrillRecords(parts).file(drill, order.by)) === "") recorded.add(order.id);
   };
 
-  const look = async () => {
-    const [over, order] = [known(), running()];
+  const reconcile = async () => {
+    const [observed, order] = [known(), running()];
     if (injected && injected.id !== order?.id) await remove();
     // FORMAT-2
-    if (order && liveFaults.includes(order.fault.kind)) await advance(over, order);
+    if (order && liveFaults.includes(order.fault.kind)) await advance(observed, order);
     // The next drill may have started since the last round.
     if (!injected) for (const recent of all().slice(0, 2)) await file(recent);
   };
@@ -221,14 +229,15 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
         'an agent or an edge is older than 0.4.0, or has not responded: see "holdfast upgrade"',
       );
     const { fault } = body;
-    const stays = fault.kind === "primary-crash" ? "" : options.whyNoEvacuation(fault.service, body.region);
-    return stays === "" ? null : conflict(stays);
+    const evacuationProblem =
+      fault.kind === "primary-crash" ? "" : options.whyNoEvacuation(fault.service, body.region);
+    return evacuationProblem === "" ? null : conflict(evacuationProblem);
   };
 
   /** Runs `attempt` on the current record, and again if another agent changes the record meanwhile. */
   const order = async (
     signal: AbortSignal,
-    attempt: (over: Known) => Promise<FaultOutcome | Awaited<ReturnType<typeof write>>>,
+    attempt: (observed: Observed) => Promise<FaultOutcome | Awaited<ReturnType<typeof write>>>,
   ): Promise<FaultOutcome> => {
     const error = await records.refresh(signal).catch((error: Error) => error);
     for (let tries = 0; !error && tries < 3; tries++) {
@@ -245,7 +254,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
     return refuse("HOLDFAST_REQUEST_UNAVAILABLE", "could not save the drill request to the control store");
   };
 
-  runtime.every("the live drill", drillsEveryMs, look);
+  runtime.every("the live drill", drillsEveryMs, reconcile);
   return {
     all: () => all(),
     told() {
@@ -255,25 +264,29 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
       return { drill: { id, fault, region: drill.region, by, why, at } };
     },
     start: (body, signal) =>
-      order(signal, async (over) => {
+      order(signal, async (observed) => {
         const same = all().find(({ id }) => id === body.id);
         if (same) return { kind: "ordered", order: same };
         const rtos = affectedServices(body.fault, topology).map(({ objectives }) => objectives.rtoMs);
         const next: FaultOrder = {
-          ...{ ...body, number: (over?.record?.order.number ?? 0) + 1, at: clock.wall() },
+          ...body,
+          number: (observed?.record?.order.number ?? 0) + 1,
+          at: clock.wall(),
           ...injectorOf(body),
           rtoMs: rtos.length === 0 ? null : Math.min(...rtos),
-          ...{ injectedAt: null, result: null, ended: null },
+          injectedAt: null,
+          result: null,
+          ended: null,
         };
-        const record = over?.record
-          ? withOrder(over.record, next, "")
+        const record = observed?.record
+          ? withOrder(observed.record, next, "")
           : { schema: 1, order: next, before: [] };
-        return whyRefused(body) ?? (await write(over, record as FaultRecord, signal));
+        return whyRefused(body) ?? (await write(observed, record as FaultRecord, signal));
       }),
     stop: (by, signal) =>
-      order(signal, async (over) =>
+      order(signal, async (observed) =>
         running()
-          ? await finish(over, stopped("operator", "unproven", `${by} stopped the drill`), signal)
+          ? await finish(observed, stopped("operator", "unproven", `${by} stopped the drill`), signal)
           : refuse("HOLDFAST_DRILL_REFUSED", "no drill is running"),
       ),
   };

@@ -59,7 +59,7 @@ export function createDrillRecords(ports: StorePorts): DrillRecords {
       })
       .sort((a, b) => b.drill.at - a.drill.at);
   };
-  const forgetOldest = async (signal: AbortSignal) => {
+  const prune = async (signal: AbortSignal) => {
     const known = await read();
     const drills = known.map(({ drill }) => drill);
     // A simulated drill must not displace the last real one.
@@ -76,7 +76,7 @@ export function createDrillRecords(ports: StorePorts): DrillRecords {
       const key = recordKeys.drill(record.id);
       const outcome = await writeUntilKnown(ports, key, 0, JSON.stringify(record), signal);
       // A failed cleanup is harmless, and is retried with the next drill.
-      if (outcome.kind !== "unknown") await forgetOldest(signal).catch(() => undefined);
+      if (outcome.kind !== "unknown") await prune(signal).catch(() => undefined);
       return failureOf(outcome);
     },
   };

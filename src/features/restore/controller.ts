@@ -21,7 +21,9 @@ export function startRestoring(
   const { topology, self: region } = state();
   const archived = topology.dataStores.filter(({ archive }) => archive !== undefined);
   startController<RestoreFacts, RequestRecord, RestoreEffect, Progress>(runtime, {
-    ...{ name: "the restore in place", everyMs: 1000, decide: decideRestore },
+    name: "the restore in place",
+    everyMs: 1000,
+    decide: decideRestore,
     write: (key, expect, record) => writeUntilKnown(runtime, key, expect, JSON.stringify(record)),
     *observe(tasks) {
       for (const dataStore of archived)
@@ -31,12 +33,14 @@ export function startRestoring(
       const { name, archive } = store;
       const { member = "", lease } = state().dataStores[name] ?? {};
       const order = { topology: topology.name, region, store, keyFile: archive?.keyFile };
-      const say = (detail: string) => report({ status: "running", detail });
+      const reportProgress = (detail: string) => report({ status: "running", detail });
       const to = request?.restore?.to ?? null;
       const failures: string[] = [];
       for (const place of to === null ? places.slice(0, 1) : places) {
         if (!request) return void (await run({ ...order, kind: "drop-restored", place }, signal));
-        say(to === null ? "preparing the data that was set aside" : `restoring from ${place.name}`);
+        reportProgress(
+          to === null ? "preparing the data that was set aside" : `restoring from ${place.name}`,
+        );
         const rates = archives().find((one) => one.dataStore === name && one.place === place.name)?.rates;
         const restoredAt = lease?.record.restored?.at;
         const versionChange = {
@@ -47,7 +51,7 @@ export function startRestoring(
           await run(
             { ...order, kind: "restore", place, request: request.id, to, restoredAt, rates, versionChange },
             signal,
-            say,
+            reportProgress,
           );
           runtime.log(
             "info",

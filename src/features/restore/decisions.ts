@@ -59,7 +59,7 @@ export function decideRestore(facts: RestoreFacts): Decision<RequestRecord, Rest
   }
   // The lease machine waits for `running`, which this agent may not have written before it was killed.
   if (restored?.request === request.id && restored.isReady) return report(readyIn(member ?? ""));
-  const places = placesFor(facts, request);
+  const places = destinationsFor(facts, request);
   // An archive is some seconds behind.
   return places.length === 0
     ? report({ status: "running", detail: "waiting until the archive has all WAL up to the target time" })
@@ -85,13 +85,14 @@ function openRestore({ requests, dataStores }: AgentState, name: StoreName): Obs
 }
 
 /** The archive destinations that this region reaches and that have everything up to the target time. */
-function placesFor({ state, dataStore, archives }: RestoreFacts, { restore }: RequestRecord) {
+function destinationsFor({ state, dataStore, archives }: RestoreFacts, { restore }: RequestRecord) {
   const { to = null, from = null } = restore ?? {};
-  return (dataStore.archive?.places ?? []).filter((place) => {
-    const view = archives.find((one) => one.dataStore === dataStore.name && one.place === place.name);
+  return (dataStore.archive?.places ?? []).filter((destination) => {
+    const view = archives.find((one) => one.dataStore === dataStore.name && one.place === destination.name);
     const isComplete = to === null || (view?.completeAt != null && to <= view.completeAt);
     return (
-      isComplete && (from === null ? !hasSameLocalPath(state.self, place, dataStore) : from === place.name)
+      isComplete &&
+      (from === null ? !hasSameLocalPath(state.self, destination, dataStore) : from === destination.name)
     );
   });
 }
@@ -103,6 +104,6 @@ export function whyNoRestore(state: AgentState, { name, archive, shared }: DataS
   if (!archive) return `${name} has no archive: add spec.archive to it`;
   if (!allAgentsSupport(state, "archives"))
     return 'an agent does not respond, or its version does not support archives: "holdfast status" shows which';
-  const under = openRestore(state, name)?.record;
-  return under ? `a restore of ${name} is in progress (request ${under.id}): ${under.detail}` : "";
+  const running = openRestore(state, name)?.record;
+  return running ? `a restore of ${name} is in progress (request ${running.id}): ${running.detail}` : "";
 }

@@ -69,7 +69,7 @@ const ask = z.discriminatedUnion("kind", [
 const by = z.strictObject({ member: z.string().min(1), epoch: z.int().min(1) }).nullable();
 
 /** The result that each kind of operation must have if it was acknowledged. */
-const told = {
+const resultSchemas = {
   read: z.strictObject({ value: whole.nullable() }),
   write: z.strictObject({}),
   swap: z.strictObject({ done: z.boolean() }),
@@ -136,7 +136,7 @@ export class EventReader {
       if (waiting !== undefined) refuse(`client ${client} still waits for operation ${waiting}`);
       if (at < (this.#freeAt.get(client) ?? at))
         refuse(`client ${client} sent this operation before its previous response`);
-      this.#checkAsk(ask, refuse);
+      this.#checkInvocation(ask, refuse);
       this.#waiting.set(client, number);
       this.#operations.set(number, {
         number,
@@ -154,7 +154,7 @@ export class EventReader {
     if (this.#waiting.get(client) !== event.number) refuse(`operation ${event.number} was answered before`);
     if (event.at < sentAt) refuse(`operation ${event.number} was answered before it was sent`);
     if (event.outcome.kind === "ok") {
-      const checked = told[ask.kind].safeParse(event.outcome.told);
+      const checked = resultSchemas[ask.kind].safeParse(event.outcome.told);
       if (!checked.success) refuse(`the answer to ${ask.kind} is invalid: ${whyOf(checked.error)}`);
     }
     this.#waiting.delete(client);
@@ -169,7 +169,7 @@ export class EventReader {
     return { operations, ...(this.#stored && { stored: this.#stored }) };
   }
 
-  #checkAsk(ask: Invocation, refuse: (because: string) => never): void {
+  #checkInvocation(ask: Invocation, refuse: (because: string) => never): void {
     const object = objectOf(ask);
     const known = this.#objects.get(ask.key);
     if (known !== undefined && known !== object) refuse(`${ask.key} is a ${known}, not a ${object}`);

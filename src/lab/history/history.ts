@@ -74,7 +74,7 @@ export function checkHistory(history: History, options: Partial<CheckOptions> = 
   };
   const figures: CheckFigures[] = [];
   const all: Checked[] = [];
-  const take = (name: CheckName, count: number, checked: readonly Checked[]) => {
+  const addCheck = (name: CheckName, count: number, checked: readonly Checked[]) => {
     all.push(...checked);
     figures.push({
       name,
@@ -85,12 +85,12 @@ export function checkHistory(history: History, options: Partial<CheckOptions> = 
     });
   };
   for (const [kind, some] of objects)
-    take(
+    addCheck(
       kind,
       some.length,
       [...groupBy(some, ({ ask }) => ask.key)].map(([key, ofOne]) => check[kind](key, ofOne)),
     );
-  take("acknowledgements", operations.length, [checkAcknowledgements(history)]);
+  addCheck("acknowledgements", operations.length, [checkAcknowledgements(history)]);
 
   const findings = all.flatMap((one) => one.findings);
   const problems = [
@@ -145,13 +145,13 @@ function whyItProvesNothing({ operations }: History): readonly string[] {
   if (writes.length === 0) return ["no write was acknowledged"];
   const unseen = [...groupBy(acknowledged, ({ ask }) => ask.key)].flatMap(([key, some]) => {
     const lastWrite = some.filter(mayWrite).reduce((last, { doneAt }) => Math.max(last, doneAt), -Infinity);
-    const isLooked = some.some((one) => !mayWrite(one) && isLook(one) && lastWrite < one.sentAt);
-    return lastWrite === Number.NEGATIVE_INFINITY || isLooked ? [] : [key];
+    const wasRead = some.some((one) => !mayWrite(one) && isRead(one) && lastWrite < one.sentAt);
+    return lastWrite === Number.NEGATIVE_INFINITY || wasRead ? [] : [key];
   });
   if (unseen.length === 0) return [];
   return [`no read followed the last acknowledged write of ${unseen.slice(0, 5).join(", ")}: it may be lost`];
 }
 
-function isLook({ ask }: Operation): boolean {
+function isRead({ ask }: Operation): boolean {
   return ask.kind === "read" || ask.kind === "list" || ask.kind === "balances";
 }

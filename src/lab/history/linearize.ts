@@ -48,7 +48,7 @@ export type Linearized =
   | { readonly kind: "unknown"; readonly steps: number; readonly because: string };
 
 /** A point in the search: the operations that have taken effect, and the resulting state. */
-interface Place<State> {
+interface SearchNode<State> {
   readonly state: State;
   /** The first acknowledged operation, ordered by sending, that has not taken effect. */
   readonly low: number;
@@ -70,21 +70,21 @@ export function linearize<State>(
 ): Linearized {
   const acknowledged = bySending(operations.filter(({ outcome }) => outcome.kind === "ok"));
   const unknown = bySending(operations.filter(({ outcome }) => outcome.kind === "unknown"));
-  const places = new OpenPlaces<State>(acknowledged.length, unknown.length);
-  const seen = new SeenPlaces<State>(model);
-  places.add({ state: model.initial, low: 0, beyond: [], acknowledged: 0, unknown: 0n, guesses: 0 });
+  const frontier = new Frontier<State>(acknowledged.length, unknown.length);
+  const seen = new VisitedNodes<State>(model);
+  frontier.add({ state: model.initial, low: 0, beyond: [], acknowledged: 0, unknown: 0n, guesses: 0 });
 
   let steps = 0;
   let explained = 0;
-  for (let place = places.take(); place !== null; place = places.take()) {
-    const { low, beyond, state } = place;
-    explained = Math.max(explained, place.acknowledged);
-    if (place.acknowledged === acknowledged.length) return { kind: "valid", steps };
+  for (let node = frontier.take(); node !== null; node = frontier.take()) {
+    const { low, beyond, state } = node;
+    explained = Math.max(explained, node.acknowledged);
+    if (node.acknowledged === acknowledged.length) return { kind: "valid", steps };
     if (steps > stepsMax)
       return { kind: "unknown", steps, because: `no result within ${stepsMax} steps of the search` };
 
     const { candidates, before } = candidatesAt(acknowledged, low, beyond);
-    const next: Place<State>[] = [];
+    const next: SearchNode<State>[] = [];
     let isFree = false;
     for (const index of candidates) {
       steps++;
@@ -94,17 +94,17 @@ export function linearize<State>(
       isFree = !mayWrite(operation);
       if (isFree) next.length = 0;
       next.push({
-        ...place,
+        ...node,
         ...taking(low, beyond, index),
         state: after,
-        acknowledged: place.acknowledged + 1,
+        acknowledged: node.acknowledged + 1,
       });
       if (isFree) break;
     }
     if (!isFree) {
       const open = unknown.flatMap((operation, index) => {
         const bit = 1n << BigInt(index);
-        return operation.sentAt <= before && (place.unknown & bit) === 0n ? [{ operation, bit }] : [];
+        return operation.sentAt <= before && (node.unknown & bit) === 0n ? [{ operation, bit }] : [];
       });
       const isAskedFor = model.asksFor(
         state,
@@ -117,12 +117,12 @@ export function linearize<State>(
         const after = model.step(state, operation);
         // An operation that changes nothing is not needed.
         if (after === undefined || after === state) continue;
-        next.push({ ...place, state: after, unknown: place.unknown | bit, guesses: place.guesses + 1 });
+        next.push({ ...node, state: after, unknown: node.unknown | bit, guesses: node.guesses + 1 });
       }
     }
     // Reversed, because the last one added is taken first: the operation with the first answer, then the others, then the
     // guesses.
-    for (const one of next.reverse()) if (seen.isNew(one)) places.add(one);
+    for (const one of next.reverse()) if (seen.isNew(one)) frontier.add(one);
   }
   return { kind: "invalid", steps, explained };
 }
@@ -158,7 +158,11 @@ function candidatesAt(
   };
 }
 
-function taking(low: number, beyond: readonly number[], index: number): Pick<Place<never>, "low" | "beyond"> {
+function taking(
+  low: number,
+  beyond: readonly number[],
+  index: number,
+): Pick<SearchNode<never>, "low" | "beyond"> {
   if (index !== low) {
     const at = beyond.findIndex((one) => index < one);
     return { low, beyond: at < 0 ? [...beyond, index] : beyond.toSpliced(at, 0, index) };
@@ -173,26 +177,26 @@ function taking(low: number, beyond: readonly number[], index: number): Pick<Pla
 }
 
 /** Points still to be tried, in the order of SEARCH-3. */
-class OpenPlaces<State> {
-  readonly #shelves: Place<State>[][] = [];
+class Frontier<State> {
+  readonly #buckets: SearchNode<State>[][] = [];
   readonly #floor: number;
   #highest = -1;
 
   constructor(acknowledged: number, unknown: number) {
     this.#floor = unknown * unknownCost;
-    for (let i = 0; i <= this.#floor + acknowledged; i++) this.#shelves.push([]);
+    for (let i = 0; i <= this.#floor + acknowledged; i++) this.#buckets.push([]);
   }
 
-  add(place: Place<State>): void {
-    const shelf = this.#floor + place.acknowledged - unknownCost * place.guesses;
-    this.#shelves[shelf]?.push(place);
-    this.#highest = Math.max(this.#highest, shelf);
+  add(node: SearchNode<State>): void {
+    const bucket = this.#floor + node.acknowledged - unknownCost * node.guesses;
+    this.#buckets[bucket]?.push(node);
+    this.#highest = Math.max(this.#highest, bucket);
   }
 
-  take(): Place<State> | null {
+  take(): SearchNode<State> | null {
     while (0 <= this.#highest) {
-      const place = this.#shelves[this.#highest]?.pop();
-      if (place) return place;
+      const node = this.#buckets[this.#highest]?.pop();
+      if (node) return node;
       this.#highest--;
     }
     return null;
@@ -203,7 +207,7 @@ class OpenPlaces<State> {
 const setsMax = 64;
 
 /** SEARCH-2. The smallest sets of unknown operations for each state and set of acknowledged ones. */
-class SeenPlaces<State> {
+class VisitedNodes<State> {
   readonly #model: Model<State>;
   readonly #unknown = new Map<string, readonly bigint[]>();
 
@@ -211,7 +215,7 @@ class SeenPlaces<State> {
     this.#model = model;
   }
 
-  isNew({ low, beyond, state, unknown }: Place<State>): boolean {
+  isNew({ low, beyond, state, unknown }: SearchNode<State>): boolean {
     const name = `${low};${beyond.join()};${this.#model.nameOf(state)}`;
     const known = this.#unknown.get(name);
     if (known?.some((fewer) => (fewer & unknown) === fewer)) return false;

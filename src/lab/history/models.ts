@@ -11,15 +11,15 @@ export const registerModel: Model<number | null> = {
   nameOf: (value) => String(value),
   step(value, operation) {
     const { ask } = operation;
-    const told = resultOf(operation);
+    const result = resultOf(operation);
     switch (ask.kind) {
       case "read":
-        return told === null || told.value === value ? value : undefined;
+        return result === null || result.value === value ? value : undefined;
       case "write":
         return ask.value;
       case "swap": {
         const fits = value === ask.from;
-        if (told !== null && told.done !== fits) return undefined;
+        if (result !== null && result.done !== fits) return undefined;
         return fits ? ask.to : value;
       }
       default:
@@ -29,12 +29,12 @@ export const registerModel: Model<number | null> = {
   asksFor(value, candidates, unknown) {
     const wanted = new Set<number>();
     for (const { ask, outcome } of candidates) {
-      const told = outcome.kind === "ok" ? outcome.told : {};
-      if (ask.kind === "read" && told.value != null && told.value !== value) wanted.add(told.value);
+      const result = outcome.kind === "ok" ? outcome.told : {};
+      if (ask.kind === "read" && result.value != null && result.value !== value) wanted.add(result.value);
       if (ask.kind !== "swap") continue;
-      if (told.done && ask.from !== value) wanted.add(ask.from);
+      if (result.done && ask.from !== value) wanted.add(ask.from);
       // The operation was refused, so the register may have had any value except the one that it expected.
-      if (!told.done && ask.from === value) return everything;
+      if (!result.done && ask.from === value) return everything;
     }
     if (wanted.size === 0) return nothing;
     // The wanted value may come from another compare-and-set, which needs a value in turn.
@@ -59,10 +59,10 @@ export function listModel(order: readonly number[]): Model<number> {
     nameOf: (length) => length,
     step(length, operation) {
       const { ask } = operation;
-      const told = resultOf(operation);
+      const result = resultOf(operation);
       switch (ask.kind) {
         case "list":
-          return told === null || told.values?.length === length ? length : undefined;
+          return result === null || result.values?.length === length ? length : undefined;
         case "append":
           return places.get(ask.value) === length ? length + 1 : undefined;
         default:
@@ -89,14 +89,14 @@ export function bankModel(rules: BankRules): Model<readonly number[]> {
     nameOf: (balances) => balances.join(),
     step(balances, operation) {
       const { ask } = operation;
-      const told = resultOf(operation);
+      const result = resultOf(operation);
       switch (ask.kind) {
         case "balances":
-          return told === null || isSame(told.balances, balances) ? balances : undefined;
+          return result === null || isSame(result.balances, balances) ? balances : undefined;
         case "transfer": {
           const held = balances[ask.from];
           const covered = held !== undefined && (rules.mayOverdraw || ask.amount <= held);
-          if (told !== null && told.done !== covered) return undefined;
+          if (result !== null && result.done !== covered) return undefined;
           return covered ? moved(balances, operation) : balances;
         }
         default:

@@ -17,7 +17,7 @@ export const openingBalance = 100;
 
 export class OperationGenerator {
   readonly #run: string;
-  readonly #chance: () => number;
+  readonly #random: () => number;
   readonly #current = new Map<string, { key: string; operations: number }>();
   readonly #keys: Record<ObjectKind, string[]> = { register: [], list: [], bank: [] };
   /** Register -> the last value that was read or written there. */
@@ -26,7 +26,7 @@ export class OperationGenerator {
 
   constructor(run: string, seed: number) {
     this.#run = run;
-    this.#chance = seededRandom(seed, "history");
+    this.#random = seededRandom(seed, "history");
   }
 
   /** All objects so far. */
@@ -35,7 +35,7 @@ export class OperationGenerator {
   }
 
   next(): Invocation {
-    const dice = this.#chance();
+    const dice = this.#random();
     if (dice < 0.4) return this.#register(this.#object("register"));
     if (dice < 0.75) return this.#list(this.#object("list"));
     return this.#bank(this.#object("bank"));
@@ -43,18 +43,18 @@ export class OperationGenerator {
 
   /** 0 <= x < 1, from the same seed. */
   fraction(): number {
-    return this.#chance();
+    return this.#random();
   }
 
   /** Remembers values, so that compare-and-set operations can succeed. */
-  learn(ask: Invocation, told: OperationResult): void {
-    if (ask.kind === "read" && told.value != null) this.#latest.set(ask.key, told.value);
+  learn(ask: Invocation, result: OperationResult): void {
+    if (ask.kind === "read" && result.value != null) this.#latest.set(ask.key, result.value);
     if (ask.kind === "write") this.#latest.set(ask.key, ask.value);
-    if (ask.kind === "swap" && told.done) this.#latest.set(ask.key, ask.to);
+    if (ask.kind === "swap" && result.done) this.#latest.set(ask.key, ask.to);
   }
 
   #register(key: string): Invocation {
-    const dice = this.#chance();
+    const dice = this.#random();
     if (dice < 0.45) return { kind: "read", key };
     const from = this.#latest.get(key);
     if (dice < 0.75 || from === undefined) return { kind: "write", key, value: ++this.#values };
@@ -62,11 +62,11 @@ export class OperationGenerator {
   }
 
   #list(key: string): Invocation {
-    return this.#chance() < 0.35 ? { kind: "list", key } : { kind: "append", key, value: ++this.#values };
+    return this.#random() < 0.35 ? { kind: "list", key } : { kind: "append", key, value: ++this.#values };
   }
 
   #bank(key: string): Invocation {
-    if (this.#chance() < 0.4) return { kind: "balances", key };
+    if (this.#random() < 0.4) return { kind: "balances", key };
     const from = this.#below(accounts);
     const to = (from + 1 + this.#below(accounts - 1)) % accounts;
     // Large enough that some transfers are refused.
@@ -87,6 +87,6 @@ export class OperationGenerator {
   }
 
   #below(end: number): number {
-    return Math.floor(this.#chance() * end);
+    return Math.floor(this.#random() * end);
   }
 }

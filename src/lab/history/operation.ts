@@ -118,10 +118,10 @@ export function dueBy(operation: Operation): InstantMs {
 export function describe(operation: Operation): string {
   const { number, client, ask, outcome, sentAt, doneAt } = operation;
   const until = outcome.kind === "ok" ? doneAt.toFixed(3) : "...";
-  return `#${number} client ${client}: ${askText(ask)}${outcomeText(outcome)} [${sentAt.toFixed(3)}, ${until}]`;
+  return `#${number} client ${client}: ${invocationText(ask)}${outcomeText(outcome)} [${sentAt.toFixed(3)}, ${until}]`;
 }
 
-function askText(ask: Invocation): string {
+function invocationText(ask: Invocation): string {
   switch (ask.kind) {
     case "write":
     case "append":
@@ -138,7 +138,7 @@ function askText(ask: Invocation): string {
 function outcomeText(outcome: Outcome): string {
   if (outcome.kind !== "ok") return ` ${outcome.kind} (${outcome.because})`;
   const { told, by } = outcome;
-  const said = told.value ?? told.values ?? told.balances ?? told.done;
-  const text = said === undefined ? ("value" in told ? " = null" : "") : ` = ${JSON.stringify(said)}`;
+  const result = told.value ?? told.values ?? told.balances ?? told.done;
+  const text = result === undefined ? ("value" in told ? " = null" : "") : ` = ${JSON.stringify(result)}`;
   return by === null ? text : `${text} by ${by.member}@${by.epoch}`;
 }

@@ -23,39 +23,39 @@ export function searchRegister(operations: readonly Operation[], stepsMax: numbe
 function namedFindings(key: string, operations: readonly Operation[]): readonly Finding[] {
   const writersOf = groupBy(operations.filter(writes), (operation) => writtenBy(operation));
   const acknowledged = operations.filter((operation) => mayWrite(operation) && resultOf(operation) !== null);
-  const looks = operations.filter((operation) => seenBy(operation) !== undefined);
-  const last = looks.filter(({ ask }) => ask.kind === "read").sort((a, b) => b.sentAt - a.sentAt)[0];
+  const reads = operations.filter((operation) => seenBy(operation) !== undefined);
+  const last = reads.filter(({ ask }) => ask.kind === "read").sort((a, b) => b.sentAt - a.sentAt)[0];
 
   /** A write that was acknowledged before `look` was sent, and that certainly came after every write that could explain `look`. */
-  const missedBy = (look: Operation): Operation | undefined => {
-    const value = seenBy(look);
+  const missedBy = (read: Operation): Operation | undefined => {
+    const value = seenBy(read);
     const writers = value === null ? [] : (writersOf.get(value) ?? []).filter(mayWrite);
     return acknowledged.find(
       (newer) =>
-        newer.doneAt < look.sentAt &&
+        newer.doneAt < read.sentAt &&
         writers.every(
           (writer) => writer !== newer && resultOf(writer) !== null && writer.doneAt < newer.sentAt,
         ),
     );
   };
 
-  return looks.flatMap((look): Finding[] => {
-    const value = seenBy(look);
+  return reads.flatMap((read): Finding[] => {
+    const value = seenBy(read);
     const writers = value === null ? [] : (writersOf.get(value) ?? []);
     if (value !== null && !writers.some(mayWrite))
       return writers.length === 0
-        ? [finding("never-written", key, `${value} was seen and never written`, [look])]
+        ? [finding("never-written", key, `${value} was seen and never written`, [read])]
         : [
             finding("failed-write-read", key, `${value} was seen, and its write had failed`, [
               ...writers,
-              look,
+              read,
             ]),
           ];
-    const missed = missedBy(look);
+    const missed = missedBy(read);
     if (missed === undefined) return [];
     // If even the last read misses the write, the write is lost.
     const isLost = last !== undefined && missedBy(last) !== undefined;
-    const witness = [...writers.filter(mayWrite), missed, look];
+    const witness = [...writers.filter(mayWrite), missed, read];
     return isLost
       ? [finding("lost-write", key, `${writtenBy(missed)} was acknowledged, and is gone`, witness)]
       : [
@@ -82,10 +82,10 @@ function writtenBy({ ask }: Operation): number | undefined {
 
 /** Returns the value that the operation proves to have existed, if any. */
 function seenBy(operation: Operation): number | null | undefined {
-  const told = resultOf(operation);
-  if (told === null) return undefined;
-  if (operation.ask.kind === "read") return told.value;
-  return operation.ask.kind === "swap" && told.done === true ? operation.ask.from : undefined;
+  const result = resultOf(operation);
+  if (result === null) return undefined;
+  if (operation.ask.kind === "read") return result.value;
+  return operation.ask.kind === "swap" && result.done === true ? operation.ask.from : undefined;
 }
 
 /**

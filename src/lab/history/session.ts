@@ -65,18 +65,20 @@ export class Session {
   }
 
   /** The session can be used again only if the outcome is `ok`. */
-  async perform(ask: Invocation, mark: Mark): Promise<Outcome> {
+  async perform(invocation: Invocation, mark: Mark): Promise<Outcome> {
     try {
-      const isBank = ask.kind === "transfer" || ask.kind === "balances";
-      if (isBank && !this.#banks.has(ask.key)) {
-        await this.query(openBank(ask.key));
-        this.#banks.add(ask.key);
+      const isBank = invocation.kind === "transfer" || invocation.kind === "balances";
+      if (isBank && !this.#banks.has(invocation.key)) {
+        await this.query(openBank(invocation.key));
+        this.#banks.add(invocation.key);
       }
     } catch (error) {
       return { kind: "failed", because: messageOf(error) };
     }
     this.#doubt = "";
-    return ask.kind === "transfer" ? await this.#transfer(ask, mark) : await this.#single(ask, mark);
+    return invocation.kind === "transfer"
+      ? await this.#transfer(invocation, mark)
+      : await this.#single(invocation, mark);
   }
 
   async query({ text, values }: Statement): Promise<readonly Row[]> {
@@ -88,26 +90,28 @@ export class Session {
     this.#socket.destroy();
   }
 
-  async #single(ask: Exclude<Invocation, { kind: "transfer" }>, mark: Mark): Promise<Outcome> {
-    const isLook = ask.kind === "read" || ask.kind === "list" || ask.kind === "balances";
+  async #single(invocation: Exclude<Invocation, { kind: "transfer" }>, mark: Mark): Promise<Outcome> {
+    const isRead = invocation.kind === "read" || invocation.kind === "list" || invocation.kind === "balances";
     try {
-      const row = (await this.query(isLook ? statementOf(ask) : marked(statementOf(ask), mark)))[0];
+      const row = (
+        await this.query(isRead ? statementOf(invocation) : marked(statementOf(invocation), mark))
+      )[0];
       if (row === undefined) return { kind: "failed", because: "no epoch has begun" };
       if (this.#doubt !== "") return { kind: "unknown", because: this.#doubt };
-      return { kind: "ok", told: resultFrom(ask, row), by: acknowledgedBy(row) };
+      return { kind: "ok", told: resultFrom(invocation, row), by: acknowledgedBy(row) };
     } catch (error) {
-      return { kind: isLook || isRolledBack(error) ? "failed" : "unknown", because: messageOf(error) };
+      return { kind: isRead || isRolledBack(error) ? "failed" : "unknown", because: messageOf(error) };
     }
   }
 
-  async #transfer(ask: Extract<Invocation, { kind: "transfer" }>, mark: Mark): Promise<Outcome> {
+  async #transfer(invocation: Extract<Invocation, { kind: "transfer" }>, mark: Mark): Promise<Outcome> {
     let row: Row | undefined;
     let done = false;
     try {
       await this.#client.query(beginSnapshot);
       row = (await this.query(marked(currentPrimary, mark)))[0];
-      done = (await this.query(debit(ask))).length === 1;
-      if (done) await this.query(credit(ask));
+      done = (await this.query(debit(invocation))).length === 1;
+      if (done) await this.query(credit(invocation));
       if (row === undefined) throw new Error("no epoch has begun");
     } catch (error) {
       // No COMMIT was sent, so the transaction cannot take effect.

@@ -29,17 +29,17 @@ export function startWorkload(config: WorkloadConfig, prefix: readonly string[] 
   // The end of its stdin stops the process, so that it does not outlive its parent.
   const child = spawn(command, rest, { stdio: ["pipe", "pipe", "pipe"] });
   child.stdin.on("error", () => {});
-  let isToldToStop = false;
+  let isStopRequested = false;
   const result = (async (): Promise<WorkloadResult> => {
-    const [said, printed, [code]] = await Promise.all([
+    const [stderr, stdout, [code]] = await Promise.all([
       text(child.stderr),
       text(child.stdout),
       once(child, "close") as Promise<[number | null]>,
     ]);
     if (code !== 0)
-      throw new Error(`the clients of ${config.run} stopped with exit code ${code}: ${said.slice(-2000)}`);
-    const { problems } = JSON.parse(printed) as Pick<WorkloadResult, "problems">;
-    const unseen = isToldToStop ? [] : ["the clients that record the history stopped too early"];
+      throw new Error(`the clients of ${config.run} stopped with exit code ${code}: ${stderr.slice(-2000)}`);
+    const { problems } = JSON.parse(stdout) as Pick<WorkloadResult, "problems">;
+    const unseen = isStopRequested ? [] : ["the clients that record the history stopped too early"];
     return { history: readHistoryFile(config.historyFile), problems: [...problems, ...unseen] };
   })();
   // `result` reports an early death. Without this it would first be an unhandled rejection.
@@ -47,7 +47,7 @@ export function startWorkload(config: WorkloadConfig, prefix: readonly string[] 
   return {
     pid: child.pid ?? 0,
     stop() {
-      isToldToStop = true;
+      isStopRequested = true;
       child.stdin.end();
     },
     result,

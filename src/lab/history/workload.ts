@@ -118,7 +118,7 @@ class Client {
       if (isOver()) break;
       if (session === null) continue;
       const ask = choice.next();
-      const outcome = await this.#ask(session, ask);
+      const outcome = await this.#perform(session, ask);
       if (outcome.kind === "ok") choice.learn(ask, outcome.told);
       await sleep(this.#isResting ? restMs * (1 + choice.fraction()) : choice.fraction() * options.thinkMs);
     }
@@ -137,18 +137,18 @@ class Client {
 
   /** Reads each object once with success, until the deadline. Returns the objects that are left. */
   async lookAtAll(deadline: number): Promise<readonly string[]> {
-    const left = looks(this.#run.choice.keys);
+    const left = finalReads(this.#run.choice.keys);
     while (left.length > 0 && monotonicNow() < deadline) {
       const session = await this.#connect();
       const ask = left[0];
       if (session === null || ask === undefined) continue;
-      if ((await this.#ask(session, ask)).kind === "ok") left.shift();
+      if ((await this.#perform(session, ask)).kind === "ok") left.shift();
     }
     this.#end();
     return left.map(({ key }) => key);
   }
 
-  async #ask(session: Session, ask: Invocation): Promise<Outcome> {
+  async #perform(session: Session, ask: Invocation): Promise<Outcome> {
     const { recorder, options } = this.#run;
     const number = this.#run.sent++;
     recorder.take({ kind: "sent", number, client: this.#number, at: monotonicNow(), ask });
@@ -179,7 +179,7 @@ class Client {
   }
 }
 
-function looks(keys: Readonly<Record<ObjectKind, readonly string[]>>): Invocation[] {
+function finalReads(keys: Readonly<Record<ObjectKind, readonly string[]>>): Invocation[] {
   return [
     ...keys.register.map((key): Invocation => ({ kind: "read", key })),
     ...keys.list.map((key): Invocation => ({ kind: "list", key })),

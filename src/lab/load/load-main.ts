@@ -24,11 +24,11 @@ if (values.remote) raiseOwnPriority(-15);
 // The reader may be gone. The record is written all the same.
 process.stdout.on("error", () => {});
 const generator = new LoadGenerator(config);
-const statistics = setInterval(() => say(generator.takeStats()), statsEveryMs);
+const statistics = setInterval(() => send(generator.takeStats()), statsEveryMs);
 const stopped = deferred<void>();
 // The end of stdin stops the load, because the parent process is gone.
 createInterface(process.stdin)
-  .on("line", (line) => obey(JSON.parse(line) as LoadOrder))
+  .on("line", (line) => handleOrder(JSON.parse(line) as LoadOrder))
   .on("close", () => stopped.resolve());
 // Ctrl-C reaches the whole process group. The parent decides what happens.
 process.on("SIGINT", () => {});
@@ -37,11 +37,11 @@ process.once("SIGTERM", () => stopped.resolve());
 await stopped.promise;
 const { requests, problems } = await generator.finish(config.recordFile);
 clearInterval(statistics);
-say(generator.takeStats());
-say({ kind: "finished", recordFile: config.recordFile, requests, problems });
+send(generator.takeStats());
+send({ kind: "finished", recordFile: config.recordFile, requests, problems });
 process.stdin.destroy();
 
-function obey(order: LoadOrder): void {
+function handleOrder(order: LoadOrder): void {
   switch (order.kind) {
     case "stop":
       stopped.resolve();
@@ -54,6 +54,6 @@ function obey(order: LoadOrder): void {
   }
 }
 
-function say(report: LoadReport): void {
+function send(report: LoadReport): void {
   process.stdout.write(`${JSON.stringify(report)}\n`);
 }

@@ -51,13 +51,13 @@ const main = programFile("src/lab/load/load-main.ts");
 /** Time to write the record after the deadline of the last request. */
 const writeMs: SpanMs = 10_000;
 
-export function startLoad(request: LoadRequest, surroundings: LoadEnvironment = {}): Load {
+export function startLoad(request: LoadRequest, environment: LoadEnvironment = {}): Load {
   const config = configFrom(request);
   const configFile = `${config.recordFile}.config.json`;
   writeFileSync(configFile, JSON.stringify(config), { mode: 0o600 });
 
-  const [command, ...rest] = [...(surroundings.prefix ?? []), process.execPath, main, "--config", configFile];
-  const isRemote = surroundings.prefix !== undefined;
+  const [command, ...rest] = [...(environment.prefix ?? []), process.execPath, main, "--config", configFile];
+  const isRemote = environment.prefix !== undefined;
   const child = spawn(command ?? process.execPath, isRemote ? [...rest, "--remote"] : rest, {
     stdio: ["pipe", "pipe", "inherit"],
     // Linux divides CPU time among sessions, and each PostgreSQL process has its own. After a promotion, the many clients
@@ -75,7 +75,7 @@ export function startLoad(request: LoadRequest, surroundings: LoadEnvironment = 
     if (report.kind === "finished") finished = true;
     else {
       latest = report;
-      surroundings.onLive?.(report);
+      environment.onLive?.(report);
     }
   });
   // The exit of the process reports the failure of a write to it.
@@ -88,8 +88,8 @@ export function startLoad(request: LoadRequest, surroundings: LoadEnvironment = 
     setRates: (rates) => void order({ kind: "rates", ...rates }),
     async stop() {
       order({ kind: "stop" });
-      const patience = setTimeout(() => child.kill("SIGKILL"), config.deadlineMs + writeMs);
-      await exited.finally(() => clearTimeout(patience));
+      const killTimer = setTimeout(() => child.kill("SIGKILL"), config.deadlineMs + writeMs);
+      await exited.finally(() => clearTimeout(killTimer));
       if (!finished)
         throw new Error(
           `the load generator (process ${child.pid}) exited with ${child.exitCode ?? child.signalCode} and wrote no record`,

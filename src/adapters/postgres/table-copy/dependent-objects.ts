@@ -40,7 +40,7 @@ export interface DependentObject {
  * `home` is the table that an object belongs to. Objects that a partition inherits are created through its
  * parent.
  */
-const belongings = `
+const dependentsQuery = `
   with tree as (select $1::regclass::oid as relid union select relid from pg_partition_tree($1)),
   hanging as (select distinct classid, objid from pg_depend, tree join pg_class t on t.oid = relid
     where deptype in ('a', 'n') and (refclassid, refobjid) in ((t.tableoid, t.oid), ('pg_type'::regclass, t.reltype))),
@@ -111,5 +111,5 @@ export async function dependentObjectsOf(
   oid: number,
   path: string,
 ): Promise<readonly DependentObject[]> {
-  return (await source.query<DependentObject>(belongings, [oid, path])).rows;
+  return (await source.query<DependentObject>(dependentsQuery, [oid, path])).rows;
 }

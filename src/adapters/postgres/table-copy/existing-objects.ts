@@ -38,14 +38,14 @@ export async function withoutExisting(
   const remarks: string[] = [];
   let lines = contents.split("\n");
   for (const { kind, name, id, owner } of await containersIn(source)) {
-    const there = existing.find((one) => one.kind === kind && one.name === name);
-    if (there === undefined) continue;
+    const present = existing.find((one) => one.kind === kind && one.name === name);
+    if (present === undefined) continue;
     // A line is `ID; CATALOG OID KIND SCHEMA NAME OWNER`.
     const starts = (start: string) => (line: string) => `${line} `.startsWith(start, line.indexOf("; ") + 2);
     const [isItself, isComment] = [starts(`${id} ${kind} `), starts(`0 0 COMMENT - ${kind} ${name} `)];
-    if (there.owner !== owner && lines.some(isItself))
+    if (present.owner !== owner && lines.some(isItself))
       remarks.push(
-        `The schema ${name} belongs to ${there.owner}, and belonged to ${owner}: check its grants`,
+        `The schema ${name} belongs to ${present.owner}, and belonged to ${owner}: check its grants`,
       );
     lines = lines.filter((line) => !isItself(line) && !isComment(line));
   }

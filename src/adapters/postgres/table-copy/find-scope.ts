@@ -35,14 +35,14 @@ export async function findSchema(
     using client = await openRestored(server, database, signal);
     all.push(...(await client.query<FoundScope>(schemas)).rows);
   }
-  const meant = spellingsOf(text)
+  const matches = spellingsOf(text)
     .map((parts) =>
       all.filter(
         ({ database, schema }) => [database, schema].slice(-parts.length).join("\0") === parts.join("\0"),
       ),
     )
     .find(({ length }) => length > 0);
-  const inDatabase = narrowed(meant ?? [], ({ database }) => database === preferred);
+  const inDatabase = narrowed(matches ?? [], ({ database }) => database === preferred);
   // Every cluster has `postgres.public`, which is rarely meant.
   const [found, ...others] = narrowed(inDatabase, ({ database }) => database !== "postgres");
   const titles = (some: readonly FoundScope[]) => some.map(({ title }) => title).join(", ");

@@ -47,10 +47,10 @@ export async function findTable(
     using client = await openRestored(server, database, signal);
     all.push(...(await client.query<Relation>(relations, [spellings.map((parts) => parts.at(-1))])).rows);
   }
-  const meant = spellings
+  const matches = spellings
     .map((parts) => all.filter((one) => isNamed(one, parts)))
     .find(({ length }) => 0 < length);
-  const inDatabase = narrowed(meant ?? [], ({ database }) => database === preferred);
+  const inDatabase = narrowed(matches ?? [], ({ database }) => database === preferred);
   const [found, ...others] = narrowed(inDatabase, ({ schema }) => schema === "public");
   const titles = (some: readonly Relation[]) => some.map(({ title }) => title).join(", ");
   if (found === undefined)

@@ -29,11 +29,11 @@ export function pipeCopy(from: Statement, to: Statement): Promise<number> {
         handleCommandComplete: () => undefined,
         ...handlers,
       });
-    const feed = (inlet: Wire) => {
+    const feed = (destination: Wire) => {
       let batch: Buffer[] = [];
       let bytes = 0;
       const flush = () => {
-        inlet.sendCopyFromChunk(Buffer.concat(batch));
+        destination.sendCopyFromChunk(Buffer.concat(batch));
         [batch, bytes] = [[], 0];
       };
       run(from, {
@@ -43,13 +43,13 @@ export function pipeCopy(from: Statement, to: Statement): Promise<number> {
           bytes += chunk.length;
           if (bytes < batchBytes) return;
           flush();
-          if (!inlet.stream.writableNeedDrain || stream.isPaused()) return;
+          if (!destination.stream.writableNeedDrain || stream.isPaused()) return;
           stream.pause();
-          inlet.stream.once("drain", () => stream.resume());
+          destination.stream.once("drain", () => stream.resume());
         },
         handleReadyForQuery() {
           flush();
-          inlet.endCopyFrom();
+          destination.endCopyFrom();
         },
       });
     };

@@ -25,7 +25,7 @@ export interface Prerequisite {
 const depthMax = 12;
 
 /** The walk ends at other tables, and at an extension, which brings its members. Objects below 16384 come with PostgreSQL. */
-const needs = `
+const prerequisitesQuery = `
   with recursive roots as (
     select 'pg_class'::regclass::oid as classid, $1::regclass::oid as objid
     union select 'pg_class'::regclass, relid from pg_partition_tree($1)
@@ -86,8 +86,8 @@ const needs = `
 export async function prerequisitesOf(
   source: Client,
   oid: number,
-  belongings: readonly DependentObject[],
+  dependents: readonly DependentObject[],
 ): Promise<readonly Prerequisite[]> {
-  const values = [oid, belongings.map(({ catalog }) => catalog), belongings.map(({ id }) => id)];
-  return (await source.query<Prerequisite>(needs, values)).rows;
+  const values = [oid, dependents.map(({ catalog }) => catalog), dependents.map(({ id }) => id)];
+  return (await source.query<Prerequisite>(prerequisitesQuery, values)).rows;
 }

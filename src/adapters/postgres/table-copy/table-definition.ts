@@ -33,7 +33,7 @@ export interface TableDefinition {
   readonly lastSettings: readonly string[];
 }
 
-const shape = `
+const definitionQuery = `
   with tree as (select $1::regclass as relid, null::regclass as parentrelid, 0 as level
     union select relid, parentrelid, level from pg_partition_tree($1) where 0 < level)
   select format('create %stable %s (%s)%s', case relpersistence when 'u' then 'unlogged ' end, $2::text,
@@ -107,5 +107,6 @@ export async function tableDefinitionOf(
   path: string,
   parents: readonly string[],
 ): Promise<TableDefinition> {
-  return (await source.query<TableDefinition>(shape, [oid, path, parents])).rows[0] as TableDefinition;
+  return (await source.query<TableDefinition>(definitionQuery, [oid, path, parents]))
+    .rows[0] as TableDefinition;
 }

@@ -13,77 +13,77 @@ import type { ReplicationConnection } from "../replication/replication.ts";
 import type { WalDirectory } from "./wal-directory.ts";
 
 /** The keepalive interval, and the timeout for both the primary and the disk. */
-const askEveryMs: SpanMs = 1000;
+const keepaliveEveryMs: SpanMs = 1000;
 const silentMs: SpanMs = 5000;
 /** Limits the WAL that is buffered for the disk. */
-const waitingMaxBytes = 8 * 1024 * 1024;
+const bufferMaxBytes = 8 * 1024 * 1024;
 
 export class WalReceiver {
   readonly #connection: ReplicationConnection;
-  readonly #folder: WalDirectory;
-  #waiting: Buffer[] = [];
+  readonly #directory: WalDirectory;
+  #buffered: Buffer[] = [];
   #received: Lsn;
   #writing: Promise<void> | null = null;
   #isStopped = false;
-  #heardAt = performance.now();
+  #receivedAt = performance.now();
   hasHeard = false;
   /** The start of the pending disk write, or null if there is none. */
   #writingSince: number | null = null;
 
-  constructor(connection: ReplicationConnection, folder: WalDirectory) {
+  constructor(connection: ReplicationConnection, directory: WalDirectory) {
     this.#connection = connection;
-    this.#folder = folder;
-    this.#received = folder.end;
+    this.#directory = directory;
+    this.#received = directory.end;
   }
 
   /** Receives along `history`, whose last timeline is that of the primary. Rejects when the connection ends. */
   async run(history: readonly TimelineRange[]): Promise<never> {
-    const asking = setInterval(() => {
+    const keepalive = setInterval(() => {
       const now = performance.now();
-      if (silentMs < now - Math.min(this.#heardAt, this.#writingSince ?? now)) {
+      if (silentMs < now - Math.min(this.#receivedAt, this.#writingSince ?? now)) {
         this.#isStopped = true;
         this.#connection.close();
-      } else this.#tell(true);
-    }, askEveryMs);
+      } else this.#sendStatus(true);
+    }, keepaliveEveryMs);
     try {
-      const { segmentBytes } = this.#folder;
+      const { segmentBytes } = this.#directory;
       // The next timeline has the segment of a fork from its start on, and the primary may have removed that of this one.
       for (const { timeline, end } of history)
         if (Math.floor(this.#received / segmentBytes) < Math.floor(end / segmentBytes)) {
-          await this.#connection.stream(timeline, this.#received, (message) => this.#take(message));
+          await this.#connection.stream(timeline, this.#received, (message) => this.#onMessage(message));
           await this.#writing;
         }
       throw new Error("the primary has ended the stream");
     } finally {
-      clearInterval(asking);
+      clearInterval(keepalive);
     }
   }
 
-  async #take(message: Buffer): Promise<void> {
-    this.#heardAt = performance.now();
+  async #onMessage(message: Buffer): Promise<void> {
+    this.#receivedAt = performance.now();
     this.hasHeard = true;
     if (this.#isStopped) return;
     // XLogData: 'w', start, end, time (8 bytes each), then WAL. A keepalive: 'k', end, time, and whether it wants an answer.
-    if (message[0] === 0x6b && message[17] === 1) this.#tell();
+    if (message[0] === 0x6b && message[17] === 1) this.#sendStatus();
     if (message[0] !== 0x77) return;
     if (Number(message.readBigUInt64BE(1)) !== this.#received)
       throw new Error("WAL is missing in the stream");
     const wal = message.subarray(25);
     this.#received += wal.length;
-    this.#waiting.push(wal);
+    this.#buffered.push(wal);
     this.#writing ??= this.#write();
-    if (waitingMaxBytes < this.#received - this.#folder.end) await this.#writing;
+    if (bufferMaxBytes < this.#received - this.#directory.end) await this.#writing;
     else this.#writing.catch(() => this.#connection.close());
   }
 
   /** Writes everything that arrived during the last sync with a single sync. */
   async #write(): Promise<void> {
     try {
-      while (this.#waiting.length > 0) {
+      while (this.#buffered.length > 0) {
         this.#writingSince = performance.now();
-        await this.#folder.append(Buffer.concat(this.#waiting.splice(0)));
+        await this.#directory.append(Buffer.concat(this.#buffered.splice(0)));
         this.#writingSince = null;
-        this.#tell();
+        this.#sendStatus();
       }
     } finally {
       // Cleared synchronously after the buffer was found empty, so that the next message starts a new write.
@@ -92,13 +92,13 @@ export class WalReceiver {
   }
 
   /** Standby status update: written, flushed and applied up to here. */
-  #tell(wantsAnswer = false): void {
+  #sendStatus(requestsReply = false): void {
     if (this.#isStopped) return;
     const status = Buffer.alloc(34);
     status.write("r", "latin1");
-    for (const at of [1, 9, 17]) status.writeBigUInt64BE(BigInt(this.#folder.end), at);
+    for (const at of [1, 9, 17]) status.writeBigUInt64BE(BigInt(this.#directory.end), at);
     status.writeBigInt64BE(BigInt(Date.now() - Date.UTC(2000, 0, 1)) * 1000n, 25);
-    status[33] = wantsAnswer ? 1 : 0;
+    status[33] = requestsReply ? 1 : 0;
     this.#connection.send(status);
   }
 
@@ -111,7 +111,7 @@ export class WalReceiver {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#connection.close();
-    this.#waiting = [];
+    this.#buffered = [];
     await this.#writing?.catch(() => undefined);
   }
 }

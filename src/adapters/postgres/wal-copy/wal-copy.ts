@@ -38,15 +38,15 @@ import { WalDirectory } from "./wal-directory.ts";
 
 const connectWithinMs: SpanMs = 3000;
 /** As a standby does. */
-const againAfterMs: SpanMs = 300;
-const standstillMs: SpanMs = 10_000;
-const tidyEveryMs: SpanMs = 10_000;
+const reconnectAfterMs: SpanMs = 300;
+const stallTimeoutMs: SpanMs = 10_000;
+const pruneEveryMs: SpanMs = 10_000;
 /**
  * The amount compared at the end of the common WAL. Commit records differ by their microsecond timestamps.
  */
 const comparedBytes = 16 * 1024;
 
-interface Memory {
+interface PersistentState {
   readonly schema: 1;
   readonly incarnation: Incarnation | null;
   readonly floor: Epoch;
@@ -61,9 +61,18 @@ interface Memory {
   readonly history: string;
 }
 
-const nothing: Memory = {
-  ...{ schema: 1, incarnation: null, floor: 0, publication: 0, epoch: 0, sealedBasis: 0, sealedPosition: 0 },
-  ...{ systemId: "", segmentBytes: 2 ** 24, timeline: 0, history: "" },
+const initialState: PersistentState = {
+  schema: 1,
+  incarnation: null,
+  floor: 0,
+  publication: 0,
+  epoch: 0,
+  sealedBasis: 0,
+  sealedPosition: 0,
+  systemId: "",
+  segmentBytes: 2 ** 24,
+  timeline: 0,
+  history: "",
 };
 
 export interface WalCopyRequest {
@@ -80,8 +89,8 @@ export async function openWalCopy(request: WalCopyRequest): Promise<Database> {
   const path = join(request.walCopy.folder, request.dataStore);
   await mkdir(path, { recursive: true, mode: 0o700 });
   const text = readTextIfAny(join(path, "state.json"));
-  const memory = text === null ? nothing : { ...nothing, ...(JSON.parse(text) as Memory) };
-  return new WalCopyDatabase(request, path, memory, await WalDirectory.open(path, memory.segmentBytes));
+  const state = text === null ? initialState : { ...initialState, ...(JSON.parse(text) as PersistentState) };
+  return new WalCopyDatabase(request, path, state, await WalDirectory.open(path, state.segmentBytes));
 }
 
 class WalCopyDatabase implements Database {
@@ -90,8 +99,8 @@ class WalCopyDatabase implements Database {
   readonly #follower: Follower;
   readonly #operations = new Operations(async () => undefined);
   readonly #space: DiskSpace;
-  #memory: Memory;
-  #folder: WalDirectory;
+  #state: PersistentState;
+  #directory: WalDirectory;
   #running: { readonly control: AbortController; readonly ended: Promise<void> } | null = null;
   #receiver: WalReceiver | null = null;
   #isUp = false;
@@ -99,16 +108,16 @@ class WalCopyDatabase implements Database {
    * True if the last connection received nothing, as when the primary has removed the WAL. The next one then
    * counts as streaming only after its first message.
    */
-  #wasInVain = false;
-  #remembered: Promise<void> = Promise.resolve();
+  #receivedNothing = false;
+  #saving: Promise<void> = Promise.resolve();
   #problem = "";
-  #tidiedAt = 0;
+  #prunedAt = 0;
 
-  constructor(request: WalCopyRequest, path: string, memory: Memory, folder: WalDirectory) {
+  constructor(request: WalCopyRequest, path: string, state: PersistentState, directory: WalDirectory) {
     this.#request = request;
     this.#path = path;
-    this.#memory = memory;
-    this.#folder = folder;
+    this.#state = state;
+    this.#directory = directory;
     this.#space = new DiskSpace(path);
     const { secrets, trust } = request;
     let accepted = secrets.replicator;
@@ -128,43 +137,54 @@ class WalCopyDatabase implements Database {
   }
 
   inspect(): Promise<MemberInspection> {
-    const { incarnation, epoch, floor, publication, sealedBasis, sealedPosition, timeline } = this.#memory;
-    this.#tidy();
-    const streaming = this.#receiver?.isLive === true && (this.#receiver.hasHeard || !this.#wasInVain);
+    const { incarnation, epoch, floor, publication, sealedBasis, sealedPosition, timeline } = this.#state;
+    this.#prune();
+    const streaming = this.#receiver?.isLive === true && (this.#receiver.hasHeard || !this.#receivedNothing);
     const { digest: passwords } = this.#request.secrets;
     return Promise.resolve({
-      ...{ incarnation, epoch, floor, publication, timeline, streaming, ...(passwords && { passwords }) },
+      incarnation,
+      epoch,
+      floor,
+      publication,
+      timeline,
+      streaming,
+      ...(passwords && { passwords }),
       state: incarnation === null ? "absent" : this.#isUp ? "standby" : "stopped",
-      position: this.#folder.end,
+      position: this.#directory.end,
       ...(this.#isUp ? { sealedBasis, sealedPosition } : { sealedBasis: 0, sealedPosition: 0 }),
-      ...{ inserted: 0, frozen: false, replicas: [], waitsFor: null },
+      inserted: 0,
+      frozen: false,
+      replicas: [],
+      waitsFor: null,
       ...this.#space.latest,
       problem: streaming ? "" : this.#problem,
     });
   }
 
   /** Removes WAL that every member has, or all but the newest where the disk would be full. */
-  #tidy(): void {
-    if (performance.now() < this.#tidiedAt + tidyEveryMs) return;
-    this.#tidiedAt = performance.now();
+  #prune(): void {
+    if (performance.now() < this.#prunedAt + pruneEveryMs) return;
+    this.#prunedAt = performance.now();
     this.#space.refresh();
     if (this.#receiver === null) return;
     const isLow = (this.#space.latest.freePercent ?? 100) < lowFreePercent;
-    const position = isLow ? this.#folder.end : this.#request.neededFrom();
+    const position = isLow ? this.#directory.end : this.#request.neededFrom();
     if (position !== null)
-      void this.#folder.removeBefore(position).catch((error: Error) => this.#request.note(error.message));
+      void this.#directory.removeBefore(position).catch((error: Error) => this.#request.note(error.message));
   }
 
   rejoin({ upstream }: Parameters<Database["rejoin"]>[0], signal: AbortSignal) {
-    return this.#operations.run("rejoin", signal, async (both) => {
-      const how = (await this.#attach(upstream, both)) ? ("followed" as const) : ("seeded" as const);
+    return this.#operations.run("rejoin", signal, async (operationSignal) => {
+      const how = (await this.#attach(upstream, operationSignal))
+        ? ("followed" as const)
+        : ("seeded" as const);
       return { how, divergence: null };
     });
   }
 
   follow({ upstream }: Parameters<Database["follow"]>[0], signal: AbortSignal) {
-    return this.#operations.run("follow", signal, async (both) => {
-      await this.#attach(upstream, both);
+    return this.#operations.run("follow", signal, async (operationSignal) => {
+      await this.#attach(upstream, operationSignal);
       return {};
     });
   }
@@ -172,22 +192,22 @@ class WalCopyDatabase implements Database {
   /** Returns true if the copy resumed at its end, and false if it started empty. */
   async #attach(upstream: Upstream, signal: AbortSignal): Promise<boolean> {
     const connection = await openUpstream(this.#follower, upstream, signal);
-    let goesOn = false;
+    let resumes = false;
     let goal: Lsn;
     try {
-      const isOfOther = await this.#isOfOther(upstream, connection);
+      const isOtherCluster = await this.#isOtherCluster(upstream, connection);
       // Stop first, so that the local WAL cannot grow beyond the primary's position read below.
-      await this.#rest();
-      if (isOfOther) await this.#setAside();
+      await this.#stopReceiving();
+      if (isOtherCluster) await this.#setAside();
       const { systemId, timeline, position } = await connection.identify();
       const history = await connection.timelineHistory(timeline);
       goal = position;
-      const theirs = { systemId, timeline, history, position };
-      goesOn = await this.#cutToShared(theirs, connection);
+      const primary = { systemId, timeline, history, position };
+      resumes = await this.#truncateToCommonWal(primary, connection);
       const [row] = await connection
         .sql("select setting from pg_settings where name = 'wal_segment_size'")
         .catch(() => []);
-      const segmentBytes = Number(row?.setting ?? this.#memory.segmentBytes);
+      const segmentBytes = Number(row?.setting ?? this.#state.segmentBytes);
       const { epoch } = upstream;
       const following = {
         epoch,
@@ -198,40 +218,40 @@ class WalCopyDatabase implements Database {
         history,
         segmentBytes,
       };
-      const floor = { floor: epoch, ...(this.#memory.floor < epoch && { publication: 0 }) };
-      if (!goesOn) {
-        await this.#remember({ ...following, ...floor, incarnation: null });
-        await this.#folder.close();
-        this.#folder = await WalDirectory.empty(
+      const floor = { floor: epoch, ...(this.#state.floor < epoch && { publication: 0 }) };
+      if (!resumes) {
+        await this.#save({ ...following, ...floor, incarnation: null });
+        await this.#directory.close();
+        this.#directory = await WalDirectory.empty(
           this.#path,
           segmentBytes,
           position - (position % segmentBytes),
         );
       }
-      const incarnation = goesOn ? this.#memory.incarnation : randomUUID();
-      await this.#remember({ ...following, ...floor, incarnation });
+      const incarnation = resumes ? this.#state.incarnation : randomUUID();
+      await this.#save({ ...following, ...floor, incarnation });
     } finally {
       connection.close();
     }
     this.#isUp = true;
     const control = new AbortController();
     this.#running = { control, ended: this.#receive(upstream, control.signal) };
-    const progress = new StallDetector(standstillMs, () => String(this.#folder.end));
+    const progress = new StallDetector(stallTimeoutMs, () => String(this.#directory.end));
     await until(
       () => {
         if (progress.isStalled())
           throw new DatabaseError("HOLDFAST_PG_UPSTREAM", this.#problem || "no WAL is arriving");
-        return goal <= this.#folder.end ? true : undefined;
+        return goal <= this.#directory.end ? true : undefined;
       },
       5,
       signal,
     );
-    return goesOn;
+    return resumes;
   }
 
   /** Checks whether the local WAL belongs to another cluster than `upstream` (WALCOPY-4). */
-  async #isOfOther(upstream: Upstream, connection: ReplicationConnection): Promise<boolean> {
-    const { systemId, floor } = this.#memory;
+  async #isOtherCluster(upstream: Upstream, connection: ReplicationConnection): Promise<boolean> {
+    const { systemId, floor } = this.#state;
     if (systemId !== "" && systemId !== (await connection.identify()).systemId) return true;
     if (upstream.epoch < floor)
       throw new DatabaseError(
@@ -242,45 +262,47 @@ class WalCopyDatabase implements Database {
   }
 
   async #setAside(): Promise<void> {
-    const { systemId, segmentBytes } = this.#memory;
+    const { systemId, segmentBytes } = this.#state;
     const { walCopy, dataStore, note } = this.#request;
-    await this.#folder.close();
+    await this.#directory.close();
     const aside = firstFree(join(walCopy.folder, `${dataStore}.of-cluster-${systemId}`));
     await rename(this.#path, aside);
     await mkdir(this.#path, { recursive: true, mode: 0o700 });
-    this.#memory = nothing;
-    this.#folder = await WalDirectory.open(this.#path, segmentBytes);
+    this.#state = initialState;
+    this.#directory = await WalDirectory.open(this.#path, segmentBytes);
     note(
       `${this.#path} had the WAL of another cluster, such as that of an earlier installation or PostgreSQL version: it was moved to ${aside}; Holdfast does not need it, so you can remove it`,
     );
   }
 
   /** WALCOPY-2. Returns false if none of the local WAL is usable. */
-  async #cutToShared(
-    theirs: Pick<Memory, "systemId" | "timeline" | "history"> & { readonly position: Lsn },
+  async #truncateToCommonWal(
+    primary: Pick<PersistentState, "systemId" | "timeline" | "history"> & { readonly position: Lsn },
     connection: ReplicationConnection,
   ): Promise<boolean> {
-    const { incarnation, systemId, timeline, history } = this.#memory;
-    const folder = this.#folder;
-    if (incarnation === null || systemId !== theirs.systemId) return false;
-    const own = truncateHistory(parseHistory(timeline, history), folder.end);
+    const { incarnation, systemId, timeline, history } = this.#state;
+    const directory = this.#directory;
+    if (incarnation === null || systemId !== primary.systemId) return false;
+    const own = truncateHistory(parseHistory(timeline, history), directory.end);
     const other = truncateHistory(
-      parseHistory(theirs.timeline, theirs.history),
-      Math.max(theirs.position, folder.end),
+      parseHistory(primary.timeline, primary.history),
+      Math.max(primary.position, directory.end),
     );
     const { forkedAt } = compareHistories(own, other);
-    const end = Math.min(forkedAt ?? folder.end, theirs.position);
-    if (end <= folder.begins) return false;
-    await folder.cutTo(end);
+    const end = Math.min(forkedAt ?? directory.end, primary.position);
+    if (end <= directory.begins) return false;
+    await directory.cutTo(end);
     const from = Math.max(
-      folder.begins,
-      end - (end % folder.segmentBytes || folder.segmentBytes),
+      directory.begins,
+      end - (end % directory.segmentBytes || directory.segmentBytes),
       end - comparedBytes,
     );
-    const mine = folder.read(from, end - from);
+    const localWal = directory.read(from, end - from);
     const on = other.find((each) => each.begin < end && end <= each.end) ?? other.at(-1);
     try {
-      return mine.equals(await connection.readWal(on?.timeline ?? theirs.timeline, from, mine.length));
+      return localWal.equals(
+        await connection.readWal(on?.timeline ?? primary.timeline, from, localWal.length),
+      );
     } catch (error) {
       // The primary has removed that WAL.
       if ((error as { readonly code?: unknown }).code === "58P01") return false;
@@ -291,34 +313,38 @@ class WalCopyDatabase implements Database {
   /** Receives until the signal aborts, and reconnects like a standby. */
   async #receive(upstream: Upstream, signal: AbortSignal): Promise<void> {
     const { context, files } = this.#follower;
-    const { timeline, history } = this.#memory;
+    const { timeline, history } = this.#state;
     const name = standbyName(this.#request.walCopy.name, upstream.epoch);
-    this.#wasInVain = false;
+    this.#receivedNothing = false;
     while (!signal.aborted) {
       let connection: ReplicationConnection | null = null;
       try {
         const target = {
-          ...{ address: upstream.address, password: files.replicatorPassword, name },
-          ...{ database: context.conf.database, timeoutMs: connectWithinMs, tls: files.replicationTls },
+          address: upstream.address,
+          password: files.replicatorPassword,
+          name,
+          database: context.conf.database,
+          timeoutMs: connectWithinMs,
+          tls: files.replicationTls,
         };
         connection = await ReplicationConnection.open(target, "physical", signal);
         const now = await connection.identify();
-        if (now.timeline !== timeline || now.position < this.#folder.end)
+        if (now.timeline !== timeline || now.position < this.#directory.end)
           throw new Error(`the timeline history of ${upstream.member} has changed`);
-        this.#receiver = new WalReceiver(connection, this.#folder);
+        this.#receiver = new WalReceiver(connection, this.#directory);
         await this.#receiver.run(parseHistory(timeline, history));
       } catch (error) {
         this.#problem = signal.aborted ? "" : error instanceof Error ? error.message : String(error);
       }
       await this.#receiver?.stop();
-      this.#wasInVain = this.#receiver?.hasHeard !== true;
+      this.#receivedNothing = this.#receiver?.hasHeard !== true;
       this.#receiver = null;
       connection?.close();
-      await pause(againAfterMs, undefined, { signal }).catch(() => undefined);
+      await pause(reconnectAfterMs, undefined, { signal }).catch(() => undefined);
     }
   }
 
-  async #rest(): Promise<void> {
+  async #stopReceiving(): Promise<void> {
     const running = this.#running;
     this.#running = null;
     running?.control.abort();
@@ -336,25 +362,25 @@ class WalCopyDatabase implements Database {
   }
 
   async #seal(basis: number): Promise<{ readonly position: Lsn }> {
-    if (this.#memory.incarnation === null)
+    if (this.#state.incarnation === null)
       throw new DatabaseError("HOLDFAST_PG_STATE", `${this.#request.walCopy.name} has no WAL to seal`);
-    await this.#rest();
+    await this.#stopReceiving();
     // A primary that was killed leaves a part of its last record.
-    await this.#folder.cutTo(this.#folder.endOfRecords());
-    const position = this.#folder.end;
-    await this.#remember({ epoch: 0, sealedBasis: basis, sealedPosition: position });
+    await this.#directory.cutTo(this.#directory.endOfRecords());
+    const position = this.#directory.end;
+    await this.#save({ epoch: 0, sealedBasis: basis, sealedPosition: position });
     this.#isUp = true;
     return { position };
   }
 
   /** Saves are serialized, because each builds on the last. */
-  #remember(change: Partial<Memory>): Promise<void> {
-    const done = this.#remembered.then(async () => {
-      const memory = { ...this.#memory, ...change };
-      await replaceFileAsync(join(this.#path, "state.json"), `${JSON.stringify(memory, null, 2)}\n`);
-      this.#memory = memory;
+  #save(change: Partial<PersistentState>): Promise<void> {
+    const done = this.#saving.then(async () => {
+      const state = { ...this.#state, ...change };
+      await replaceFileAsync(join(this.#path, "state.json"), `${JSON.stringify(state, null, 2)}\n`);
+      this.#state = state;
     });
-    this.#remembered = done.catch(() => undefined);
+    this.#saving = done.catch(() => undefined);
     return done;
   }
 
@@ -365,45 +391,45 @@ class WalCopyDatabase implements Database {
     readonly epoch: Epoch;
     readonly publication: number;
   }): Promise<void> {
-    const known = this.#memory;
-    if (known.floor === epoch && known.publication < publication) await this.#remember({ publication });
+    const known = this.#state;
+    if (known.floor === epoch && known.publication < publication) await this.#save({ publication });
   }
 
   readonly readTail = (from: Lsn, length: number): Promise<WalChunk> => {
-    const { timeline, history } = this.#memory;
-    const { begins, end } = this.#folder;
-    return Promise.resolve({ timeline, history, begins, end, bytes: this.#folder.read(from, length) });
+    const { timeline, history } = this.#state;
+    const { begins, end } = this.#directory;
+    return Promise.resolve({ timeline, history, begins, end, bytes: this.#directory.read(from, length) });
   };
 
   async end(): Promise<Outcome<object>> {
     this.#operations.abort("the WAL copy was stopped");
-    await this.#rest();
+    await this.#stopReceiving();
     this.#isUp = false;
     return { kind: "succeeded" };
   }
 
   async close(): Promise<void> {
     await this.end();
-    await this.#folder.close();
+    await this.#directory.close();
   }
 
   onLost(): void {}
   expect(): void {}
 
-  readonly initialize = cannot;
-  readonly promote = cannot;
-  readonly setQuorum = cannot;
-  readonly freeze = cannot;
-  readonly thaw = cannot;
-  readonly renewPasswords = cannot;
-  readonly prepareStop = cannot;
-  readonly restart = cannot;
-  readonly stopInOrder = cannot;
-  readonly takeWal = cannot;
-  readonly switchData = cannot;
-  readonly logins = tellsNothing;
-  readonly roleKeys = tellsNothing;
-  readonly queryScalar = tellsNothing;
+  readonly initialize = unsupported;
+  readonly promote = unsupported;
+  readonly setQuorum = unsupported;
+  readonly freeze = unsupported;
+  readonly thaw = unsupported;
+  readonly renewPasswords = unsupported;
+  readonly prepareStop = unsupported;
+  readonly restart = unsupported;
+  readonly stopInOrder = unsupported;
+  readonly takeWal = unsupported;
+  readonly switchData = unsupported;
+  readonly logins = rejectQuery;
+  readonly roleKeys = rejectQuery;
+  readonly queryScalar = rejectQuery;
 }
 
 function firstFree(path: string): string {
@@ -414,5 +440,5 @@ function firstFree(path: string): string {
 }
 
 const because = "a copy of the WAL has no database";
-const cannot = () => Promise.resolve({ kind: "failed", because } as const);
-const tellsNothing = () => Promise.reject(new Error(because));
+const unsupported = () => Promise.resolve({ kind: "failed", because } as const);
+const rejectQuery = () => Promise.reject(new Error(because));

@@ -35,9 +35,9 @@ export class WalDirectory {
     const starts = await startsIn(path);
     const [begins = 0, last = 0] = [starts[0], starts.at(-1)];
     const size = starts.length === 0 ? 0 : (await stat(join(path, fileName(last)))).size;
-    const folder = new WalDirectory(path, segmentBytes, begins, last + size);
-    await folder.cutTo(folder.endOfRecords());
-    return folder;
+    const directory = new WalDirectory(path, segmentBytes, begins, last + size);
+    await directory.cutTo(directory.endOfRecords());
+    return directory;
   }
 
   /** Deletes all WAL. The next append is at `begin`, which must be a segment boundary. */
