@@ -4,21 +4,17 @@
  *
  * Some values depend on the revisions of a store, which the other store counts differently:
  *
- * MOVABLE-1. Votes (`expired` in an agent's record) name the revision of a lease. In the other store, that
- *   number would mean
- * another lease, so votes are not copied. Each agent votes again, a full lease after it has started
- * (LEASE-2).
- * MOVABLE-2. Seals name the revision of the last renewal. They lie on the members' disks, where the move
- *   cannot change them, so
- * nothing is moved while one is reported. `revisionGap` in `migrate.ts` prevents a seal that was never
- * reported from counting.
- * MOVABLE-3. The `basis` of a lease is such a revision too, unless it is 0. Only leases with 0 are moved, and
- *   their basis in
- * the new store is the revision that they get there. Seals for it are made there, and any renewal there makes
- * them void.
+ * - MOVABLE-1. Votes (`expired` in an agent's record) name the revision of a lease. In the other store, that
+ *   number would mean another lease, so votes are not copied. Each agent votes again, a full lease after it
+ *   has started (LEASE-2).
+ * - MOVABLE-2. Seals name the revision of the last renewal. They lie on the members' disks, where the move
+ *   cannot change them, so nothing is moved while one is reported. `revisionGap` in `migrate.ts` prevents a
+ *   seal that was never reported from counting.
+ * - MOVABLE-3. The `basis` of a lease is such a revision too, unless it is 0. Only leases with 0 are moved,
+ *   and their basis in the new store is the revision that they get there. Seals for it are made there, and
+ *   any renewal there makes them void.
  * - Epochs, positions, incarnations, generations, and everything on the disks of members and edges do not
- *   depend on
- *     revisions.
+ *   depend on revisions.
  */
 
 import { z } from "zod";

@@ -369,7 +369,7 @@ test("a client that knows the OpenAPI document alone is understood, and gets no 
   const source = ["api.ts", "auth-handlers.ts"]
     .map((file) => readFileSync(new URL(`../../../src/agent/api/${file}`, import.meta.url), "utf8"))
     .join();
-  const read = [...source.matchAll(/req\.header\("([\w-]+)"\)|whole\("(\w+)"\)/g)].map(
+  const read = [...source.matchAll(/req\.header\("([\w-]+)"\)|integerQuery\("(\w+)"\)/g)].map(
     (one) => one[1] ?? one[2],
   );
   const described = new Set(parameters.map((name) => name.toLowerCase()));

@@ -2,12 +2,10 @@
  * Runs the statements of a schema change in one transaction, each with the rights of its own role.
  *
  * - Defaults, checks and index expressions are code of a user. They run inside a `security definer` function
- *   of that user's role,
- * where no other role can be assumed. That function exists only within the transaction, so its owner cannot
- * alter it beforehand.
+ *   of that user's role, where no other role can be assumed. That function exists only within the
+ *   transaction, so its owner cannot alter it beforehand.
  * - The session belongs to the replication role, because deferred triggers run with the session's rights at
- *   commit. It is closed
- *     afterwards, with any setting or temporary object that such code has left.
+ *   commit. It is closed afterwards, with any setting or temporary object that such code has left.
  */
 import { randomUUID } from "node:crypto";
 import type { Step } from "../../../core/active-active/definition.ts";
