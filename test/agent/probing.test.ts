@@ -50,6 +50,7 @@ function start(services: readonly Service[], isCautious = false) {
     prober: {
       http: async (url, timeoutMs) => {
         looks.push({ url, at: Date.now(), timeoutMs });
+        if (url.includes("busy")) return { ok: false, tookMs: timeoutMs, problem: "late", wasAccepted: true };
         const ok = ![...broken].some((part) => url.includes(part));
         return { ok, tookMs: 0, problem: ok ? "" : `GET ${url}: status 400` };
       },
@@ -153,4 +154,13 @@ test("the status says what a failing health check got, until it passes again", a
   broken.clear();
   await pass(2000);
   assert.equal(problems.size, 0);
+});
+
+test("an instance that has accepted a check without responding gets longer for the next", async () => {
+  const { looks, pass } = start(servicesAt(1, () => "http://busy"));
+  await pass(1500);
+  assert.deepEqual(
+    looks.map(({ timeoutMs }) => timeoutMs),
+    [1000, 6000],
+  );
 });

@@ -34,6 +34,8 @@ const entryBytes = 512;
 const variantsMax = 16;
 /** Hash slots for invalidation numbers. A collision only causes one response not to be stored. */
 const invalidationSlots = 16_384;
+/** Stands for the `host` parameters of `Forwarded`, whose other parameters differ for each client. */
+const forwardedHost = "forwarded host";
 /** Statuses that never replace a cached response: range responses, failed preconditions, and 304. */
 const partialStatuses: ReadonlySet<number> = new Set([206, 304, 412, 416]);
 
@@ -152,6 +154,12 @@ export class ResponseCache {
     this.#put(key, entry === null ? otherVariants : [entry, ...otherVariants.slice(0, variantsMax - 1)]);
   }
 
+  /** Drops the cached response that a newer one replaces, although that one is not stored. */
+  supersede(request: CacheRequest, status: number): void {
+    if (0 < this.#bytes && this.#entries.has(keyOf(request)))
+      this.store(request, { status, headers: [], body: null }, "", 0);
+  }
+
   #createEntry(
     key: string,
     request: CacheRequest,
@@ -178,7 +186,8 @@ export class ResponseCache {
     if (stalePolicy === null && freshness === null) return null;
     const storedHeaders = copyStrings(withoutFields(headers, "age"));
     // A service may redirect http to https. Served to an https client, that response would cause a redirect loop.
-    const names = [...vary, "x-forwarded-proto"];
+    // A proxy in front may rewrite the host or path, and pass on the original in a header.
+    const names = [...vary, "x-forwarded-proto", "x-forwarded-host", "x-forwarded-prefix", forwardedHost];
     const values = copyStrings(names.map((name) => varyValue(request, name)));
     const textBytes = [key, ...storedHeaders, ...names, ...values].reduce(
       (sum, text) => sum + text.length,
@@ -337,6 +346,13 @@ function matchesVary(entry: CacheEntry, request: CacheRequest): boolean {
 
 /** RFC 9111 section 4.1: several fields of one name form one list, in which white space has no meaning. */
 function varyValue({ headers }: CacheRequest, name: string): string {
+  if (name === forwardedHost)
+    return (
+      valuesOf(headers, "forwarded")
+        .join()
+        .match(/host=[^;,]*/gi)
+        ?.join() ?? ""
+    );
   return valuesOf(headers, name)
     .join(",")
     .replaceAll(/[ \t]*,[ \t]*/g, ",");

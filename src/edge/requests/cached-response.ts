@@ -70,14 +70,17 @@ export class CachedResponse {
 
   store(head: ParsedHead, body: Buffer | null, region: string): void {
     const { cache } = this.#scope.context;
-    if (0 < this.#staleMaxMs || this.#validating !== null || cache.isImmutable(head))
+    if (0 < this.#staleMaxMs || cache.isImmutable(head))
       cache.store(this.request, { ...head, body }, region, this.#staleMaxMs);
+    else cache.supersede(this.request, head.status);
   }
 
   /** A response that ends by closing its connection is not collected, because it may be incomplete. */
   beginStream(head: ParsedHead, region: string): void {
     const { cache } = this.#scope.context;
-    if (!this.isCacheable || (head.contentLength === null && !head.chunked)) return;
+    if (!this.isCacheable) return;
+    cache.supersede(this.request, head.status);
+    if (head.contentLength === null && !head.chunked) return;
     if (cache.isImmutable(head) && cache.mayCollect(head.contentLength ?? 0))
       this.#stream = { head: { ...head, headers: [...head.headers] }, region, chunks: [], bytes: 0 };
   }

@@ -35,6 +35,7 @@ import type { Attempt, AttemptListener } from "../upstreams/attempt.ts";
 import { defaultBackendRules } from "../upstreams/backend-rules.ts";
 import type { ServiceBackend } from "../upstreams/service-backend.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
+import type { Upstream } from "../upstreams/upstream.ts";
 import { holdLeftMs, mayResendNow, timeLeftMs } from "./budgets.ts";
 import { CachedResponse } from "./cached-response.ts";
 import { divertRegions } from "./divert.ts";
@@ -258,16 +259,25 @@ export class Exchange implements AttemptListener {
       if (this.#isDiscardedForOutage) return true;
     }
     if (next.kind !== "repeat") return false;
-    // A 503 may be a rate limit, which must not move a session to another region.
-    if (
-      status === 503 &&
-      this.#user.hasSession &&
-      !this.#picker.chooseAtHome(attempt.upstream.region, this.#tries.tried, null)
-    )
-      return false;
+    const target = this.#tries.of(attempt)?.target;
+    if (target && this.#keepsSessionAt(target, status)) return false;
     // After an error status, each other target is tried once. If all fail, or the budget is spent, the client gets the error.
     const hasOtherTarget = this.#tries.isHedged || this.#picker.choose(this.#tries.tried, null) !== null;
     return hasOtherTarget && mayResendNow(this.#backend);
+  }
+
+  /** An error may concern one client or one route, as with a rate limit. While the instance is healthy, it must not cost a session. */
+  #keepsSessionAt(target: Upstream, status: number): boolean {
+    if (!this.#user.hasSession || target.failsCheck()) return false;
+    if (this.#backend.rules.affinity !== null) return true;
+    return status === 503 && this.#picker.chooseAtHome(target.region, this.#tries.tried, null) === null;
+  }
+
+  /** For the same reason, such an error alone does not eject the instance, unless `outliers` asks for that. */
+  #countsAgainst(target: Upstream, end: TryOutcome): boolean {
+    const { rules, route } = this.#backend;
+    if (end.kind !== "answered" || route.traffic?.outliers) return true;
+    return (end.status !== 503 && rules.affinity === null) || target.failsCheck();
   }
 
   timedOut(attempt: Attempt): SpanMs | TryOutcome {
@@ -297,9 +307,8 @@ export class Exchange implements AttemptListener {
     this.#measurement.failed(end, isCausedByPrimary || attempt.isWaitingForClient || next.kind === "hold");
     // The service was waiting for its primary, so its targets may be tried again.
     if (isCausedByPrimary) this.#tries.clearTried();
-    else if (next.kind === "repeat" && end.kind === "answered" && end.status === 503)
-      current.target.refused();
-    else if (isLost || end.kind === "not-sent" || next.kind === "repeat") current.target.failed();
+    else if (isLost || (next.kind === "repeat" && this.#countsAgainst(current.target, end)))
+      current.target.failed();
     // The other try of a hedged pair may still get a response.
     if (this.#isFinished || this.#tries.isInFlight) return;
     if (isLost && !isCausedByPrimary && next.kind === "repeat" && this.#tries.isPoisonRequest(current)) {

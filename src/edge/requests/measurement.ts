@@ -70,7 +70,7 @@ export class Measurement {
     this.#sample = backend.sampler.place(this.#origin(), placement, this.#startedAt);
     this.#region = this.#sample?.region ?? chosen.region;
     this.#upstream = alternative?.region === this.#region ? alternative : chosen;
-    if (this.#upstream !== chosen && this.#user.isMovable) this.#user.moveTo(this.#region);
+    if (this.#upstream !== chosen && !this.#user.hasSession) this.#user.moveTo(this.#region);
     return this.#upstream;
   }
 

@@ -48,9 +48,10 @@ export function targetWithCapacity(preferred: Upstream, facts: ChoiceFacts): Ups
   if (!isBinding && key !== null) return preferred;
   const sibling = key === null ? picker.chooseIn(preferred.region, tried, priority) : null;
   if (sibling !== null) return sibling;
-  const other = isBinding || user.isMovable ? picker.chooseWithCapacity(tried, priority, key) : null;
-  if (other !== null && user.isMovable) user.moveTo(other.region);
-  return other ?? (isBinding ? null : preferred);
+  const other = picker.chooseWithCapacity(tried, priority, key);
+  if (other === null || !(isBinding || user.mayMoveTo(other.region))) return isBinding ? null : preferred;
+  if (!user.hasSession) user.moveTo(other.region);
+  return other;
 }
 
 /**

@@ -137,7 +137,8 @@ export class Tries {
     const { context, backend } = this.#scope;
     if (this.#isFinished || this.#main === null || this.#hedged !== null || !mayRetryNow(backend, true))
       return;
-    if (this.#main.isLongPoll) return;
+    const { affinity } = backend.rules;
+    if (this.#main.isLongPoll || (affinity !== null && this.#outgoing.keyHash(affinity) !== null)) return;
     const upstream = this.#picker?.chooseWithCapacity(this.#tried, "sheddable", null) ?? null;
     if (upstream === null || upstream.isEjected) return;
     context.counters.hedged();
@@ -208,7 +209,7 @@ export class Tries {
     // A refusal may be one client's rate limit, and its time says nothing about capacity.
     if (status !== 503 && status !== 429) current.recordLatency(false);
     if (!context.outages.hadOutageSince(backend.route.dataStores, current.since))
-      backend.recordResponse(current.kind, current.target.region, status, current.waitedMs);
+      backend.recordResponse(current, status);
     if (status !== null) current.target.recordStatus(status);
   }
 

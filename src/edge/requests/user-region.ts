@@ -20,6 +20,8 @@ export class UserRegion {
   /** The region that the request goes to while an instance there can take it, or null if the balancer chooses. */
   home: string | null = null;
   #isMoved = false;
+  /** HOME-3 applies neither to tokens nor with `affinity`, which has its own cookie. */
+  readonly #usesCookie: boolean;
 
   constructor(scope: ExchangeScope) {
     this.#scope = scope;
@@ -32,7 +34,8 @@ export class UserRegion {
       : (token ?? fieldOf(headers, "cookie"));
     backend.habits.hasSessions ||= this.#session !== null;
     backend.habits.hasTokens ||= token !== null || affinity?.kind === "header";
-    if (this.#session !== null && !affinity) this.home = this.#pinnedRegion();
+    this.#usesCookie = !affinity && token === null;
+    if (this.#session !== null && this.#usesCookie) this.home = this.#pinnedRegion();
     if (this.home === null && this.#overflows()) this.moveTo(backend.sampler.ownRegion);
   }
 
@@ -42,16 +45,28 @@ export class UserRegion {
 
   /** HOME-2. An unsafe request may be the login that creates a token. */
   get isMovable(): boolean {
-    return !this.hasSession && (this.#scope.request.safe || !this.#scope.backend.habits.hasTokens);
+    const { hasSessions, hasTokens } = this.#scope.backend.habits;
+    return !this.hasSession && (this.#scope.request.safe || (hasSessions && !hasTokens));
+  }
+
+  /** Whether load may move the request there. A new session must not begin far from both its user and the primary. */
+  mayMoveTo(region: string): boolean {
+    const { habits, sampler } = this.#scope.backend;
+    return this.isMovable && (region === sampler.ownRegion || !habits.hasSessions);
   }
 
   /** HOME-2 */
   get mayBeCompared(): boolean {
-    return this.isMovable || this.#scope.backend.habits.hasFailed(this.#hash, monotonicNow());
+    const {
+      backend: { habits },
+      request,
+    } = this.#scope;
+    if (!habits.hasSessions || (request.safe && !this.hasSession)) return true;
+    return habits.hasFailed(this.#hash, monotonicNow());
   }
 
   recordFailure(): void {
-    if (!this.isMovable) this.#scope.backend.habits.recordFailure(this.#hash, monotonicNow());
+    this.#scope.backend.habits.recordFailure(this.#hash, monotonicNow());
   }
 
   moveTo(region: string): void {
@@ -59,19 +74,21 @@ export class UserRegion {
     this.#isMoved = true;
   }
 
-  /** HOME-3. With `affinity`, the routing cookie does this. */
+  /** HOME-3. The cookie is renewed with the service's own, and reaches the same hosts and frames. */
   addCookie(region: string, headers: string[]): void {
     const { backend, request } = this.#scope;
-    if (!this.#isMoved || region !== this.home || backend.rules.affinity) return;
+    if (region !== this.home || !this.#usesCookie) return;
     // These services spread each user over regions anyway.
     if (backend.route.prefer?.writesOnly || backend.rules.balancing.regions === "shared") return;
-    if (fieldOf(headers, "set-cookie") === null) {
+    const cookie = fieldOf(headers, "set-cookie");
+    if (cookie === null) {
       // A shared cache must not give the cookie to other users.
       const isPublic = /public|s-maxage/i.test(fieldOf(headers, "cache-control") ?? "");
-      if (isPublic || fieldOf(request.upstream.headers, "cookie") === null) return;
+      if (!this.#isMoved || isPublic || fieldOf(request.upstream.headers, "cookie") === null) return;
     }
     const lifetime = region === backend.sampler.ownRegion ? "" : `; Max-Age=${awayMaxS}`;
-    headers.push("set-cookie", `${this.#cookieName}=${region}; Path=/; HttpOnly; SameSite=Lax${lifetime}`);
+    const scope = cookie?.match(/;\s*(?:domain=[^;]*|samesite=none|secure|partitioned)/gi)?.join("") ?? "";
+    headers.push("set-cookie", `${this.#cookieName}=${region}; Path=/; HttpOnly${scope}${lifetime}`);
   }
 
   #pinnedRegion(): string | null {

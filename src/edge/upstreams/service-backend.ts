@@ -30,6 +30,13 @@ import { Upstream } from "./upstream.ts";
 /** The fault of a drill, with its expiry by the host's monotonic clock. */
 export type TimedFault = Omit<EdgeFault, "forMs"> & { readonly until: InstantMs };
 
+interface FinishedTry {
+  readonly kind: string;
+  readonly target: Upstream;
+  readonly waitedMs: SpanMs;
+  readonly isLongPoll: boolean;
+}
+
 export class ServiceBackend {
   readonly name: string;
   /** The route, expanded to one target for each instance. */
@@ -96,10 +103,13 @@ export class ServiceBackend {
   }
 
   /** Learns from the time of a response that no outage has delayed. */
-  recordResponse(kind: string, region: string, status: number | null, tookMs: SpanMs): void {
+  recordResponse(
+    { kind, target: { region }, waitedMs: tookMs, isLongPoll }: FinishedTry,
+    status: number | null,
+  ): void {
     const now = monotonicNow();
     this.habits.recordResponse(kind, tookMs, now);
-    if (this.overflow === null || (status !== null && 400 <= status)) return;
+    if (this.overflow === null || isLongPoll || (status !== null && 400 <= status)) return;
     // A redirect to the login page says nothing about the time of the page itself.
     const key = `${kind} ${status}`;
     if (region === this.#context.ownRegion) this.overflow.recordLocal(key, tookMs, now);

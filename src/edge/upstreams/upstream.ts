@@ -319,10 +319,10 @@ export class Upstream implements AttemptTarget {
     this.#breaker = afterSuccess(this.#breaker, monotonicNow());
   }
 
-  /** Counts a 503 as a failure only if the health check fails too, because it may concern a single client. */
-  refused(): void {
+  /** Whether its last health check got an error. An old result is renewed for later calls. */
+  failsCheck(): boolean {
     if (this.#lastCheckAt + resultTtlMs < monotonicNow()) void this.#runCheck();
-    if (this.#lastCheckResult === "failed") this.failed();
+    return this.#lastCheckResult === "failed";
   }
 
   failed(): void {

@@ -5,7 +5,8 @@
  * - OVERFLOW-1. A queue delays every request, so slow routes and single slow requests move nothing.
  * - OVERFLOW-2. The share of new users that stay local is proportional to how much more the queue costs than serving locally. It falls
  *   slowly while local responses are the faster ones, so that the queue does not return at once.
- * - OVERFLOW-3. Sessions move only if that is not enough: a long queue lasts, and does not shrink.
+ * - OVERFLOW-3. Sessions move only if that is not enough: a long queue lasts, and does not shrink. A few requests to a
+ *   route of variable duration are no such queue.
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 
@@ -16,7 +17,7 @@ const localMinMs: SpanMs = 150;
 /** OVERFLOW-2: at this excess all new users stay local. Lower: the split swings; higher: the queue is longer. */
 const fullExcessMs: SpanMs = 300;
 /** OVERFLOW-3: a third of the sessions move after 30 s with an excess of 1 s, and proportionally sooner with a larger one. */
-const overload = { excessMs: 1000, forMs: 30_000, atLeastMs: 3000, step: 1 / 3 };
+const overload = { excessMs: 1000, forMs: 30_000, atLeastMs: 3000, waiting: 8, step: 1 / 3 };
 /** The time in which a share falls from all to none. */
 const returnMs: SpanMs = 300_000;
 /** A measurement of the queue fades over this time, because an edge that forwards nothing gets no new one. */
@@ -74,7 +75,7 @@ export class Overflow {
   readonly #queue = new StandingDelay();
   #forwardedDelayMs: SpanMs = 0;
   #local = { delayMs: 0, at: Number.NEGATIVE_INFINITY };
-  #longQueue: { readonly ms: SpanMs; readonly at: InstantMs } | null = null;
+  #longQueue: { readonly ms: SpanMs; readonly at: InstantMs; responses: number } | null = null;
   #newUsers: FallingShare = { share: 0, at: 0 };
   #sessions: FallingShare = { share: 0, at: 0 };
 
@@ -128,12 +129,15 @@ export class Overflow {
   #reviewSessions(now: InstantMs): void {
     const before = this.#longQueue;
     const { ms } = this.#queue;
+    if (before !== null) before.responses++;
     const severity = this.#excessMs(now) / overload.excessMs;
     if (severity < 1) this.#longQueue = null;
-    else if (before === null) this.#longQueue = { ms, at: now };
+    else if (before === null) this.#longQueue = { ms, at: now, responses: 0 };
     else if (before.at + Math.max(overload.atLeastMs, overload.forMs / severity) <= now) {
-      this.#longQueue = { ms, at: now };
-      if (before.ms <= ms)
+      this.#longQueue = { ms, at: now, responses: 0 };
+      // Little's law.
+      const waiting = (ms * before.responses) / (now - before.at);
+      if (before.ms <= ms && overload.waiting <= waiting)
         this.#sessions = { share: Math.min(1, this.sessionShare(now) + overload.step), at: now };
     }
   }

@@ -42,3 +42,10 @@ test("OVERFLOW-3: sessions move for a queue that keeps growing, and not for a ba
     [1, 0],
   );
 });
+
+test("OVERFLOW-3: a few slow requests at a quiet edge move no session", () => {
+  const overflow = new Overflow();
+  overflow.recordForwarded("report", 10, 0);
+  for (let count = 1; count <= 40; count++) overflow.recordForwarded("report", 12_000 + count, 3000 * count);
+  assert.equal(overflow.sessionShare(120_000), 0);
+});
