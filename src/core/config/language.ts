@@ -265,7 +265,7 @@ const dataStoreKind = object({
   ),
   sessionContinuity: optional(
     flag,
-    "Whether busy SQL sessions continue after a failover of synchronous data: edges resolve commits in flight and replay open transactions. An autocommit write then takes one more round trip to the primary. `false`: only idle sessions continue. Absent: `true`.",
+    "Whether busy SQL sessions continue after a failover of synchronous data: edges resolve commits in flight and replay open transactions. An autocommit write from another host then takes one more round trip to the primary. `false`: only idle sessions continue. Absent: `true`.",
   ),
   replayAfterLocks: optional(
     flag,

@@ -262,3 +262,16 @@ test("a switchover that must keep its sessions never stops the primary while one
   assert.partialDeepStrictEqual(switchOverWith(policy, ["drain"]), { status: "failed", lastOp: "drain" });
   assert.partialDeepStrictEqual(switchOverWith(policy, []), { waited: false, lastOp: "stop-in-order" });
 });
+
+test("SESSIONWAIT-2: a restart after a package update waits until the primary has no long SQL", () => {
+  const agent = leadingAgent(startAgent("west"));
+  const restart = { members: ["pg-west"], done: [], turn: { member: "pg-west", how: "in-place" } } as const;
+  const request = requestFor("restart", null, { id: "package-update-1", status: "running", restart });
+  agent.tell(key, committedLease);
+  agent.tell(recordKeys.request(request.id), request);
+  agent.begin();
+  agent.look(10, "pg-west", leadingInspection({ sessionWork: "PID 7" }));
+  assert.equal(agent.ops().length, 0);
+  agent.look(3);
+  assert.deepEqual(agent.ops(), [{ kind: "prepare-stop", unlessSessions: "work" }]);
+});

@@ -2,7 +2,7 @@
  * The statements that the edge sends around a write to get its commit ticket, which shows after a failover whether it committed
  * (`ticket-exchange.ts`).
  */
-import { internalName } from "../protocol/message-splitter.ts";
+import { preparedNames } from "../protocol/message-splitter.ts";
 import { clientMessage } from "./request.ts";
 import { sequenceValueQueries } from "./sequence-values.ts";
 import { firstTicketQuery, ticketQuery } from "./ticket.ts";
@@ -71,8 +71,7 @@ export const closingBatches = {
 };
 
 /** A statement that stays prepared in the session. Its portal has the same name. */
-function prepared(suffix: string, sql: string) {
-  const name = `${internalName}.${suffix}`;
+function prepared(name: string, sql: string) {
   return {
     name,
     close: clientMessage(closeStatement(name)),
@@ -82,9 +81,9 @@ function prepared(suffix: string, sql: string) {
   };
 }
 
-const ticket = prepared("ticket", firstTicketQuery);
-const begin = prepared("begin", "begin");
-const commit = prepared("commit", "commit");
+const ticket = prepared(preparedNames.ticket, firstTicketQuery);
+const begin = prepared(preparedNames.begin, "begin");
+const commit = prepared(preparedNames.commit, "commit");
 
 /**
  * The messages around a pipelined write (CONTINUITY-16). A Bind checks privileges, so it comes before the write, and its failure

@@ -59,6 +59,8 @@ interface Pending {
 
 /** Limit on tracked statements: five times the number that a session can move to another primary. */
 const statementsMax = 5000;
+/** The unnamed portal and those of the edge recur in each transaction, so their entries stay. */
+const reusedPortalsMax = 5;
 /** SQL that contains one of these keywords can succeed without executing its setting assignments. */
 const conditionalWords = ["do", "create", "explain", "declare", "from", "where", "case", "coalesce"];
 /** The client messages that each response can belong to. */
@@ -225,7 +227,7 @@ export class PreparedStatements {
   #endTransaction(isLost: boolean): void {
     this.#settings.endTransaction(isLost);
     this.#unnamedBefore = this.#unnamed;
-    if (this.#portals.size > 2) this.#portals.clear();
+    if (this.#portals.size > reusedPortalsMax) this.#portals.clear();
     if (this.#replaced.size === 0) return;
     for (const name of this.#replaced.keys()) {
       const prepared = this.#statements.get(name);

@@ -6,6 +6,13 @@ export const analyzedMaxBytes = 256 * 1024;
 
 /** The name of the edge's own prepared statement and portal. The unnamed ones belong to the client. */
 export const internalName = "holdfast.own";
+/** The edge's statements that stay prepared (CONTINUITY-16), and their portals. */
+export const preparedNames = {
+  ticket: "holdfast.own.ticket",
+  begin: "holdfast.own.begin",
+  commit: "holdfast.own.commit",
+};
+const ownNames = [internalName, ...Object.values(preparedNames)];
 
 export const code = (letter: string): number => letter.charCodeAt(0);
 
@@ -139,12 +146,13 @@ export function cstringAt(bytes: Buffer, from: number, to: number): string {
   let end = from;
   while (end < to && bytes[end] !== 0) end++;
   if (end === from) return "";
-  return isInternalNameAt(bytes, from) ? internalName : bytes.toString("latin1", from, end);
+  for (const name of ownNames)
+    if (name.length === end - from && isInternalNameAt(bytes, from, name)) return name;
+  return bytes.toString("latin1", from, end);
 }
 
 /** Most messages around a write are the edge's own. Comparing their name is cheaper than decoding it. */
-export function isInternalNameAt(bytes: Buffer, from: number): boolean {
-  for (let at = 0; at < internalName.length; at++)
-    if (bytes[from + at] !== internalName.charCodeAt(at)) return false;
-  return bytes[from + internalName.length] === 0;
+export function isInternalNameAt(bytes: Buffer, from: number, name = internalName): boolean {
+  for (let at = 0; at < name.length; at++) if (bytes[from + at] !== name.charCodeAt(at)) return false;
+  return bytes[from + name.length] === 0;
 }
