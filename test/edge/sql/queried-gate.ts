@@ -58,8 +58,8 @@ export interface QueriedGate extends AsyncDisposable {
   /** Questions so far. */
   readonly asked: readonly string[];
   order(mode: "open" | "hold" | "closed"): void;
-  /** As an edge comes for its client. Resolves once that is let in. */
-  connect(): Promise<WireClient>;
+  /** As an edge comes for its client. Resolves once that is let in. With a key, the session has moved. */
+  connect(clientCancelKey?: Buffer): Promise<WireClient>;
 }
 
 /** `answer`: to each question about a session; null: the test answers itself. `hasSlowWrites`: as over TLS on a busy host. */
@@ -101,10 +101,16 @@ export async function startQueriedGate({
     postgres,
     asked,
     order,
-    connect: async () => {
+    connect: async (clientCancelKey) => {
       const before = new Set(postgres.sockets);
       const place = { address: "127.0.0.1:1", region: "west" };
-      const client = startWireClient(port, withOrigin(startup(), place, { onlyReads: isForReaders }));
+      const client = startWireClient(
+        port,
+        withOrigin(startup(), place, {
+          onlyReads: isForReaders,
+          ...(clientCancelKey && { clientCancelKey }),
+        }),
+      );
       await until(() => client.received().endsWith("I"), "it is let in");
       for (const socket of postgres.sockets) if (!before.has(socket)) listenTo(socket);
       return client;

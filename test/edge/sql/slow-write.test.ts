@@ -79,3 +79,17 @@ test("a drain waits until the client has its last response and the edge has the 
   gate.order("closed");
   await until(() => client.received().includes('"isPlanned":true'), "its edge is told");
 });
+
+test("SESSION-10: the first statement of a moved session waits for the catalog, and no state query runs meanwhile", async () => {
+  await using gate = await startQueriedGate();
+  using client = await gate.connect(Buffer.alloc(8));
+  const [session = assert.fail()] = gate.side.sessions;
+  const read = Promise.withResolvers<void>();
+  session.catalog.pendingRead = read.promise;
+  client.socket.write(query("table staging"));
+  await until(() => session.proof?.isInProgress === true, "the gate waits");
+  assert.deepEqual([session.isIdle, gate.postgres.queries.length], [false, 0]);
+  session.catalog.pendingRead = null;
+  read.resolve();
+  await until(() => gate.postgres.queries.length === 1, "the statement arrives");
+});

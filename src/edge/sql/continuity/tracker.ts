@@ -526,8 +526,9 @@ export class Tracker {
     this.#deliver(sent, exchange === null ? text : exchange.withheld + exchange.commandComplete + text);
     this.#hasFailed = false;
     this.#finishIfComplete(request);
-    const wasAutocommitWrite =
-      !this.execution.transaction.isInBlock && this.execution.transaction.hasChangedRows;
+    // A recovery expects the session to be idle after each of its requests.
+    const { hasChangedRows, hasEnded, isRetry } = this.execution.transaction;
+    const wasAutocommitWrite = hasChangedRows && !hasEnded && !isRetry;
     this.execution.ready((exchange && request.messages.at(-1)) ?? message, status);
     if (wasAutocommitWrite && this.isIdle && this.queue.isEmpty && this.#policy.canFailOver())
       this.#checkTriggers(false);

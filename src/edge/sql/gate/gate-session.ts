@@ -208,7 +208,9 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   get isIdle(): boolean {
-    return this.#protocol.isIdle && !this.#client.isBlocked && this.#responses.isEmpty;
+    return (
+      this.#protocol.isIdle && !this.#client.isBlocked && this.#responses.isEmpty && !this.proof?.isInProgress
+    );
   }
 
   get isClosed(): boolean {

@@ -574,3 +574,13 @@ test("CONTINUITY-17: with a deferred trigger, no write gets a transaction block"
   exchange("", complete("DELETE 1") + ready("I"));
   assert.ok(exchange(insert, "").endsWith(pipelines.extended.after));
 });
+
+test("CONTINUITY-17: the check is repeated after an autocommit write, and not after a block", () => {
+  const { session, exchange, clock } = start();
+  session.report({ settings: [], statements: [], unnamed: null });
+  clock.now = 60_000;
+  exchange(query("begin"), begun);
+  exchange(insert, inserted + probed + ready("T"));
+  assert.equal(exchange(query("rollback"), complete("ROLLBACK") + ready("I")), query("rollback"));
+  assert.ok(exchange(insert, inserted + probed + ready("T") + committed).endsWith(triggerCheck));
+});
