@@ -18,6 +18,8 @@ async function startWorld(rules: Partial<ServiceRoute["rules"]> = {}) {
   const origin = await startOrigin(({ url }, response) => {
     if (url === "/healthz") checks++;
     else fault.requests++;
+    if (url === "/order" && fault.requests === 2)
+      return void response.writeHead(503, { "x-holdfast-retry": "nothing-done" }).end();
     if (url === "/hangs") return;
     if (url === "/waits" && fault.requests === 1) return void waiting.push(() => response.end("first try"));
     response.statusCode = url === "/healthz" ? fault.health : fault.status;
@@ -167,13 +169,13 @@ test("GETs that wait for a failover all restart as soon as another region is pre
   assert.deepEqual(await Promise.all(pages), Array(6).fill("200 central"));
 });
 
-test("while commits are stalled, a POST waits at the edge beyond holdMax, and GETs are served", async () => {
-  await using world = await startWorld({ holdMaxMs: 100 });
+test("while commits are stalled, a POST waits at the edge without using up holdMax, and GETs are served", async () => {
+  await using world = await startWorld({ holdMaxMs: 1000 });
   world.fault.status = 200;
   await world.lead(2, {}, true);
-  const order = world.ask("/", "POST");
+  const order = world.ask("/order", "POST");
   await until(async () => (await world.edge.state()).held === 1, "it is held");
-  await sleep(150);
+  await sleep(1000);
   assert.deepEqual([await world.ask(), world.fault.requests], ["200", 1]);
   await world.lead(2);
   assert.equal(await order, "200");

@@ -13,10 +13,19 @@ export function timeLeftMs({ rules: { deadlineMs } }: ServiceBackend, arrivedAt:
   return deadlineMs === null ? Number.POSITIVE_INFINITY : remainingMs(deadlineMs, arrivedAt, monotonicNow());
 }
 
-/** Time for which the request may still be held. `since`: when the last part of its body was seen, if that came after its head. */
-export function holdLeftMs(backend: ServiceBackend, arrivedAt: InstantMs, since = arrivedAt): SpanMs {
+export interface Arrival {
+  readonly arrivedAt: InstantMs;
+  /** The time that the request has waited for stalled commits, which does not count towards `holdMaxMs`. */
+  readonly stalledMs: SpanMs;
+}
+
+/** Time for which the request may still be held. */
+export function holdLeftMs(backend: ServiceBackend, { arrivedAt, stalledMs }: Arrival): SpanMs {
   const { holdMaxMs } = backend.rulesSince(arrivedAt);
-  return Math.min(remainingMs(holdMaxMs, since, monotonicNow()), timeLeftMs(backend, arrivedAt));
+  return Math.min(
+    remainingMs(holdMaxMs, arrivedAt + stalledMs, monotonicNow()),
+    timeLeftMs(backend, arrivedAt),
+  );
 }
 
 /** `isResend`: an earlier try may have sent a part of the request. */

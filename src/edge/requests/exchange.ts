@@ -188,8 +188,8 @@ export class Exchange implements AttemptListener {
     const { affinity } = this.#backend.rules;
     const key = affinity === null ? null : this.#outgoing.keyHash(affinity);
     const { tried } = this.#tries;
-    const { arrivedAt } = this.#accounting;
-    const facts = { scope: this.#scope, picker: this.#picker, user: this.#user, tried, key, arrivedAt };
+    const arrival = this.#accounting;
+    const facts = { scope: this.#scope, picker: this.#picker, user: this.#user, tried, key, arrival };
     const pinned = pinnedTarget(facts);
     const preferred = pinned ?? this.#picker.choose(tried, key);
     if (!preferred) {
@@ -202,7 +202,7 @@ export class Exchange implements AttemptListener {
       this.#handleOverload(degradationAction);
       return;
     }
-    const action = checkResponsiveness(this.#scope, upstream, arrivedAt);
+    const action = checkResponsiveness(this.#scope, upstream, arrival);
     if (action === "hold") {
       this.#hold("the region is silent");
       return;
@@ -253,7 +253,7 @@ export class Exchange implements AttemptListener {
 
   shouldDiscard(status: number, hint: RetryHint, attempt: Attempt): boolean {
     const next = decideRetry(this.#tries.retrySafety, { kind: "answered", status, hint });
-    if (next.kind === "hold") return holdLeftMs(this.#backend, this.#accounting.arrivedAt) > 0;
+    if (next.kind === "hold") return holdLeftMs(this.#backend, this.#accounting) > 0;
     if (!this.#tries.isHedged && this.#mayRetryAfterOutage) {
       this.#isDiscardedForOutage = chargeRetryAfterOutage(this.#scope, this.#tries.of(attempt)?.since ?? 0);
       if (this.#isDiscardedForOutage) return true;
@@ -345,7 +345,7 @@ export class Exchange implements AttemptListener {
   }
 
   get #mayRetryAfterOutage(): boolean {
-    return mayRetryAfterOutage(this.#scope, this.#outageRetries, this.#accounting.arrivedAt);
+    return mayRetryAfterOutage(this.#scope, this.#outageRetries, this.#accounting);
   }
 
   /** The try counts against neither its target nor its region. `#admit` holds the next one while there is no primary. */

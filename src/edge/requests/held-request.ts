@@ -25,7 +25,6 @@ export class HeldRequest {
   /** The reason of the last pause, and the number of pauses in a row for that reason. */
   #lastReason = "";
   #pausesForReason = 0;
-  #freeMs: SpanMs = 0;
   #handle: HoldHandle | null = null;
 
   /** `onResume` is called after each pause. It gets a refusal if another request has displaced this one from the queue. */
@@ -59,7 +58,7 @@ export class HeldRequest {
       { ...rules, holdMaxCount, holdMaxMs: Math.min(rules.holdMaxMs, atMostMs) },
       {
         now,
-        arrivedAt: isFree ? now : arrivedAt + this.#freeMs,
+        arrivedAt: isFree ? now : arrivedAt + this.#accounting.stalledMs,
         pauses,
         held: holdQueue.held,
         isWokenByEvent,
@@ -75,7 +74,7 @@ export class HeldRequest {
     const resume = () => {
       this.#handle = null;
       this.#accounting.heldMs += monotonicNow() - now;
-      if (isFree) this.#freeMs += monotonicNow() - now;
+      if (isFree) this.#accounting.stalledMs += monotonicNow() - now;
       this.#onResume(null);
     };
     this.#handle = holdQueue.wait(priority, pauseMs, resume, () => {

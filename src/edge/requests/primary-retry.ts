@@ -8,7 +8,7 @@
 import type { InstantMs } from "../../core/model/time.ts";
 import { drainName } from "../../core/model/traffic/drain.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { holdLeftMs, mayResendNow } from "./budgets.ts";
+import { type Arrival, holdLeftMs, mayResendNow } from "./budgets.ts";
 import { type ExchangeScope, hasStreamedBody } from "./exchange-context.ts";
 
 /** One retry covers the outage, and the others cover dead connections in the service's pool. */
@@ -18,10 +18,10 @@ const retriesMax = 3;
 export function mayRetryAfterOutage(
   { backend, request }: ExchangeScope,
   retries: number,
-  arrivedAt: InstantMs,
+  arrival: Arrival,
 ): boolean {
   if (!request.safe || hasStreamedBody(request) || backend.route.dataStores.length === 0) return false;
-  return retries < retriesMax && 0 < holdLeftMs(backend, arrivedAt) && mayResendNow(backend);
+  return retries < retriesMax && 0 < holdLeftMs(backend, arrival) && mayResendNow(backend);
 }
 
 /**

@@ -20,6 +20,7 @@ export class RequestAccounting implements PendingRequest {
   readonly arrivedAt = monotonicNow();
   tries = 0;
   heldMs = 0;
+  stalledMs = 0;
   wasHeld = false;
   /** Null once the request has a response. */
   #pending: PendingRequests | null;

@@ -1,9 +1,8 @@
 /** Chooses the instance for the next try of a request, from its user's region, the balancer, and the load of the instances. */
-import type { InstantMs } from "../../core/model/time.ts";
 import { requestKindOf } from "../../core/traffic/response-tracker.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { holdLeftMs } from "./budgets.ts";
+import { type Arrival, holdLeftMs } from "./budgets.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
 import { stickyUpstream } from "./route-cookie.ts";
 import { isUnstable } from "./unresponsive-region.ts";
@@ -19,7 +18,7 @@ export interface ChoiceFacts {
   readonly tried: readonly Upstream[];
   /** The hash of the affinity key. */
   readonly key: number | null;
-  readonly arrivedAt: InstantMs;
+  readonly arrival: Arrival;
 }
 
 /** The instance that the request is bound to, or null if the balancer chooses. */
@@ -58,12 +57,13 @@ export function targetWithCapacity(preferred: Upstream, facts: ChoiceFacts): Ups
  * The adaptive limit is an estimate, so it refuses requests only where the operator has asked for load shedding. Around a failover it also
  * delays them, until their hold time is nearly over.
  */
-function isLimitBinding({ scope: { context, backend }, arrivedAt }: ChoiceFacts): boolean {
+function isLimitBinding({ scope: { context, backend }, arrival }: ChoiceFacts): boolean {
   const { classes, levels, dataStores } = backend.route;
   const shedsLoad = classes !== undefined || levels !== undefined || context.hasConcurrencySetting;
   if (shedsLoad) return true;
   return (
-    context.outages.hadOutageSince(dataStores, arrivedAt) && lastPauseMs < holdLeftMs(backend, arrivedAt)
+    context.outages.hadOutageSince(dataStores, arrival.arrivedAt) &&
+    lastPauseMs < holdLeftMs(backend, arrival)
   );
 }
 

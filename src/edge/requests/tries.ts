@@ -264,7 +264,7 @@ export class Tries {
   /** The failover that a read waits for, within the hold time. */
   #failoverOf(current: Try): WaitFacts["failover"] {
     if (current.isWrite || (current.isLongPoll && !current.hasAwaitedFailover)) return undefined;
-    if (holdLeftMs(this.#scope.backend, this.#accounting.arrivedAt) <= 0) return undefined;
+    if (holdLeftMs(this.#scope.backend, this.#accounting) <= 0) return undefined;
     if (!sessionsAwaitFailover(this.#scope)) return undefined;
     current.hasAwaitedFailover ||= this.#scope.context.primaries.isFailing(
       this.#scope.backend.route.dataStores,

@@ -5,7 +5,7 @@
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { holdLeftMs } from "./budgets.ts";
+import { type Arrival, holdLeftMs } from "./budgets.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
 
 /** A shorter time without responses may be a lost packet, which must not move a session to another region. */
@@ -42,12 +42,12 @@ export function isUnstable({ context, backend }: ExchangeScope, { region }: Upst
 export function checkResponsiveness(
   scope: ExchangeScope,
   upstream: Upstream,
-  arrivedAt: InstantMs,
+  arrival: Arrival,
 ): "send" | "hold" | "avoid" {
   const { context, backend, request } = scope;
   const since = probeIfUnresponsive(scope, upstream);
   if (since === null) return "send";
   context.primaries.suspect(backend.route.dataStores);
   if (since + avoidAfterMs <= monotonicNow()) return "avoid";
-  return request.safe || holdLeftMs(backend, arrivedAt) <= avoidAfterMs ? "send" : "hold";
+  return request.safe || holdLeftMs(backend, arrival) <= avoidAfterMs ? "send" : "hold";
 }
