@@ -2,8 +2,12 @@
  * The cookies and values that one run of a synthetic check carries from step to step. Its messages quote only the topology,
  * never a value, because they reach the status and notifications.
  */
+
+import { randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
+import { checkIdPrefix } from "../../core/model/synthetic-check.ts";
 import type { SyntheticCheckStep } from "../../core/model/topology.ts";
+import { jsonIfAny } from "../../host/files/json.ts";
 
 type ResponseHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
 
@@ -13,6 +17,8 @@ export class CheckSession {
   /** A run has one origin, and reaches it behind TLS, so the attributes Domain, Path and Secure are ignored. */
   readonly #cookies = new Map<string, string>();
   readonly #values = new Map<string, string>();
+  /** The captured values as their response wrote them, before unescaping. */
+  readonly #captured = new Map<string, string>();
 
   /** Rejects if a secret cannot be read. */
   async requestOf(
@@ -30,6 +36,7 @@ export class CheckSession {
     const headers = Object.fromEntries(
       Object.entries(step.headers).map(([name, value]) => [name.toLowerCase(), this.#fill(value)]),
     );
+    headers["x-request-id"] ??= checkIdPrefix + randomUUID();
     const given = (headers.cookie ?? "")
       .split(/; */)
       .filter((pair) => pair && !this.#cookies.has(nameOf(pair)));
@@ -56,7 +63,9 @@ export class CheckSession {
     for (const [name, text] of Object.entries(expectHeaders))
       if (![headers[name.toLowerCase()] ?? []].flat().some((value) => this.#match(text, value)))
         return `the header ${name} does not contain '${text}'`;
-    const missing = expectBody.find((text) => !this.#match(text, body));
+    const missing = expectBody.find(
+      (text) => !this.#match(text, body, decoderFor(String(headers["content-type"]))),
+    );
     return missing === undefined ? null : `the body does not contain '${missing}'`;
   }
 
@@ -69,8 +78,12 @@ export class CheckSession {
   }
 
   /** Searches in linear time. A user's regular expression could block the agent for longer than its lease. */
-  #match(expected: string, text: string): boolean {
-    const [first = "", ...rest] = expected.split(placeholder);
+  #match(expected: string, text: string, decode = (value: string) => value): boolean {
+    const known = expected.replace(
+      placeholder,
+      (written, name: string) => this.#captured.get(name) ?? this.#values.get(name) ?? written,
+    );
+    const [first = "", ...rest] = known.split(placeholder);
     let at = text.indexOf(first);
     if (at < 0) return false;
     at += first.length;
@@ -78,7 +91,8 @@ export class CheckSession {
       const [name = "", following = ""] = rest.slice(index);
       const end = following === "" ? text.trimEnd().length : text.indexOf(following, at);
       if (end <= at) return false;
-      this.#values.set(name, text.slice(at, end));
+      this.#captured.set(name, text.slice(at, end));
+      this.#values.set(name, decode(text.slice(at, end)));
       at = end + following.length;
     }
     return true;
@@ -96,4 +110,16 @@ function isExpired(cookie: string): boolean {
 function encoderFor(contentType = ""): (value: string) => string {
   if (/x-www-form-urlencoded/i.test(contentType)) return encodeURIComponent;
   return /json/i.test(contentType) ? (value) => JSON.stringify(value).slice(1, -1) : (value) => value;
+}
+
+const entities: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
+
+function decoderFor(contentType: string): (value: string) => string {
+  if (/json/i.test(contentType)) return (value) => (jsonIfAny(`"${value}"`) as string | null) ?? value;
+  return (value) =>
+    value.replace(
+      /&(?:#(\d{1,6}|x[\da-f]{1,5})|(amp|lt|gt|quot|apos));/gi,
+      (written, code?: string, name?: string) =>
+        code === undefined ? (entities[name ?? ""] ?? written) : String.fromCodePoint(Number(`0${code}`)),
+    );
 }

@@ -6,13 +6,16 @@ import type { Service, Topology } from "../model/topology.ts";
 
 const windows = ["5m", "30m", "1h", "2h", "6h", "1d", "3d"] as const;
 const failed = `holdfast_edge_requests_total{status="5xx"}`;
+const abandoned = "holdfast_edge_abandoned_total";
 const all = "holdfast_edge_requests_total";
 
 /** The alerts follow the agents' burn rates, so that both page alike. The recorded ratios are for dashboards. */
 export function prometheusRules({ name, services }: Topology): string {
   const record = windows.map((window) => ({
     record: `holdfast:service_failed:ratio_rate${window}`,
-    expr: `sum by (service) (rate(${failed}[${window}])) / sum by (service) (rate(${all}[${window}]))`,
+    expr: [failed, all]
+      .map((series) => `sum by (service) (rate(${series}[${window}]) or rate(${abandoned}[${window}]))`)
+      .join(" / "),
   }));
   const alerts = services
     .filter((service) => hasBudget(service) || service.objectives.latency)
@@ -51,8 +54,12 @@ export function openSlo({ services }: Topology): string {
         spec: {
           ratioMetric: {
             counter: true,
-            bad: source(`sum(holdfast_edge_requests_total{service="${service.name}",status="5xx"})`),
-            total: source(`sum(holdfast_edge_requests_total{service="${service.name}"})`),
+            bad: source(
+              `sum(holdfast_edge_requests_total{service="${service.name}",status="5xx"} or ${abandoned}{service="${service.name}"})`,
+            ),
+            total: source(
+              `sum(holdfast_edge_requests_total{service="${service.name}"} or ${abandoned}{service="${service.name}"})`,
+            ),
           },
         },
       },

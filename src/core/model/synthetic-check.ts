@@ -5,6 +5,9 @@ import { hostOf, regionOfHost } from "./hosts.ts";
 import type { HostName } from "./id.ts";
 import type { Edge, SyntheticCheck, Topology } from "./topology.ts";
 
+/** Starts the `x-request-id` of a synthetic check, so that edges do not count it as a user's request. */
+export const checkIdPrefix = "holdfast-check-";
+
 type HttpEndpoint = { readonly edge: Edge; readonly url: string } | null;
 
 /** The HTTP endpoint of this host's edge, or null if it has none. */

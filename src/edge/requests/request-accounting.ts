@@ -1,5 +1,6 @@
 /** The accounting of one exchange: response headers, counters, and the entry in the access log. */
 
+import { checkIdPrefix } from "../../core/model/synthetic-check.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import { requestKindOf } from "../../core/traffic/response-tracker.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -22,12 +23,15 @@ export class RequestAccounting implements PendingRequest {
   heldMs = 0;
   stalledMs = 0;
   wasHeld = false;
-  /** Null once the request has a response. */
-  #pending: PendingRequests | null;
+  /** Null for a synthetic check, and once the request has a response. */
+  #pending: PendingRequests | null = null;
+  readonly #isCheck: boolean;
 
   constructor(scope: ExchangeScope) {
     this.#scope = scope;
     scope.request.record?.setService(scope.backend.name, scope.backend.table, scope.class);
+    this.#isCheck = scope.request.requestId.startsWith(checkIdPrefix);
+    if (this.#isCheck) return;
     this.#pending = scope.context.counters.pendingOf(scope.backend.name);
     this.#pending.arrived(this);
   }
@@ -71,6 +75,10 @@ export class RequestAccounting implements PendingRequest {
     if (!intendedRefusals.has(code)) backend.sampler.responded(500 <= status, tookMs, now);
     if (status < 500) backend.successes++;
     this.#pending?.responded(this, status < 500, now);
+    if (this.#isCheck) context.counters.checkResponded(service, status);
+    const isUpload = request.call === null && hasStreamedBody(request);
+    if (this.#isCheck || isUpload || this.#pending?.isLongPoll(this, now))
+      context.counters.exemptFromLatency(service, tookMs / 1000);
     this.#pending = null;
     const isLate = latencyTargetMs !== undefined && latencyTargetMs < tookMs;
     const labels = { service, region, class: name, generation: table.generation };

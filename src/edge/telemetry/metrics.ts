@@ -134,6 +134,10 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_errors_total:
     "Responses with status 500 or higher, by the edge's code or the service's status.",
   holdfast_edge_abandoned_total: "Requests whose client gave up waiting for a response.",
+  holdfast_edge_check_requests_total:
+    "Responses to synthetic checks, which holdfast_edge_requests_total includes.",
+  holdfast_edge_exempt_seconds:
+    "The part of holdfast_edge_request_seconds that no latency objective covers: long polls, uploads and synthetic checks.",
   holdfast_edge_overdue: "Requests that have waited unusually long, and have no response yet.",
   holdfast_edge_sql_logins_total: "SQL connections by outcome: served, failed or abandoned.",
   holdfast_edge_sql_logins_overdue: "SQL connections that have waited 4 s for their login.",

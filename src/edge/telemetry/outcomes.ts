@@ -5,15 +5,23 @@ import type { FamilySnapshot, HistogramSnapshot } from "./metrics.ts";
 type Count = "served" | "failed" | "abandoned" | "slow" | "waiting";
 type Row = Pick<EdgeCounters, "kind" | "name"> & Record<Count | "sumMs", number> & { slowerThan: number[] };
 
+const byOutcome = (labels: string) => /outcome="(\w+)"/.exec(labels)?.[1] as Count;
 const countOf: Readonly<Record<string, (labels: string) => Count>> = {
   holdfast_edge_requests_total: (labels) => (labels.includes('status="5xx"') ? "failed" : "served"),
   holdfast_edge_abandoned_total: () => "abandoned",
   holdfast_edge_late_total: () => "slow",
   holdfast_edge_overdue: () => "waiting",
-  holdfast_edge_sql_logins_total: (labels) => /outcome="(\w+)"/.exec(labels)?.[1] as Count,
+  holdfast_edge_sql_logins_total: byOutcome,
+  holdfast_edge_check_requests_total: byOutcome,
   holdfast_edge_sql_logins_overdue: () => "waiting",
 };
-const latencies = ["holdfast_edge_request_seconds", "holdfast_edge_sql_login_seconds"];
+const latencies = [
+  "holdfast_edge_request_seconds",
+  "holdfast_edge_sql_login_seconds",
+  "holdfast_edge_exempt_seconds",
+];
+/** These are parts of the other metrics that do not count. */
+const subtracted = ["holdfast_edge_check_requests_total", "holdfast_edge_exempt_seconds"];
 
 export function outcomesIn(families: readonly FamilySnapshot[]): readonly EdgeCounters[] {
   const rows = new Map<string, Row>();
@@ -27,19 +35,20 @@ export function outcomesIn(families: readonly FamilySnapshot[]): readonly EdgeCo
   for (const { name, series } of families) {
     const count = countOf[name];
     if (!count && !latencies.includes(name)) continue;
+    const sign = subtracted.includes(name) ? -1 : 1;
     for (const [labels, value] of series) {
-      if (typeof value !== "number") addLatencies(rowOf(labels), value);
-      else if (count && 0 < value) rowOf(labels)[count(labels)] += value;
+      if (typeof value !== "number") addLatencies(rowOf(labels), value, sign);
+      else if (count && 0 < value) rowOf(labels)[count(labels)] += sign * value;
     }
   }
-  return [...rows.values()];
+  return [...rows.values()].map((row) => ({ ...row, sumMs: Math.round(row.sumMs) }));
 }
 
-function addLatencies(row: Row, { counts, sum }: HistogramSnapshot): void {
-  row.sumMs += Math.round(sum * 1000);
+function addLatencies(row: Row, { counts, sum }: HistogramSnapshot, sign: number): void {
+  row.sumMs += sign * sum * 1000;
   let slower = counts.reduce((all, count) => all + count, 0);
   for (const bound of latencyBoundsMs.keys()) {
     slower -= counts[bound] ?? 0;
-    row.slowerThan[bound] = (row.slowerThan[bound] ?? 0) + slower;
+    row.slowerThan[bound] = (row.slowerThan[bound] ?? 0) + sign * slower;
   }
 }

@@ -4,7 +4,9 @@
  * Long polls, uploads and users who navigate away are normal. A wait therefore counts early only if the request is stalled:
  * the edge has held it, or no request like it (read or write) has succeeded since it arrived.
  */
+
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { LongPolls, longPollMs } from "./long-polls.ts";
 import type { Counter } from "./metrics.ts";
 
 export interface PendingRequest {
@@ -13,7 +15,7 @@ export interface PendingRequest {
   readonly wasHeld: boolean;
   /** Whether the client is still expected to send, as in an upload or a gRPC stream. */
   readonly isStreaming: boolean;
-  /** The method and the path without its IDs. It is read only for slow requests. */
+  /** The method and the path without its IDs. It is computed on demand. */
   readonly route: string;
 }
 
@@ -24,17 +26,13 @@ interface Limits {
 
 /** Just under the common client timeouts of 1 s and 5 s. */
 const abandonedAfter: Limits = { stalledMs: 900, otherwiseMs: 4000 };
-const overdueAfter: Limits = { stalledMs: 4000, otherwiseMs: 15_000 };
-/** A route that was overdue and then succeeded counts as a long poll for this long. */
-const longPollForMs: SpanMs = 600_000;
-const longPollsMax = 1000;
+const overdueAfter: Limits = { stalledMs: 4000, otherwiseMs: longPollMs };
 
 export class PendingRequests {
   readonly #abandoned: Counter;
   /** In the order of arrival. */
   readonly #pending = new Set<PendingRequest>();
-  /** Route -> its last slow success. */
-  readonly #longPolls = new Map<string, InstantMs>();
+  readonly #longPolls = new LongPolls();
   #readSucceededAt: InstantMs = Number.NEGATIVE_INFINITY;
   #writeSucceededAt: InstantMs = Number.NEGATIVE_INFINITY;
 
@@ -51,14 +49,19 @@ export class PendingRequests {
     if (!isSuccess) return;
     if (request.isRead) this.#readSucceededAt = now;
     else this.#writeSucceededAt = now;
-    if (now - request.arrivedAt < overdueAfter.otherwiseMs || request.wasHeld) return;
-    if (longPollsMax <= this.#longPolls.size) this.#longPolls.clear();
-    this.#longPolls.set(request.route, now);
+    if (!request.wasHeld) this.#longPolls.succeeded(request, now - request.arrivedAt, now);
   }
 
   /** The client has left before the response began. */
   left(request: PendingRequest, now: InstantMs): void {
-    if (this.#pending.delete(request) && this.#exceeds(abandonedAfter, request, now)) this.#abandoned.add();
+    if (!this.#pending.delete(request)) return;
+    if (this.#exceeds(abandonedAfter, request, now)) this.#abandoned.add();
+    // Users leave healthy long polls all the time.
+    else if (this.#isStalled(request)) this.#longPolls.givenUp(request);
+  }
+
+  isLongPoll(request: PendingRequest, now: InstantMs): boolean {
+    return this.#longPolls.has(request, now);
   }
 
   overdue(now: InstantMs): number {
@@ -70,12 +73,14 @@ export class PendingRequests {
     return count;
   }
 
+  #isStalled({ arrivedAt, isRead, wasHeld }: PendingRequest): boolean {
+    return wasHeld || (isRead ? this.#readSucceededAt : this.#writeSucceededAt) < arrivedAt;
+  }
+
   #exceeds({ stalledMs, otherwiseMs }: Limits, request: PendingRequest, now: InstantMs): boolean {
-    const { arrivedAt, isRead, wasHeld } = request;
-    const isStalled = wasHeld || (isRead ? this.#readSucceededAt : this.#writeSucceededAt) < arrivedAt;
-    if (now - arrivedAt < (isStalled ? stalledMs : otherwiseMs)) return false;
+    const { arrivedAt, wasHeld } = request;
+    if (now - arrivedAt < (this.#isStalled(request) ? stalledMs : otherwiseMs)) return false;
     if (request.isStreaming) return false;
-    const polledAt = this.#longPolls.get(request.route) ?? Number.NEGATIVE_INFINITY;
-    return wasHeld || longPollForMs < now - polledAt;
+    return wasHeld || !this.isLongPoll(request, now);
   }
 }

@@ -142,6 +142,17 @@ export class TrafficCounters {
     return created;
   }
 
+  checkResponded(service: string, status: number): void {
+    this.#metrics.count("holdfast_edge_check_requests_total", {
+      service,
+      outcome: status < 500 ? "served" : "failed",
+    });
+  }
+
+  exemptFromLatency(service: string, seconds: number): void {
+    this.#metrics.histogram("holdfast_edge_exempt_seconds", { service }).observe(seconds);
+  }
+
   /** Counts an invalid request, or one that the edge does not forward. */
   refused(status: number): void {
     this.#metrics.count("holdfast_edge_refused_total", { status });

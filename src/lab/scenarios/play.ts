@@ -112,10 +112,7 @@ export async function play(options: PlayOptions): Promise<Verdict> {
     });
     const [{ faults, healedAt, loadAverage, said }, { stalls, written }] = [injected, finished];
     const groups = histories.map((history, at) => ({ inside: clients[at]?.inside ?? null, history }));
-    const changes = Array.from(
-      { length: epoch.after - epoch.before },
-      (_, index) => `${dataStoreName}-${epoch.before + index + 1}`,
-    );
+    const failover = epoch.before < epoch.after ? `${dataStoreName}-${epoch.before + 1}` : undefined;
     const stored = await readOrders(world.databaseUrl(primary.ports.gate, primary.host));
     options.onOrders?.(histories, stored);
     const faultAt = Math.min(...faults.map(({ at }) => at));
@@ -134,7 +131,7 @@ export async function play(options: PlayOptions): Promise<Verdict> {
       asked: faults.flatMap(({ asked }) => asked ?? []),
       history: written ? withProblems(checkHistory(written.history), written.problems) : null,
     });
-    const verdict = withStatusChecks(judged, await status.evidence(groups, changes));
+    const verdict = withStatusChecks(judged, await status.evidence(groups, failover));
     if (!options.isRandom) return verdict;
     const struck = faults.flatMap(({ host }) => host ?? []);
     const requests = histories[0]?.requests ?? [];

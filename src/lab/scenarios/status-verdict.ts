@@ -44,8 +44,6 @@ const windowMs: SpanMs = 10_000;
 /** From an edge's counter to the agent of another region. */
 const delayMs: SpanMs = 5000;
 const tolerance = 0.05;
-/** The agents' own test requests after a change of primary: two a second, for 20 s. */
-const validationsMax = 40;
 
 export function withStatusChecks<V extends Pick<Verdict, "met" | "checks" | "violations">>(
   verdict: V,
@@ -102,17 +100,13 @@ function falseReassurances(evidence: StatusEvidence): readonly string[] {
 export function failureBounds(
   clients: ClientEvidence,
   incident: CountedIncident | null,
-  failovers: number,
 ): StatusEvidence["bounds"] {
   const failed = survivingEdges(clients).flatMap((edge) => edge.failed);
   const requests = clients.groups.flatMap(({ history }) => history.requests);
   return {
     certain: failed.filter(({ doneAt }) => incident && incident.from <= doneAt && doneAt <= incident.to)
       .length,
-    possible: requests.reduce(
-      (sum, { tries, failure }) => sum + tries - Number(failure === ""),
-      failovers * validationsMax,
-    ),
+    possible: requests.reduce((sum, { tries, failure }) => sum + tries - Number(failure === ""), 0),
   };
 }
 

@@ -81,16 +81,16 @@ export function watchStatus(lab: Lab) {
 
   return {
     [Symbol.asyncDispose]: stop,
-    /** Call after the clients have stopped. `failovers`: the IDs of the run's changes of primary. */
-    async evidence(groups: ClientEvidence["groups"], failovers: readonly string[]): Promise<StatusEvidence> {
+    /** Call after the clients have stopped. `failover` is the ID of the run's first change of primary. */
+    async evidence(groups: ClientEvidence["groups"], failover: string | undefined): Promise<StatusEvidence> {
       await stop();
       const earlier = earlierRounds.get(lab);
-      const id = hasWrongClock ? undefined : (alert ?? failovers[0]);
+      const id = hasWrongClock ? undefined : (alert ?? failover);
       const counted = earlier?.incident?.id === id ? (earlier?.incident?.failed ?? 0) : 0;
       // The last failures take some seconds to reach the agents.
       for (const deadline = monotonicNow() + 5 * everyMs; ; await sleep(everyMs)) {
         const incident = id === undefined ? null : await readIncident(id);
-        const own = failureBounds({ groups, edges }, incident, failovers.length);
+        const own = failureBounds({ groups, edges }, incident);
         const bounds = { certain: counted + own.certain, possible: (earlier?.possible ?? 0) + own.possible };
         if (incident && incident.failed < bounds.certain && monotonicNow() < deadline) continue;
         earlierRounds.set(lab, { possible: bounds.possible, incident });

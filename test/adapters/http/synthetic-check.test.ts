@@ -1,4 +1,5 @@
 /** The guide's checks, compiled from its text, against a service with a login form. */
+
 import assert from "node:assert/strict";
 import { mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,6 +7,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { parse, parseAllDocuments } from "yaml";
+import { CheckSession } from "../../../src/adapters/http/check-session.ts";
 import { HttpProber } from "../../../src/adapters/http/prober.ts";
 import { compileTopology } from "../../../src/core/config/spec.ts";
 import { composed, sha256 } from "../../agent/three-regions.ts";
@@ -31,7 +33,9 @@ test("a synthetic check logs in with a form's token, a cookie and a secret, and 
       const { cookie } = request.headers;
       if (request.url === "/account") return response.end(cookie === "session=1" ? page : "Log in");
       if (request.method === "GET")
-        return response.setHeader("set-cookie", "form=1; Secure").end('<input name="csrf" value="a+b=">');
+        return response
+          .setHeader("set-cookie", "form=1; Secure")
+          .end('<input name="csrf" value="a&#43;b&#x3D;">');
       const isValid = cookie === "form=1" && form.get("csrf") === "a+b=" && form.get("password") === "p&ss";
       return response
         .writeHead(isValid ? 302 : 403, {
@@ -58,4 +62,26 @@ test("a dependency needs a port for TCP and TLS, and none for DNS", () => {
     assert.equal(urlOf(url), url);
   for (const url of ["tcp://queue", "tls://queue:99999", "dns://cards.example:53"])
     assert.equal(urlOf(url), undefined);
+});
+
+test("a value that was captured must match in later steps", () => {
+  const session = new CheckSession();
+  const step = {
+    method: "GET",
+    path: "/",
+    headers: {},
+    body: null,
+    expectStatus: 200,
+    expectBody: ['"id":"{{id}}"'],
+  };
+  const passes = (id: string) =>
+    session.receive(step, { "content-type": "application/json" }, JSON.stringify({ id })) === null;
+  assert.deepEqual(["42", "7", "42"].map(passes), [true, false, true]);
+});
+
+test("a latency objective must be one that edges can measure", () => {
+  const latencyOf = (within: string) =>
+    serviceWith({ objectives: { availability: "99%", rto: "10s", rpo: "0s", latency: { within } } })
+      ?.objectives.latency;
+  assert.deepEqual(["500ms", "1200ms"].map(latencyOf), [{ withinMs: 500, share: 0.99 }, undefined]);
 });

@@ -43,7 +43,10 @@ function simulate(objectives: Partial<TrackedSubject["objectives"]> = {}) {
       tracker.add({ edge: "edge", boot: "a", uptimeMs: now.at, counters: [] }, "west", counters, now);
       if (now.at % minuteMs === 0) tracker.evaluateBudget(now.wall);
       const { regions, burns } = tracker.view(now);
-      if (regions[0]?.failing?.level === "outage" || burns.some(({ isUrgent }) => isUrgent))
+      if (
+        regions.some(({ failing }) => failing?.level === "outage") ||
+        burns.some(({ isUrgent }) => isUrgent)
+      )
         pagedAfterMs ??= (index + 1) * stepMs;
     }
     return pagedAfterMs;
@@ -131,4 +134,31 @@ test("slow responses page only with a latency objective", () => {
   const { run, view } = simulate({ latency: { withinMs: 1, share: 0.99 } });
   assert.notEqual(run(5 * minuteMs, slow), null);
   assert.equal(view().burns[0]?.objective, "latency");
+});
+
+test("one failure does not continue a burst from which a quiet service has recovered", () => {
+  const steps: Record<number, Step> = { 0: { failed: 10, served: 20 }, 32: { failed: 1 } };
+  assert.equal(
+    simulate().run(10 * minuteMs, (index) => steps[index] ?? {}),
+    null,
+  );
+});
+
+test("rare requests that all fail page, unless other regions serve far more", () => {
+  for (const elsewhere of [0, 1000]) {
+    const { run, tracker, now } = simulate();
+    const pagedAfterMs = run(60 * minuteMs, (index) => {
+      const at = { at: now.at + stepMs, wall: now.wall + stepMs };
+      const counters = {
+        ...tracker.subject,
+        ...noOutcomes,
+        served: elsewhere * index,
+        waiting: 0,
+        slowerThan: [],
+      };
+      tracker.add({ edge: "busy", boot: "a", uptimeMs: at.at, counters: [] }, "east", counters, at);
+      return { failed: Number(index % 80 === 0) };
+    });
+    assert.equal(pagedAfterMs === null, 0 < elsewhere);
+  }
 });

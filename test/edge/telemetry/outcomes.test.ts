@@ -1,12 +1,18 @@
 /** What an edge counts as served, failed, overdue and abandoned. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { HttpProber } from "../../../src/adapters/http/prober.ts";
 import { latencyBoundsMs } from "../../../src/core/model/review/outcomes.ts";
 import { Counter, Metrics } from "../../../src/edge/telemetry/metrics.ts";
 import { outcomesIn } from "../../../src/edge/telemetry/outcomes.ts";
 import { type PendingRequest, PendingRequests } from "../../../src/edge/telemetry/pending-requests.ts";
 import { SqlLogins } from "../../../src/edge/telemetry/sql-logins.ts";
 import { TrafficCounters } from "../../../src/edge/telemetry/traffic-counters.ts";
+import { edgeReading } from "../../../src/features/outcomes/routes.ts";
+import { edgeConfig, folder, startHere } from "../parts/edges.ts";
+import { startOrigin } from "../parts/origins.ts";
+import { patient, service, signed, table, target } from "../parts/tables.ts";
 
 const read = { arrivedAt: 0, isRead: true, wasHeld: false, isStreaming: false, route: "GET /" };
 
@@ -57,4 +63,38 @@ test("outcomes add up all routing tables of a service, apart from a data store o
     ],
   );
   assert.equal(rows[0]?.slowerThan[latencyBoundsMs.indexOf(1000)], 2);
+});
+
+test("a slow success does not hide a hang, and makes no long poll of a route that was fast", () => {
+  const abandoned = new Counter();
+  const pending = new PendingRequests(abandoned);
+  pending.responded(read, true, 16_000);
+  for (let count = 0; count < 10; count++) {
+    const hung = { ...read, arrivedAt: 17_000 };
+    pending.arrived(hung);
+    pending.left(hung, 27_000);
+  }
+  assert.equal(abandoned.value, 9);
+  for (const at of [30_000, 200_000]) pending.responded({ ...read, arrivedAt: at }, true, at);
+  pending.responded({ ...read, arrivedAt: 200_000 }, true, 216_000);
+  assert.equal(pending.isLongPoll(read, 216_000), false);
+});
+
+test("an edge reports the requests of users, without those of synthetic checks", async (t) => {
+  using state = folder();
+  await using origin = await startOrigin((_request, response) => void setTimeout(() => response.end(), 5));
+  await using edge = await startHere(edgeConfig(state.path));
+  await edge.apply(
+    signed(table(1, { services: { orders: service([target("west", origin.port)], { rules: patient }) } })),
+  );
+  const prober = new HttpProber();
+  t.after(() => prober.close());
+  const step = { method: "GET", path: "/", headers: {}, body: null, expectStatus: 200 };
+  assert.equal((await prober.journey(new URL(edge.http).origin, [step, step], 30_000)).problem, "");
+  await (await fetch(edge.http)).text();
+  const { counters } = edgeReading.parse(await (await fetch(new URL("/v1/outcomes", edge.admin))).json());
+  assert.deepEqual(
+    counters.map(({ served, slowerThan }) => [served, slowerThan[0]]),
+    [[1, 1]],
+  );
 });

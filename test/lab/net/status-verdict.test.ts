@@ -32,7 +32,7 @@ function missed(change: Partial<StatusEvidence>): readonly string[] {
   const verdict = { met: true, checks: [] as readonly Objective[], violations: [] };
   const { checks } = withStatusChecks(verdict, {
     ...evidence,
-    bounds: failureBounds(evidence, evidence.incident, 0),
+    bounds: failureBounds(evidence, evidence.incident),
   });
   return checks.flatMap(({ id, met }) => (met ? [] : id));
 }

@@ -141,7 +141,7 @@ export const serviceKind = object({
         object({
           within: required(
             duration("500ms"),
-            "Time until the response begins, rounded up to 10, 25, 50, 100, 250 or 500 ms, or 1, 2.5, 5, 10 or 30 s.",
+            "Time until the response begins: 10, 25, 50, 100, 250 or 500 ms, or 1, 2.5, 5, 10 or 30 s.",
           ),
           share: byDefault(
             { kind: "share", example: "99%" },
@@ -197,7 +197,7 @@ export const serviceKind = object({
         every: byDefault(
           duration("5s", 100),
           "5s",
-          "How often each region runs the synthetic check through its own edge. By default, a check runs periodically only if it does not write.",
+          "How often each region runs the synthetic check through its own edge. A check that writes runs periodically only with another value than the default.",
         ),
         timeout: byDefault(duration("2s"), "2s", "Time limit for all steps together; at most `every`."),
         steps: required(

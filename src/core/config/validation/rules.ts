@@ -1,6 +1,7 @@
 /** Checks the file for mistakes between fields: duplicates, and regions that are not allowed. */
 
 import { formatDuration } from "../../model/primitives/describe.ts";
+import { latencyBoundsMs } from "../../model/review/outcomes.ts";
 import { quote } from "../decoding/scalar.ts";
 import type { Draft, Drafts, Violation } from "../draft.ts";
 import { lacksAgent } from "../draft.ts";
@@ -231,6 +232,17 @@ function services(drafts: Drafts): readonly Violation[] {
           .map(({ name }) => name),
       ),
     );
+    const within = draft.spec.objectives?.latency?.within;
+    if (within !== undefined && !latencyBoundsMs.includes(within))
+      found.push({
+        draft,
+        path: ["spec", "objectives", "latency", "within"],
+        message: `edges cannot measure a latency objective of ${formatDuration(within)}`,
+        hint: `use a bound of their histogram: ${latencyBoundsMs
+          .filter((ms) => 10 <= ms)
+          .map(formatDuration)
+          .join(", ")}`,
+      });
     for (const [index, journey] of (draft.spec.journeys ?? []).entries()) {
       if (journey?.timeout === undefined || journey.every === undefined || journey.timeout <= journey.every)
         continue;

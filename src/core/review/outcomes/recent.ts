@@ -20,7 +20,7 @@ const outageMs: SpanMs = 35_000;
 /** Fewer errors or overdue requests may be those of one unlucky client. */
 const countMin = 3;
 /** Errors that are further apart are unrelated. */
-const gapMaxMs: SpanMs = 600_000;
+const gapMaxMs: SpanMs = 3_600_000;
 
 interface Sample extends OutcomeCounts {
   readonly at: InstantMs;
@@ -46,10 +46,13 @@ export class RecentOutcomes {
     const window = this.#window(at);
     const before = this.#streak && at - this.#streak.lastBadAt < gapMaxMs ? this.#streak : null;
     if (badShare(window) <= failingShare) {
-      if (0 < sample.served) this.#streak = null;
+      // Only a streak without any success continues through a time without requests.
+      this.#streak =
+        before && window.served === 0 && before.errors === before.total && 0 < before.errors ? before : null;
       return;
     }
     const isBad = 0 < errorsIn(sample) || countMin <= sample.waiting;
+    if (!before && !isBad) return;
     const firstError = this.#samples.findIndex((one) => 0 < errorsIn(one));
     const added = before ? sample : sumOutcomes(this.#samples.slice(firstError));
     this.#streak = {

@@ -1,4 +1,5 @@
 /** Follows one service or data store: edges' readings in; its recent outcomes, burn rates and error budget out. */
+
 import type { RegionName, StoreName } from "../../model/id.ts";
 import {
   type EdgeCounters,
@@ -6,6 +7,8 @@ import {
   latencyBoundsMs,
   noOutcomes,
   type OutcomeSubject,
+  type RegionOutcomes,
+  recentMs,
   type SubjectOutcomes,
   sumOutcomes,
   totalIn,
@@ -115,6 +118,17 @@ export class OutcomeTracker {
       .map(([region, recent]) => ({ region, ...recent.view(1 - objectives.availability, isExcused, now.at) }))
       .filter((one) => one.failing || 0 < totalIn(one) + one.waiting)
       .sort((a, b) => (a.region < b.region ? -1 : 1));
-    return { kind, name, regions, ...this.#budget };
+    const allowedPerMs = ((1 - objectives.availability) * totalIn(sumOutcomes(regions))) / recentMs;
+    return { kind, name, regions: regions.map((one) => weighed(one, allowedPerMs)), ...this.#budget };
   }
+}
+
+/** A nearly idle region does not page while its errors fit in the budget of the whole service. Rare ones raise no alert. */
+function weighed(region: RegionOutcomes, allowedPerMs: number): RegionOutcomes {
+  const { failing, ...counts } = region;
+  if (!failing || failing.level === "brief") return region;
+  const badPerMs = (failing.errors + counts.waiting) / failing.forMs;
+  if (allowedPerMs <= badPerMs) return region;
+  if (totalIn(counts) + counts.waiting === 0) return counts;
+  return { ...region, failing: { ...failing, level: badPerMs * recentMs < 1 ? "brief" : "lasting" } };
 }
