@@ -42,12 +42,12 @@ export interface Maintenance {
   readonly connection: Connection;
   readonly region: Scope;
   readonly why: string;
-  /** Primaries elsewhere may go on without a copy. */
+  /** Whether primaries in other regions may continue without a standby. */
   readonly alone: boolean;
   readonly timeoutMs: number;
-  /** How long requests and connections that are under way may go on. */
+  /** The grace period for in-flight requests and connections. */
   readonly graceMs: number;
-  /** Why the control store needs the hosts of the region; empty: it does not. */
+  /** Returns why the control store needs the region's hosts, or "" if it does not. */
   readonly storeNeeds: () => Promise<string>;
 }
 
@@ -94,7 +94,7 @@ export async function beginMaintenance(asked: Maintenance): Promise<void> {
   else print(`the hosts of ${region} may be switched off: nothing needs them`);
 }
 
-/** `keepPrimaries`: what was handed over at the beginning stays where it is. */
+/** With `keepPrimaries`, primaries that were moved away do not fail back. */
 export async function endMaintenance(asked: Maintenance, keepPrimaries: boolean): Promise<void> {
   const { connection, region } = asked;
   const request = { direction: "return", region, keepPrimaries } as const;
@@ -156,7 +156,7 @@ async function afterEarlierRun(asked: Maintenance): Promise<StatusView> {
   return await asked.connection.ask((client) => client.status());
 }
 
-/** Returns a function that resolves when a step is over: with why it has failed, or empty. */
+/** Returns a function that waits for a step, and resolves with an error message or "". */
 async function startPlan(asked: Maintenance, view: StatusView, request: MaintenanceRequest) {
   const { connection, why } = asked;
   const oneByOne = ({ act }: MaintenanceStep) => sendOrder(asked, act);
@@ -187,7 +187,7 @@ async function startPlan(asked: Maintenance, view: StatusView, request: Maintena
   };
 }
 
-/** Performs a step without a run. Empty: it is done. */
+/** Performs a step without a run. Returns an error message, or "" on success. */
 async function sendOrder({ connection, region, why }: Maintenance, act: MaintenanceAct): Promise<string> {
   if ("dataStore" in act) return await move(connection, act, why);
   const record = await order(connection, region, drainOrder(act, userName(), why));
@@ -203,7 +203,7 @@ function movesNoRequests({ regions }: StatusView, region: string): boolean {
 
 type Move = Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "toMember" | "sessions">;
 
-/** Empty: it is done. */
+/** Requests a move of the primary, and waits for it. Returns an error message, or "" on success. */
 export async function move(connection: Connection, wish: Move, why: string): Promise<string> {
   const { kind, dataStore, toRegion, toMember, sessions } = wish;
   const body = {
@@ -232,7 +232,10 @@ function remainingNeeds(view: StatusView, { region, alone }: Maintenance): reado
 
 const passing = (because: string): ShutdownBlocker => ({ because, isPermanent: false });
 
-/** Polls the status until no need is left that may pass, or until the timeout. Returns the remaining needs. */
+/**
+ * Polls the status until only permanent blockers remain, or until the timeout. Returns the remaining
+ * blockers.
+ */
 async function waitOut(asked: Maintenance, needsIn: (view: StatusView) => readonly ShutdownBlocker[]) {
   const tell = progress(print);
   for (const until = performance.now() + asked.timeoutMs; ; await sleep(everyMs)) {

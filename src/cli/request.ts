@@ -1,4 +1,7 @@
-/** Requests of people: sends one to the agents and follows it until it succeeds, fails, is refused or is unknown. */
+/**
+ * Sends an operator's request to the agents and follows it until it succeeds, fails, is refused or is
+ * unknown.
+ */
 
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -27,10 +30,10 @@ export interface RequestOptions extends ConnectOptions {
 }
 
 interface WishCommand {
-  /** Of the command, and of the request that it sends. */
+  /** The name of both the command and its request. */
   readonly kind: "switchover" | "failback" | "approve";
   readonly description: string;
-  /** Default of `--to`, for the help text; null: the command has no `--to`. */
+  /** The default of `--to` for the help text, or null if the command has no `--to`. */
   readonly without: string | null;
 }
 
@@ -67,7 +70,10 @@ export function withRequestOptions(command: Command, reason = "reason, recorded 
     .option("--json", "print the request as JSON");
 }
 
-/** Says what a planned change loses, while Ctrl-C still helps. Says nothing if no agent answers. */
+/**
+ * Warns about what a planned change loses, while the user can still cancel. Prints nothing if no agent
+ * responds.
+ */
 export async function warnOfLoss(dataStore: string, connection: Connection): Promise<void> {
   const view = await connection.ask((client) => client.status()).catch(() => null);
   const store = view?.dataStores.find(({ name }) => name === dataStore);
@@ -139,7 +145,7 @@ export async function onlyStore(named: string | undefined, connection: Connectio
   fail(names.length === 0 ? "the topology has no data store" : choose, exit.usage);
 }
 
-/** Resolves with the last known record: of a request that is over, or that has taken too long. */
+/** Polls until the request finishes or the wait times out, and resolves with its last known record. */
 export async function follow(connection: Connection, asked: RequestRecord): Promise<RequestRecord> {
   const startedAt = Date.now();
   let record = asked;
@@ -155,7 +161,7 @@ export async function follow(connection: Connection, asked: RequestRecord): Prom
   return record;
 }
 
-/** What a request waits for, and how far a long one is. */
+/** Whether to print the request's progress. */
 function isShown({ kind, status, detail }: RequestRecord): boolean {
   if (kind === "restart") return process.stderr.isTTY;
   return kind === "restore" || status === "pending" || detail.startsWith("waits");

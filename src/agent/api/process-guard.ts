@@ -1,11 +1,12 @@
 /**
- * Which processes an agent answers, by their certificates. It stands before the bearer token, and does not replace it.
+ * Middleware that checks the caller's certificate. It runs before the bearer token check, and does not
+ * replace it.
  *
- * - The token that all processes share counts only beside the certificate of an agent or of a host's command line. People have
- *   tokens of their own, and need no certificate.
- * - An agent speaks for its own region only.
- * - Health, figures and the description are open, in plain text too: they hold no secret.
- * - A request for a certificate carries its own proof, because the requester's last one may have expired.
+ * - The shared token is valid only with the certificate of an agent or of a host's CLI. Users have their own
+ *   tokens, and need no certificate.
+ * - An agent may act only for its own region.
+ * - Health, metrics and OpenAPI contain no secrets, and are public even over plain HTTP.
+ * - A certificate request carries its own proof, because the requester's last certificate may have expired.
  */
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
@@ -35,18 +36,17 @@ const ofAgents: ReadonlySet<string> = new Set([
   routes.upgradePiece.path,
 ]);
 
-/** `isShared`: whether a token is the one of all processes. */
 export function guardProcesses(app: Hono, trust: ProcessTrust, isShared: (c: Context) => boolean): void {
   app.use(async (c, next) => {
     const { incoming } = (c.env ?? {}) as { readonly incoming?: IncomingMessage };
-    // Without a connection the API asks itself.
+    // An internal request has no connection.
     if (incoming === undefined || trust.live.credentials === null || open.has(c.req.path)) return next();
     const because = await whyRefused(c, trust, incoming.socket, isShared);
     if (because === "") return next();
-    // A browser on its way to the console.
+    // Redirect a browser that opens the console over plain HTTP.
     const isPage = c.req.method === "GET" && !c.req.path.startsWith("/v1/");
     if (isPage && tlsPeerOf(incoming.socket) === null) {
-      // As it was sent: an identity provider answers in the query, and `c.req.path` is decoded.
+      // Use the raw URL: the query may hold an identity provider's response, and `c.req.path` is decoded.
       const { pathname, search } = new URL(c.req.url);
       return c.redirect(`https://${c.req.header("host")}${pathname}${search}`, 308);
     }
@@ -54,7 +54,7 @@ export function guardProcesses(app: Hono, trust: ProcessTrust, isShared: (c: Con
   });
 }
 
-/** Empty: it may go on. */
+/** Returns the reason for refusing the request, or "" if it may proceed. */
 async function whyRefused(
   c: Context,
   { topology }: ProcessTrust,
@@ -69,7 +69,7 @@ async function whyRefused(
     return identityMismatch(peer.identity, { topology, roles: ["agent", "operator"] });
   const other = identityMismatch(peer.identity, { topology, roles: ["agent"] });
   if (other !== "" || c.req.path !== routes.peer.path) return other;
-  // Hono keeps the body for the handler, which finds what is wrong with it.
+  // Hono caches the body for the handler, which validates it.
   const { from } = ((await c.req.json().catch(() => null)) ?? {}) as { readonly from?: unknown };
   return typeof from === "string" ? identityMismatch(peer.identity, { topology, regions: [from] }) : "";
 }

@@ -1,4 +1,6 @@
-/** Routes for what was, and for what would be: the last hour and day, reviews, drills, months, and the loss of a region. */
+/**
+ * Routes for history and forecasts: recent status, incident reviews, drills, monthly trends and readiness.
+ */
 
 import { z } from "zod";
 import { drillRecord } from "../../features/drills/record.ts";
@@ -249,7 +251,7 @@ export const reviewRoutes = {
     path: "/v1/lost-versions",
     gives: lostVersionsAnswer,
     summary: "Row versions that lost a replication conflict and are stored in this region",
-    // Rows of customers.
+    // The response contains customer data.
     needs: ["review"],
     answers: { 200: "an array of LostVersions" },
   },

@@ -1,4 +1,6 @@
-/** Joins people, audit and the agent's state to what the API asks at its door. */
+/**
+ * Implements the API's authentication handlers from the user directory, the audit log and the agent's state.
+ */
 
 import { entryIn } from "../../core/auth/chain.ts";
 import { viewUsers } from "../../core/auth/directory.ts";
@@ -11,7 +13,7 @@ import type { Audit } from "./audit.ts";
 import type { Access, AccessStatus, AuthHandlers } from "./handlers.ts";
 import type { Users } from "./users.ts";
 
-/** The command line waits for 3 s. */
+/** Shorter than the CLI's timeout of 3 s. */
 const writeMs = 2500;
 
 export interface AccessParts {
@@ -21,9 +23,9 @@ export interface AccessParts {
   readonly audit: Audit;
   readonly clock: Clock;
   readonly signingKey: () => { readonly publicKey: string; sign(text: string): string };
-  /** Absent: this host has none. */
+  /** Reads the OIDC client secret, if this host has one. */
   readonly clientSecret?: () => string | null;
-  /** null: the agent is still starting. */
+  /** Returns null while the agent is starting. */
   readonly state: () => AgentState | null;
 }
 
@@ -50,7 +52,7 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
     viewPeople: () => viewUsers(people.record, clock.wall()),
     async changePeople(change, by) {
       const now = state();
-      // An older agent would still let people in with the shared token.
+      // An older agent would keep accepting the shared token from users.
       const isClosing = change.act === "shared-token" && change.for === "processes";
       if (isClosing && (now === null || !allAgentsSupport(now, "people")))
         return problem(
@@ -115,7 +117,7 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
   };
 }
 
-/** For the status and the events. */
+/** Returns the open break-glass sessions and pending proposals, for the status and the event stream. */
 export function accessStatusOf({
   people,
   audit,

@@ -1,12 +1,13 @@
 /**
- * Writes the audit trail: brings acts into the chain, and keeps this region's copy of it.
+ * Appends entries to the audit log's hash chain, and maintains this region's copy of the log.
  *
- * - TRAIL-1. An act is on this host's disk before its answer leaves, and comes into the chain when the control store takes it. So a store
- *     that is away delays the chain and loses nothing.
- * - TRAIL-2. Each act has an id and is in the chain once, even if several agents write it. A waiting act is compared with every entry
- *     that arrives or was missed, however many there are; a new act, with the newest entries only. If no reachable region has the missed
- *     entries, the act is written: a duplicate is better than a loss.
- * - TRAIL-3. The store keeps the newest entries alone. A region that was away for longer gets the others from another region.
+ * - TRAIL-1. An entry is on this host's disk before the response is sent, and joins the chain when the
+ *   control store accepts it. A store outage therefore delays the chain but loses nothing.
+ * - TRAIL-2. Each entry has an ID and appears in the chain once, even if several agents write it. A pending
+ *   entry is compared with every received or missed entry; a new entry only with recent ones. If no reachable
+ *   region has the missed entries, the pending entry is written, because a duplicate is better than a loss.
+ * - TRAIL-3. The control store retains only the newest entries. After a long outage, a region fetches older
+ *   ones from another region.
  */
 
 import { randomBytes } from "node:crypto";
@@ -22,11 +23,11 @@ import type { Log } from "../../runtime/log.ts";
 import { createRuntime, type Runtime } from "../../runtime/runtime.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
 
-/** With the store away for days: of acts, not of bytes. Later ones are in the log alone. */
+/** Limits pending entries during a long store outage. Further entries go only to the agent's log. */
 const waitingMax = 1000;
 const writeMs = 2000;
 const pageLines = 500;
-/** An entry is on its way from the store for less than this many rounds. */
+/** The store's watch delivers an entry in fewer rounds than this. */
 const roundsUntilAsked = 2;
 
 export interface AuditParts {
@@ -35,9 +36,11 @@ export interface AuditParts {
   readonly clock: Clock;
   readonly copy: AuditCopy;
   readonly log: Log;
-  /** Lines after entry `after` from any other region; empty: no region has them, or none answers. */
+  /**
+   * Fetches the lines after entry `after` from another region. Returns none if no reachable region has them.
+   */
   readonly askOthers: (after: number, signal: AbortSignal) => Promise<readonly string[]>;
-  /** Entries that the control store keeps, for tests. Default 500: some 300 KB. */
+  /** How many entries the control store retains. The default of 500 is about 300 KB; tests lower it. */
   readonly storedMax?: number;
 }
 
@@ -49,22 +52,21 @@ export class Audit {
   #head: Link;
   /** The newest entry on this host's disk. */
   #kept: Link;
-  /** Heard, and not on disk yet. */
+  /** Entries that were received but are not yet on disk. */
   readonly #heard = new Map<number, string>();
-  /** Of the newest entries: number -> line, and ids (TRAIL-2). */
+  /** Recent lines by entry number, and their IDs (TRAIL-2). */
   readonly #recent = new Map<number, string>();
   readonly #ids = new Set<string>();
   readonly #revisions = new Map<number, number>();
   #waiting: readonly AuditDraft[];
   #working: Promise<void> = Promise.resolve();
   readonly #stopping = new AbortController();
-  /** The acts that wait are not on disk as they are now (TRAIL-1). */
+  /** Whether the pending entries have changed since they were last saved (TRAIL-1). */
   #isUnsaved = false;
-  /** Why the trail waits; empty: it does not. */
   readonly #runtime: Runtime;
   #isLoaded = false;
   #missedFor = 0;
-  /** Missed entries up to this number have been requested for the waiting acts (TRAIL-2). */
+  /** Missed entries up to this number have been requested for the pending entries (TRAIL-2). */
   #checkedUpTo = 0;
   #isDiffering = false;
   readonly #glass = new Map<string, BreakGlassAccess>();
@@ -81,7 +83,7 @@ export class Audit {
     for (const draft of this.#waiting) this.#foldGlass(draft);
   }
 
-  /** Reads the newest entries of this host. Before the first `hear`. */
+  /** Loads this host's newest entries. Call it before the first `receive`. */
   async open(): Promise<void> {
     const lines = await this.#parts.copy.read(Math.max(0, this.#kept.n - this.#storedMax), this.#storedMax);
     for (const line of lines) {
@@ -90,7 +92,7 @@ export class Audit {
     }
   }
 
-  /** A record of the control store has changed. */
+  /** Handles a changed record of the control store. */
   hear({ key, value, revision }: StoredRecord): void {
     if (splitKey(key)[0] !== "audit") return;
     const n = Number(splitKey(key)[1]);
@@ -98,7 +100,7 @@ export class Audit {
     const known = this.#recent.get(n);
     if (known !== undefined && known !== value) this.#alarm(n);
     if (n <= this.#kept.n || this.#heard.has(n)) return;
-    // Also a damaged entry has its place: the chain goes on after it, and "audit verify" finds it.
+    // A corrupt entry keeps its number. The chain continues after it, and "audit verify" reports it.
     const line = value.replaceAll("\n", " ");
     if (!isIntact(line, digest))
       this.#parts.log("alarm", `audit entry ${n} was modified in the control store`);
@@ -108,14 +110,17 @@ export class Audit {
     this.#work(() => this.#write());
   }
 
-  /** Every record of the control store has been heard once: from now on this agent writes. */
+  /** Signals that the initial read of the control store is complete, so this agent may start writing. */
   loaded(): void {
     if (this.#isLoaded) return;
     this.#isLoaded = true;
     this.#work(() => this.#bring());
   }
 
-  /** TRAIL-1. Resolves when the act is on this host's disk. Never rejects: an act is not refused for a full disk. */
+  /**
+   * TRAIL-1: resolves when the entry is on this host's disk. Never rejects, so that a full disk blocks no
+   * action.
+   */
   async note({ unless, ...note }: AuditNote): Promise<void> {
     const { region, clock, log } = this.#parts;
     const draft: AuditDraft = { id: randomBytes(8).toString("hex"), at: clock.wall(), region, ...note };
@@ -136,7 +141,7 @@ export class Audit {
     this.#work(() => this.#bring());
   }
 
-  /** Repeats what failed before, and fetches what this region missed. Called regularly. */
+  /** Retries failed writes and fetches missed entries. Called periodically. */
   async look(): Promise<void> {
     this.#work(async () => {
       if (this.#isUnsaved) await this.#keepWaiting();
@@ -171,7 +176,7 @@ export class Audit {
     return this.#endedGlass.has(id);
   }
 
-  /** What has no place in the chain yet waits on disk for the next process. */
+  /** Pending entries stay on disk for the next process. */
   async close(): Promise<void> {
     this.#stopping.abort(new Error("the agent is being stopped"));
     await this.#working;
@@ -192,11 +197,11 @@ export class Audit {
     const waiting = this.#waiting;
     this.#isUnsaved = true;
     await this.#parts.copy.savePending(waiting);
-    // Others may have come meanwhile, whose own attempt fails.
+    // Entries may have been added meanwhile, and saving those may fail.
     if (waiting === this.#waiting) this.#isUnsaved = false;
   }
 
-  /** Appends what follows on the copy without a gap. */
+  /** Appends the received entries that continue the local copy without a gap. */
   async #write(): Promise<void> {
     const lines: string[] = [];
     let last = this.#kept;
@@ -205,7 +210,8 @@ export class Audit {
       last = linkOf(last.n + 1, line);
     }
     if (lines.length === 0) return;
-    // TRAIL-2. The next process reads only the newest entries, so it must not find an older one's act waiting. `look` reports a failure.
+    // TRAIL-2. The next process reads only the newest entries, so an older one must not remain in the pending
+    //   file. `reconcile` reports a failure.
     if (this.#isUnsaved) await this.#keepWaiting().catch(() => undefined);
     await this.#parts.copy.append(lines);
     this.#kept = last;
@@ -234,7 +240,7 @@ export class Audit {
       if (this.#heard.size === 0 || this.#kept.n === before) break;
     }
     if (this.#heard.size === 0) return;
-    // No region that answers has the missing entries. Later the chain goes on without them, and the gap stays visible.
+    // No reachable region has the missing entries. The copy eventually skips them, and the gap stays visible.
     const first = Math.min(...this.#heard.keys());
     if (this.#missedFor === roundsUntilAsked)
       this.#parts.log(
@@ -258,7 +264,7 @@ export class Audit {
         const outcome = await writeUntilKnown(this.#parts, key, 0, line, this.#soon());
         if (outcome.kind === "unknown") return;
         if (outcome.kind === "conflict") {
-          // AUDIT-2. Another agent was first: this act comes after its entry.
+          // AUDIT-2. Another agent took this number first, so retry after its entry.
           if (outcome.current === null) return;
           this.hear(outcome.current);
           continue;
@@ -272,8 +278,8 @@ export class Audit {
   }
 
   /**
-   * The next number is free in the store also if its entry was there and is gone already (TRAIL-3). That is so where the newest entry that
-   * this agent knows is gone as well.
+   * Reloads the entries if the newest known one has been pruned (TRAIL-3). The next number could otherwise
+   * appear free only because its entry was pruned too.
    */
   async #hearMissed(): Promise<void> {
     const { store } = this.#parts;
@@ -283,7 +289,10 @@ export class Audit {
     for (const record of records) this.hear(record);
   }
 
-  /** TRAIL-2. A waiting act may be among the entries that this agent missed. Unlike `#catchUp`, this works without a disk. */
+  /**
+   * TRAIL-2: a pending entry may be among the entries that this agent missed. Unlike `#catchUp`, this works
+   * without a disk.
+   */
   async #checkMissed(): Promise<void> {
     let after = Math.max(this.#kept.n, this.#checkedUpTo);
     while (after < this.#head.n) {
@@ -301,14 +310,14 @@ export class Audit {
     this.#checkedUpTo = this.#head.n;
   }
 
-  /** TRAIL-2. The chain has the act with this id. */
+  /** TRAIL-2. Drops a pending entry that the chain already contains. */
   #stopWaitingFor(id: string): void {
     if (!this.#waiting.some((draft) => draft.id === id)) return;
     this.#waiting = this.#waiting.filter((draft) => draft.id !== id);
     this.#isUnsaved = true;
   }
 
-  /** Any agent may do it, so the outcome does not matter. */
+  /** Every agent prunes, so a failure here does not matter. */
   async #prune(): Promise<void> {
     for (const [n, revision] of [...this.#revisions]) {
       if (this.#head.n - this.#storedMax < n) continue;

@@ -1,4 +1,4 @@
-/** What the API asks about people: at its door, and behind it. */
+/** The authentication interfaces that the API's middleware and handlers use. */
 import type {
   BreakGlassAccess,
   Proposal,
@@ -14,25 +14,25 @@ import type { IdentityTokens } from "./identity-provider.ts";
 import type { Identified, LoggedIn } from "./users.ts";
 
 export interface Access {
-  /** For any token but the regions' own. */
+  /** Authenticates any token other than the shared token. */
   identify(token: string): Identified;
   readonly people: UsersRecord;
   readonly services: Topology["services"];
-  /** Of the data store now; 0: not known. */
+  /** Returns the data store's current epoch, or 0 if unknown. */
   epochOf(dataStore: string): number;
   note(note: AuditNote): Promise<void>;
-  /** A text: why not. */
+  /** Returns the stored proposal, or an error message. */
   propose(proposal: Omit<Proposal, "id" | "at" | "until">): Promise<Proposal | string>;
 }
 
-/** What everybody sees of it in the status. */
+/** The access information that the status shows to all users. */
 export interface AccessStatus {
   readonly breakGlass?: readonly BreakGlassAccess[];
   readonly closedBreakGlass?: readonly BreakGlassAccess[];
   readonly proposals?: readonly ProposalView[];
 }
 
-/** `publicKey`: PEM. `signature`: base64. */
+/** A PEM public key and a base64 signature. */
 export interface SignedEvidence {
   readonly publicKey: string;
   readonly signature: string;
@@ -44,20 +44,20 @@ export interface AuthHandlers {
     change: UsersChange,
     by: string,
   ): Promise<{ readonly number: number; readonly token: string | null } | Problem>;
-  /** Of Holdfast at the identity provider, from a file of this host; null: there is none. */
+  /** Holdfast's OIDC client secret, or null if this host has no file for it. */
   readonly clientSecret: string | null;
-  /** Rejects with a sentence for people. */
+  /** Rejects with a user-facing message. */
   login(tokens: IdentityTokens): Promise<LoggedIn>;
-  /** `forMs` 0: ends those that are open, and returns null. */
+  /** Opens a break-glass session. If `forMs` is 0, revokes all open ones instead and returns null. */
   breakGlass(by: string, why: string, forMs: number): Promise<LoggedIn | null>;
-  /** `judge`: why it may not be confirmed; empty: it may. */
+  /** Consumes a proposal. `checkProposal` returns a reason to refuse the confirmation, or "" to allow it. */
   takeProposal(id: string, judge: (proposal: Proposal) => string): Promise<Proposal | Problem>;
-  /** `n` and `hash`: of the last entry of the audit among the files. */
+  /** Signs file checksums. `last` identifies the last audit entry in those files. */
   signEvidence(
     sums: string,
     last: { readonly n: number; readonly hash: string },
   ): Promise<SignedEvidence | Problem>;
-  /** `after` null: the newest. */
+  /** Reads audit entries after number `after`, or the newest ones if it is null. */
   audit(
     after: number | null,
     max: number,

@@ -1,4 +1,4 @@
-/** Routes for people: who they are, what they may do, and what was done. */
+/** Routes for authentication, user management and the audit log. */
 
 import { z } from "zod";
 import { tokenForMaxMs } from "../../core/auth/directory.ts";
@@ -29,7 +29,7 @@ const by = text
   .describe("name of the requesting user; used only with the regions' shared token");
 
 const evidenceBodySchema = z.strictObject({
-  // The same key signs tables, sessions and runs: nothing that begins like one of them is signed here.
+  // The same key signs routing tables, sessions and runs. This pattern cannot match any of them.
   sums: z
     .string()
     .max(2000)
@@ -69,7 +69,7 @@ export const usersBodySchema = z.discriminatedUnion("act", [
   z.strictObject({ act: z.literal("sign-out"), by }),
 ]);
 
-/** Entra ID sends up to 200 groups, and directories name each by a path of some 120 characters: 33 KB, and roles beside them. */
+/** Entra ID sends up to 200 groups. With paths of about 120 characters that is 33 KB, plus roles. */
 const tokenMax = 60_000;
 
 const tokensSchema = z.strictObject({
@@ -104,7 +104,7 @@ export const loginBodySchema = z.union([
 
 export const endLoginBodySchema = z.strictObject({ answer });
 
-/** Two hours and a half of an incident have passed: somebody else should know by then. */
+/** After this long, an incident should involve a second operator. */
 const glassForMaxMs = 4 * 3_600_000;
 
 export const breakGlassBodySchema = z.strictObject({
