@@ -51,16 +51,16 @@ export interface Maintenance {
   readonly storeNeeds: () => Promise<string>;
 }
 
-export async function beginMaintenance(asked: Maintenance): Promise<void> {
-  const { region, alone } = asked;
+export async function beginMaintenance(options: Maintenance): Promise<void> {
+  const { region, alone } = options;
   const request = { direction: "leave", region, alone } as const;
-  const view = await afterEarlierRun(asked);
+  const view = await afterEarlierRun(options);
   const refusal = whyNoMaintenance(view, request);
   if (refusal !== "") fail(refusal, exit.refused);
   for (const store of primariesIn(view, region))
     for (const text of lostBySwitchover(store)) print(`note: ${text}`);
-  const finish = await startPlan(asked, view, request);
-  const servesNobody = movesNoRequests(view, region);
+  const finish = await startPlan(options, view, request);
+  const servesNoRequests = movesNoRequests(view, region);
   let drainedAt = 0;
   for (const step of maintenanceSteps(view, request)) {
     if (step.act.kind === "switchover") {
@@ -73,11 +73,11 @@ export async function beginMaintenance(asked: Maintenance): Promise<void> {
       const because = `the drain of ${region} was requested, but ${late}; then run the same command again`;
       if (late !== "") fail(because, exit.unknown);
       drainedAt = performance.now();
-      if (!servesNobody) print(`${region} gets no new requests`);
+      if (!servesNoRequests) print(`${region} gets no new requests`);
     }
   }
-  const left = await waitOut(asked, (now) => remainingNeeds(now, asked));
-  const store = await asked.storeNeeds();
+  const left = await waitForBlockers(options, (now) => remainingNeeds(now, options));
+  const store = await options.storeNeeds();
   const because = [...left.map((need) => need.because), ...(store === "" ? [] : [store])];
   const helpsAlone = because.length > 0 && store === "" && left.every(({ isWaivable }) => isWaivable);
   if (because.length > 0)
@@ -85,8 +85,8 @@ export async function beginMaintenance(asked: Maintenance): Promise<void> {
       `${region} is in maintenance, but without its hosts ${because.join("; ")}${helpsAlone ? "; to allow that, run the same command with --alone before you switch them off: writes then do not pause, and no member can take over until the region is back" : ""}`,
       exit.objectivesNotMet,
     );
-  const restMs = drainedAt + asked.graceMs - performance.now();
-  if (isAlive(view, region) && !servesNobody && restMs > 0) {
+  const restMs = drainedAt + options.graceMs - performance.now();
+  if (isAlive(view, region) && !servesNoRequests && restMs > 0) {
     print(`waiting ${Math.ceil(restMs / 1000)} s for requests and connections that are in progress`);
     await sleep(restMs);
   }
@@ -95,16 +95,18 @@ export async function beginMaintenance(asked: Maintenance): Promise<void> {
 }
 
 /** With `keepPrimaries`, primaries that were moved away do not fail back. */
-export async function endMaintenance(asked: Maintenance, keepPrimaries: boolean): Promise<void> {
-  const { connection, region } = asked;
+export async function endMaintenance(options: Maintenance, keepPrimaries: boolean): Promise<void> {
+  const { connection, region } = options;
   const request = { direction: "return", region, keepPrimaries } as const;
-  const drain = maintenanceOf(await afterEarlierRun(asked), region);
+  const drain = maintenanceOf(await afterEarlierRun(options), region);
   if (!drain) fail(`${region} is not in maintenance`, exit.refused);
-  const [missing] = await waitOut(asked, (now) => [notReadyReason(now, region)].filter(Boolean).map(passing));
+  const [missing] = await waitForBlockers(options, (now) =>
+    [notReadyReason(now, region)].filter(Boolean).map(transientBlocker),
+  );
   if (missing) fail(`${missing.because}; ${region} stays in maintenance`, exit.refused);
   print(`${region} is back`);
   const view = await connection.ask((client) => client.status());
-  const finish = await startPlan({ ...asked, why: drain.why }, view, request);
+  const finish = await startPlan({ ...options, why: drain.why }, view, request);
   for (const step of maintenanceSteps(view, request)) {
     if (step.act.kind === "failback") {
       const { dataStore } = step.act;
@@ -128,38 +130,40 @@ export async function endMaintenance(asked: Maintenance, keepPrimaries: boolean)
 const publishedWithinMs = 10_000;
 
 /** After `endMaintenance`: waits until edges route to the region and a standby can take over, so that the next maintenance is safe. */
-export async function awaitProtection(asked: Maintenance): Promise<void> {
-  const { region } = asked;
-  const left = await waitOut(asked, (view) => recoveryNeeds(view, region).map(passing));
+export async function awaitProtection(options: Maintenance): Promise<void> {
+  const { region } = options;
+  const left = await waitForBlockers(options, (view) => recoveryNeeds(view, region).map(transientBlocker));
   if (left.length > 0)
     fail(
       `the maintenance of ${region} has ended, but ${left.map(({ because }) => because).join("; ")}: check "holdfast status" before you take another host out of service`,
       exit.objectivesNotMet,
     );
   // What remains has another cause, such as a second maintenance or too few regions.
-  const briefly = { ...asked, timeoutMs: Math.min(asked.timeoutMs, publishedWithinMs) };
-  const lasting = await waitOut(briefly, (view) =>
-    unprotectedIn(view, region).map(({ because }) => passing(because)),
+  const briefly = { ...options, timeoutMs: Math.min(options.timeoutMs, publishedWithinMs) };
+  const lasting = await waitForBlockers(briefly, (view) =>
+    unprotectedIn(view, region).map(({ because }) => transientBlocker(because)),
   );
   for (const { because } of lasting) process.stderr.write(`warning: ${because}\n`);
   print(`the maintenance of ${region} has ended`);
 }
 
 /** The status, once the run of an interrupted command has finished. */
-async function afterEarlierRun(asked: Maintenance): Promise<StatusView> {
-  const names = Object.values(maintenanceNames(asked.region));
+async function afterEarlierRun(options: Maintenance): Promise<StatusView> {
+  const names = Object.values(maintenanceNames(options.region));
   const running = ({ runs = [] }: StatusView) =>
-    runs.flatMap(({ plan }) => (names.includes(plan) ? [passing(`the plan "${plan}" is running`)] : []));
-  const view = await asked.connection.ask((client) => client.status());
+    runs.flatMap(({ plan }) =>
+      names.includes(plan) ? [transientBlocker(`the plan "${plan}" is running`)] : [],
+    );
+  const view = await options.connection.ask((client) => client.status());
   if (running(view).length === 0) return view;
-  await waitOut(asked, running);
-  return await asked.connection.ask((client) => client.status());
+  await waitForBlockers(options, running);
+  return await options.connection.ask((client) => client.status());
 }
 
 /** Returns a function that waits for a step, and resolves with an error message or "". */
-async function startPlan(asked: Maintenance, view: StatusView, request: MaintenanceRequest) {
-  const { connection, why } = asked;
-  const oneByOne = ({ act }: MaintenanceStep) => sendOrder(asked, act);
+async function startPlan(options: Maintenance, view: StatusView, request: MaintenanceRequest) {
+  const { connection, why } = options;
+  const oneByOne = ({ act }: MaintenanceStep) => sendOrder(options, act);
   if (!agentsRunMaintenance(view)) return oneByOne;
   const { direction, region, ...maintenance } = request;
   const body = { plan: `${direction} ${region}`, maintenance, by: userName(), why };
@@ -172,7 +176,7 @@ async function startPlan(asked: Maintenance, view: StatusView, request: Maintena
     throw error;
   }
   return async ({ id, act }: MaintenanceStep) => {
-    const tell = progress();
+    const report = progress();
     const until = performance.now() + 2 * movedWithinMs;
     for (; performance.now() < until; await sleep(everyMs)) {
       run = (await orNotYet(connection.ask((client) => client.run(run.id)))) ?? run;
@@ -181,7 +185,7 @@ async function startPlan(asked: Maintenance, view: StatusView, request: Maintena
       if (run.ended)
         return `${run.ended.because}${act.kind === "drain" ? ': see "holdfast traffic routers"' : ""}`;
       const { requests = [] } = (await orNotYet(connection.ask((client) => client.status()))) ?? {};
-      tell(requests.find(({ kind, status }) => kind === act.kind && status === "pending")?.detail);
+      report(requests.find(({ kind, status }) => kind === act.kind && status === "pending")?.detail);
     }
     return `the maintenance plan is still running: see "holdfast plan runs ${run.id}"`;
   };
@@ -204,8 +208,8 @@ function movesNoRequests({ regions }: StatusView, region: string): boolean {
 type Move = Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "toMember" | "sessions">;
 
 /** Requests a move of the primary, and waits for it. Returns an error message, or "" on success. */
-export async function move(connection: Connection, wish: Move, why: string): Promise<string> {
-  const { kind, dataStore, toRegion, toMember, sessions } = wish;
+export async function move(connection: Connection, target: Move, why: string): Promise<string> {
+  const { kind, dataStore, toRegion, toMember, sessions } = target;
   const body = {
     kind,
     dataStore,
@@ -217,8 +221,8 @@ export async function move(connection: Connection, wish: Move, why: string): Pro
     why,
   };
   const key = randomUUID();
-  const asked = await connection.ask((client) => client.submit(body, key));
-  const { status, detail } = await follow(connection, asked);
+  const submitted = await connection.ask((client) => client.submit(body, key));
+  const { status, detail } = await follow(connection, submitted);
   return status === "succeeded" ? "" : `the ${kind} of ${dataStore} is ${status}: ${detail}`;
 }
 
@@ -226,22 +230,25 @@ function remainingNeeds(view: StatusView, { region, alone }: Maintenance): reado
   const lacking = shutdownBlockers(view, region).filter(({ isWaivable }) => !(alone && isWaivable));
   return [
     ...(lacking.length === 0 ? quorumStandbysIn(view, region) : lacking),
-    ...servicesIn(view, region).map((service) => passing(`no other region can serve ${service}`)),
+    ...servicesIn(view, region).map((service) => transientBlocker(`no other region can serve ${service}`)),
   ];
 }
 
-const passing = (because: string): ShutdownBlocker => ({ because, isPermanent: false });
+const transientBlocker = (because: string): ShutdownBlocker => ({ because, isPermanent: false });
 
 /**
  * Polls the status until only permanent blockers remain, or until the timeout. Returns the remaining
  * blockers.
  */
-async function waitOut(asked: Maintenance, needsIn: (view: StatusView) => readonly ShutdownBlocker[]) {
-  const tell = progress(print);
-  for (const until = performance.now() + asked.timeoutMs; ; await sleep(everyMs)) {
-    const view = await orNotYet(asked.connection.ask((client) => client.status()));
-    const needs = view === null ? [passing("no agent answers")] : needsIn(view);
+async function waitForBlockers(
+  options: Maintenance,
+  needsIn: (view: StatusView) => readonly ShutdownBlocker[],
+) {
+  const report = progress(print);
+  for (const until = performance.now() + options.timeoutMs; ; await sleep(everyMs)) {
+    const view = await orNotYet(options.connection.ask((client) => client.status()));
+    const needs = view === null ? [transientBlocker("no agent answers")] : needsIn(view);
     if (until < performance.now() || needs.every(({ isPermanent }) => isPermanent)) return needs;
-    tell(`waiting: ${needs.map(({ because }) => because).join("; ")}`);
+    report(`waiting: ${needs.map(({ because }) => because).join("; ")}`);
   }
 }

@@ -29,7 +29,7 @@ export interface RequestOptions extends ConnectOptions {
   readonly wait: boolean;
 }
 
-interface WishCommand {
+interface RequestCommand {
   /** The name of both the command and its request. */
   readonly kind: "switchover" | "failback" | "approve";
   readonly description: string;
@@ -38,13 +38,13 @@ interface WishCommand {
 }
 
 /** Registers a command that requests another primary. */
-export function registerRequestCommand(program: Command, wish: WishCommand): void {
-  const command = agentCommand(program, wish.kind)
-    .description(wish.description)
+export function registerRequestCommand(program: Command, request: RequestCommand): void {
+  const command = agentCommand(program, request.kind)
+    .description(request.description)
     .argument("[data-store]", "data store; may be omitted if there is only one");
-  if (wish.without !== null)
-    command.option("--to <region>", `region, host or member of the new primary; default: ${wish.without}`);
-  if (wish.kind !== "approve") addSessionOptions(command);
+  if (request.without !== null)
+    command.option("--to <region>", `region, host or member of the new primary; default: ${request.without}`);
+  if (request.kind !== "approve") addSessionOptions(command);
   withRequestOptions(command, 'reason, shown by "holdfast incident review" of the incident').action(
     async (
       named: string | undefined,
@@ -52,10 +52,10 @@ export function registerRequestCommand(program: Command, wish: WishCommand): voi
     ) => {
       const connection = connect(options);
       const dataStore = await onlyStore(named, connection);
-      if (wish.kind !== "approve") await warnOfLoss(dataStore, connection);
+      if (request.kind !== "approve") await warnOfLoss(dataStore, connection);
       if (options.dryRun) return listSessionsAtRisk(dataStore, connection, options);
       await submitAndFollow(
-        { kind: wish.kind, dataStore, toRegion: options.to ?? null, ...sessionPolicyOf(options) },
+        { kind: request.kind, dataStore, toRegion: options.to ?? null, ...sessionPolicyOf(options) },
         options,
       );
     },
@@ -87,21 +87,21 @@ const restartWaitMaxMs = 1_800_000;
 const restoreWaitMaxMs = 24 * 3_600_000;
 
 export async function submitAndFollow(
-  wish: Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "restore" | "sessions">,
+  request: Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "restore" | "sessions">,
   options: RequestOptions,
 ): Promise<void> {
   const connection = connect(options);
   const { ifEpoch = 0, reason = "" } = options;
   const body: RequestBody = {
-    ...wish,
-    ...(await targetOf(wish, connection)),
+    ...request,
+    ...(await targetOf(request, connection)),
     ifEpoch,
     by: userName(),
     why: reason,
   };
   const key = randomUUID();
-  const asked = await connection.ask((client) => client.submit(body, key));
-  await reportOutcome(connection, asked, options);
+  const submitted = await connection.ask((client) => client.submit(body, key));
+  await reportOutcome(connection, submitted, options);
 }
 
 /** Waits for an accepted request unless `--no-wait` is given, prints it, and sets the exit code. */
@@ -110,7 +110,7 @@ export async function reportOutcome(
   accepted: RequestRecord,
   options: RequestOptions,
 ): Promise<void> {
-  tell(options.wait ? await follow(connection, accepted) : accepted, options);
+  printOutcome(options.wait ? await follow(connection, accepted) : accepted, options);
 }
 
 /** The member that the name of a host or a member selects. The name of a region means the region. */
@@ -146,17 +146,17 @@ export async function onlyStore(named: string | undefined, connection: Connectio
 }
 
 /** Polls until the request finishes or the wait times out, and resolves with its last known record. */
-export async function follow(connection: Connection, asked: RequestRecord): Promise<RequestRecord> {
+export async function follow(connection: Connection, submitted: RequestRecord): Promise<RequestRecord> {
   const startedAt = Date.now();
-  let record = asked;
-  const tell = progress();
+  let record = submitted;
+  const showProgress = progress();
   while (
     (record.status === "pending" || record.status === "running") &&
     Date.now() < startedAt + waitOf(record)
   ) {
     await sleep(100);
-    if (isShown(record)) tell(record.detail);
-    record = (await orNotYet(connection.ask((client) => client.request(asked.id)))) ?? record;
+    if (isShown(record)) showProgress(record.detail);
+    record = (await orNotYet(connection.ask((client) => client.request(submitted.id)))) ?? record;
   }
   return record;
 }
@@ -174,7 +174,7 @@ function waitOf({ kind, status }: RequestRecord): number {
   return kind === "restart" ? restartWaitMaxMs : waitMaxMs;
 }
 
-function tell(record: RequestRecord, options: RequestOptions): void {
+function printOutcome(record: RequestRecord, options: RequestOptions): void {
   if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
   const what = `${record.kind}${record.dataStore ? ` of ${record.dataStore}` : ""} (request ${record.id})`;
   const say = (text: string) => {

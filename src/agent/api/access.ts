@@ -95,12 +95,12 @@ export interface AccessMiddleware {
 
 export interface Guard {
   /** Returns the request's own action, or the actions of its plan's steps. */
-  does(requested: RequestedAction, body: unknown): readonly PlannedAction[];
+  actionsOf(requested: RequestedAction, body: unknown): readonly PlannedAction[];
   /** Returns the guardrails' objection to these actions, if any. */
   against(actions: readonly PlannedAction[]): GuardrailResult | null;
 }
 
-const unguarded: Guard = { does: () => [], against: () => null };
+const unguarded: Guard = { actionsOf: () => [], against: () => null };
 
 const noKey = () =>
   refusal("HOLDFAST_REQUEST_NO_KEY", "a witness cannot sign topologies, users, sessions or rotations");
@@ -258,7 +258,7 @@ export function createAccessMiddleware(
       if (signedActions.has(requested.act) && keys?.canSign() === false) return noKey();
       if (authorization.kind === "needs-second")
         return await propose(c, actor, requested, body, authorization.because);
-      const actions = isAudited(requested.act) ? guard.does(requested, body) : [];
+      const actions = isAudited(requested.act) ? guard.actionsOf(requested, body) : [];
       // PEOPLE-3: a plan does nothing that its starter may not do.
       for (const step of actions) {
         const found = authorize(actor, step);

@@ -27,7 +27,7 @@ interface Options {
 /** GUARD-1 */
 export function createGuard({ topology, view, clock, expand, runs }: Options): Guard {
   return {
-    does(requested, body) {
+    actionsOf(requested, body) {
       if (requested.run !== undefined) {
         const run = runs().find(({ id }) => id === requested.run);
         return run === undefined

@@ -23,12 +23,12 @@ export interface ProcessTrust {
   readonly topology: string;
 }
 
-const open: ReadonlySet<string> = new Set(
+const publicPaths: ReadonlySet<string> = new Set(
   [routes.live, routes.ready, routes.metrics, routes.openapi, routes.issueCertificate].map(
     ({ path }) => path,
   ),
 );
-const ofAgents: ReadonlySet<string> = new Set([
+const agentOnlyPaths: ReadonlySet<string> = new Set([
   routes.peer.path,
   routes.seal.path,
   routes.wal.path,
@@ -36,12 +36,17 @@ const ofAgents: ReadonlySet<string> = new Set([
   routes.upgradePiece.path,
 ]);
 
-export function guardProcesses(app: Hono, trust: ProcessTrust, isShared: (c: Context) => boolean): void {
+export function guardProcesses(
+  app: Hono,
+  trust: ProcessTrust,
+  hasSharedToken: (c: Context) => boolean,
+): void {
   app.use(async (c, next) => {
     const { incoming } = (c.env ?? {}) as { readonly incoming?: IncomingMessage };
     // An internal request has no connection.
-    if (incoming === undefined || trust.live.credentials === null || open.has(c.req.path)) return next();
-    const because = await whyRefused(c, trust, incoming.socket, isShared);
+    if (incoming === undefined || trust.live.credentials === null || publicPaths.has(c.req.path))
+      return next();
+    const because = await whyRefused(c, trust, incoming.socket, hasSharedToken);
     if (because === "") return next();
     // Redirect a browser that opens the console over plain HTTP.
     const isPage = c.req.method === "GET" && !c.req.path.startsWith("/v1/");
@@ -59,16 +64,16 @@ async function whyRefused(
   c: Context,
   { topology }: ProcessTrust,
   socket: Socket,
-  isShared: (c: Context) => boolean,
+  hasSharedToken: (c: Context) => boolean,
 ): Promise<string> {
   const peer = tlsPeerOf(socket);
   if (peer === null)
     return isLatePlainText(socket) ? "this request was sent in plain text, but TLS is required" : "";
-  if (peer.kind === "refused") return peer.isMissing && !isShared(c) ? "" : peer.because;
-  if (!ofAgents.has(c.req.path))
+  if (peer.kind === "refused") return peer.isMissing && !hasSharedToken(c) ? "" : peer.because;
+  if (!agentOnlyPaths.has(c.req.path))
     return identityMismatch(peer.identity, { topology, roles: ["agent", "operator"] });
-  const other = identityMismatch(peer.identity, { topology, roles: ["agent"] });
-  if (other !== "" || c.req.path !== routes.peer.path) return other;
+  const mismatch = identityMismatch(peer.identity, { topology, roles: ["agent"] });
+  if (mismatch !== "" || c.req.path !== routes.peer.path) return mismatch;
   // Hono caches the body for the handler, which validates it.
   const { from } = ((await c.req.json().catch(() => null)) ?? {}) as { readonly from?: unknown };
   return typeof from === "string" ? identityMismatch(peer.identity, { topology, regions: [from] }) : "";

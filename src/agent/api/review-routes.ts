@@ -10,7 +10,7 @@ import { drillBodySchema, reviewBodySchema, settleBodySchema, settleVersionBodyS
 
 const urgency = openEnum("page", "look", "note");
 
-const recentAnswer = z.looseObject({
+const recentResponse = z.looseObject({
   since: millis.describe("when the agent began to record, as Unix time"),
   changes: z
     .array(
@@ -34,7 +34,7 @@ const recentAnswer = z.looseObject({
   ),
 });
 
-const checksAnswer = z.looseObject({
+const checksResponse = z.looseObject({
   checks: z.array(
     z.looseObject({
       kind: openEnum("journey", "dependency"),
@@ -47,7 +47,7 @@ const checksAnswer = z.looseObject({
   ),
 });
 
-const outlookAnswer = z.looseObject({
+const outlookResponse = z.looseObject({
   regions: z.array(
     z.looseObject({
       region: text,
@@ -61,7 +61,7 @@ const outlookAnswer = z.looseObject({
   ),
 });
 
-const reviewAnswer = z.looseObject({
+const reviewResponse = z.looseObject({
   id: text,
   title: text,
   summary: z.array(text).optional().describe("one sentence per item"),
@@ -87,24 +87,33 @@ const reviewAnswer = z.looseObject({
   roles: reviewRecord.shape.roles.describe("the current holder of each incident role"),
 });
 
-const span = millis.nullable();
+const nullableMillis = millis.nullable();
 
 const row = z
   .record(text, text.nullable())
   .nullable()
   .describe("column -> value in PostgreSQL's text format; null: the row was deleted");
-const lostVersionsAnswer = z.array(
+const lostVersionsResponse = z.array(
   z.looseObject({
-    ...{ id: text, dataStore: text, table: text, key: z.array(text) },
-    ...{ values: row, instead: row, from: text, at: millis, winner: text, rule: text, settled: text },
+    id: text,
+    dataStore: text,
+    table: text,
+    key: z.array(text),
+    values: row,
+    instead: row,
+    from: text,
+    at: millis,
+    winner: text,
+    rule: text,
+    settled: text,
   }),
 );
 
-const drillsAnswer = z.array(drillRecord.extend({ schema: wholeNumber }));
+const drillsResponse = z.array(drillRecord.extend({ schema: wholeNumber }));
 
-const spread = z.looseObject({ of: wholeNumber, medianMs: millis, worstMs: millis }).nullable();
+const durationSummary = z.looseObject({ of: wholeNumber, medianMs: millis, worstMs: millis }).nullable();
 
-const trendsAnswer = z.looseObject({
+const trendsResponse = z.looseObject({
   availability: z
     .number()
     .nullable()
@@ -115,9 +124,9 @@ const trendsAnswer = z.looseObject({
         month: text.describe("2026-12, in UTC"),
         incidents: z.looseObject({
           count: wholeNumber,
-          detected: spread,
-          acknowledged: spread,
-          recovered: spread,
+          detected: durationSummary,
+          acknowledged: durationSummary,
+          recovered: durationSummary,
           failedRequests: wholeNumber,
           hurtMs: millis.describe("total duration of customer impact"),
           budget: z
@@ -130,8 +139,8 @@ const trendsAnswer = z.looseObject({
         drills: z.looseObject({
           count: wholeNumber,
           missed: wholeNumber,
-          detected: spread,
-          recovered: spread,
+          detected: durationSummary,
+          recovered: durationSummary,
         }),
       }),
     )
@@ -149,7 +158,9 @@ export const readinessResponse = z.looseObject({
         key: text.describe("region/eu-west, power/grid-north, crash/orders-db, control-store"),
         grade,
         text,
-        pauseMs: span.describe("how long writes would pause; null: until an operator acts, or not known"),
+        pauseMs: nullableMillis.describe(
+          "how long writes would pause; null: until an operator acts, or not known",
+        ),
         measured: wholeNumber.describe(
           "number of changes of primary behind this median; 0: the value is computed",
         ),
@@ -158,7 +169,7 @@ export const readinessResponse = z.looseObject({
           .number()
           .nullable()
           .describe("that request rate, as a share of the highest rate that those regions have served"),
-        provenAt: span,
+        provenAt: nullableMillis,
         drill: z
           .looseObject({ id: text, at: millis, isSimulated: z.boolean() })
           .optional()
@@ -178,10 +189,10 @@ export const readinessResponse = z.looseObject({
         region: text,
         mode: openEnum("active", "hot", "warm", "pilot-light", "archive", "witness"),
         pricePerMonth: z.number().nullable(),
-        servesAfterMs: span.describe(
+        servesAfterMs: nullableMillis.describe(
           "time until this region serves after the loss of the primary's region; null: not measured",
         ),
-        provenAt: span,
+        provenAt: nullableMillis,
         text,
       }),
     )
@@ -201,28 +212,28 @@ export const reviewRoutes = {
   recent: {
     ...readRoute,
     path: "/v1/recent",
-    gives: recentAnswer,
+    gives: recentResponse,
     summary: "Status history of the last hour, as recorded by this agent",
     answers: { 200: "a RecentView" },
   },
   outlook: {
     ...readRoute,
     path: "/v1/outlook",
-    gives: outlookAnswer,
+    gives: outlookResponse,
     summary: "What would happen if a region died now, for each region",
     answers: { 200: "an OutlookView" },
   },
   checks: {
     ...readRoute,
     path: "/v1/checks",
-    gives: checksAnswer,
+    gives: checksResponse,
     summary: "Results of synthetic checks and dependency checks in this region over the last day",
     answers: { 200: "a ChecksView" },
   },
   review: {
     ...readRoute,
     path: "/v1/reviews/:id",
-    gives: reviewAnswer,
+    gives: reviewResponse,
     summary: "An alert or a change of primary with the evidence of all regions, notes and actions",
     answers: { 200: "a ReviewView", 404: "no incident has this id" },
   },
@@ -249,7 +260,7 @@ export const reviewRoutes = {
   lostVersions: {
     ...readRoute,
     path: "/v1/lost-versions",
-    gives: lostVersionsAnswer,
+    gives: lostVersionsResponse,
     summary: "Row versions that lost a replication conflict and are stored in this region",
     // The response contains customer data.
     needs: ["review"],
@@ -284,7 +295,7 @@ export const reviewRoutes = {
   drills: {
     ...readRoute,
     path: "/v1/drills",
-    gives: drillsAnswer,
+    gives: drillsResponse,
     summary: "Recorded drills, the newest first",
     answers: { 200: "an array of DrillRecords" },
   },
@@ -311,7 +322,7 @@ export const reviewRoutes = {
   trends: {
     ...readRoute,
     path: "/v1/trends",
-    gives: trendsAnswer,
+    gives: trendsResponse,
     summary: "Incidents and drills of each month: how many, how long, and how much of the error budget",
     answers: { 200: "a TrendsView" },
   },

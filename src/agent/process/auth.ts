@@ -53,7 +53,7 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
     return [];
   };
   const copy = openCopy(join(stateDir, "audit", "audit.jsonl"), log);
-  const audit = new Audit({ region, store, clock, copy, log, askOthers });
+  const audit = new Audit({ region, store, clock, copy, log, fetchFromPeers: askOthers });
   await audit.open();
   const file = join(stateDir, "people.json");
   const people = new Users({
@@ -64,9 +64,9 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
     admin: secrets.admin,
     disk: { load: () => loadCopy(file, log), save: (text) => replaceFileAsync(file, text) },
     breakGlass: {
-      isRevoked: (id) => audit.isGlassEnded(id),
+      isRevoked: (id) => audit.isBreakGlassRevoked(id),
       onUsed: ({ id, name, why, until }) => {
-        if (audit.openGlass.some((one) => one.id === id)) return;
+        if (audit.activeBreakGlass.some((one) => one.id === id)) return;
         const evidence = { access: id, until };
         const note = { who: name, how: "shared-token", on: region, outcome: "done", why, epoch: 0 } as const;
         void audit.note({ ...note, id: `break-glass/${id}`, act: "break-glass", evidence });
@@ -81,7 +81,7 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
   runtime.every("updating users and the audit log", lookEveryMs, async () => {
     if (!state?.storeLoaded) return;
     await people.reconcile();
-    await audit.look();
+    await audit.reconcile();
   });
   return {
     access: createAccess({
@@ -93,7 +93,7 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
     told: () => accessStatusOf({ people, audit, clock }),
     hear(record) {
       people.hear(record);
-      audit.hear(record);
+      audit.receive(record);
       keep(record);
     },
     follow(next) {

@@ -217,7 +217,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     token: () => secrets.tokens,
     access: people.access,
     guard: {
-      does: (asked, body) => running().planning.guard.does(asked, body),
+      actionsOf: (asked, body) => running().planning.guard.actionsOf(asked, body),
       against: (acts) => running().planning.guard.against(acts),
     },
     rollout,

@@ -1,7 +1,7 @@
 /** `holdfast audit`: what people and agents did, and whether anybody changed the record of it. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
-import { type Copy, entryIn, findLaggingCopies, verifyAuditCopies } from "../../core/auth/chain.ts";
+import { type Copy, findLaggingCopies, parseAuditEntry, verifyAuditCopies } from "../../core/auth/chain.ts";
 import type { AuditEntry } from "../../core/model/access/audit.ts";
 import { digest } from "../../host/digest.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
@@ -59,7 +59,7 @@ async function newest(connection: Connection, options: ListOptions): Promise<rea
   while (found.length < last) {
     const { lines } = await connection.ask((client) => client.audit(after));
     const page = lines.flatMap((line) => {
-      const entry = entryIn(line);
+      const entry = parseAuditEntry(line);
       return entry && (after === null || entry.n <= after + pageMax) ? [{ line, entry }] : [];
     });
     const fits = page.filter(
@@ -150,9 +150,9 @@ async function compare(connection: Connection) {
       const { lines: page, end } = await client.audit(after);
       written ??= end;
       lines.push(...page);
-      const last = page.findLast((line) => entryIn(line) !== null);
+      const last = page.findLast((line) => parseAuditEntry(line) !== null);
       if (page.length < pageMax || last === undefined) return { lines, end: written };
-      after = entryIn(last)?.n ?? after;
+      after = parseAuditEntry(last)?.n ?? after;
     }
   });
   const copies = answers.flatMap(({ region, answer }): Copy[] => (answer ? [{ region, ...answer }] : []));

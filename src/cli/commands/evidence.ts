@@ -3,7 +3,7 @@ import { createPublicKey, verify } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
-import { entryIn, verifyAuditCopies } from "../../core/auth/chain.ts";
+import { parseAuditEntry, verifyAuditCopies } from "../../core/auth/chain.ts";
 import type { AuditEntry } from "../../core/model/access/audit.ts";
 import { evidenceOf } from "../../core/review/evidence.ts";
 import { userName } from "../../host/accounts.ts";
@@ -82,13 +82,13 @@ async function auditSince(connection: Connection, from: number) {
   for (let after = 0; ; ) {
     const { lines: page } = await connection.ask((client) => client.audit(after));
     for (const line of page) {
-      const entry = entryIn(line);
+      const entry = parseAuditEntry(line);
       if (entry) after = entry.n;
       if (entries.length === 0 && (entry === null || entry.at < from)) continue;
       lines.push(line);
       if (entry) entries.push(entry);
     }
-    if (page.every((line) => entryIn(line) === null)) return { lines, entries };
+    if (page.every((line) => parseAuditEntry(line) === null)) return { lines, entries };
   }
 }
 

@@ -5,7 +5,7 @@ import { resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { Argument, type Command } from "commander";
 import { AgentClient } from "../../adapters/client.ts";
-import { entryIn } from "../../core/auth/chain.ts";
+import { parseAuditEntry } from "../../core/auth/chain.ts";
 import { version } from "../../core/model/version.ts";
 import { userName } from "../../host/accounts.ts";
 import { type Demo, startDemo } from "../../lab/demo.ts";
@@ -108,7 +108,7 @@ async function ordersSince(
     await client.close();
     if (found === null) continue;
     return found.lines.flatMap((line) => {
-      const entry = entryIn(line);
+      const entry = parseAuditEntry(line);
       if (entry === null || entry.how === "rule" || entry.at < since) return [];
       const { at, act, on, why } = entry;
       return [{ at, text: `you requested: ${[act, on].join(" ").trim()}${why && `, ${why}`}` }];

@@ -25,7 +25,7 @@ export function lineAfter(last: Link, draft: AuditDraft, digest: Digest): string
 }
 
 /** Returns null for a malformed or truncated line. `isIntact` checks the hash. */
-export function entryIn(line: string): AuditEntry | null {
+export function parseAuditEntry(line: string): AuditEntry | null {
   try {
     const entry = JSON.parse(line) as AuditEntry;
     const isValid =
@@ -67,7 +67,7 @@ export function verifyAuditCopies(copies: readonly Copy[], digest: Digest): read
     region,
     lines: new Map(
       lines.flatMap((line) => {
-        const entry = entryIn(line);
+        const entry = parseAuditEntry(line);
         return entry ? [[entry.n, line] as const] : [];
       }),
     ),
@@ -113,13 +113,13 @@ const regionsWithVerb = (regions: readonly string[]) =>
  * or created one of the missing entries.
  */
 function findShortCopies(copies: readonly Copy[]) {
-  const ends = copies.map(({ lines }) => Math.max(0, ...lines.map((line) => entryIn(line)?.n ?? 0)));
+  const ends = copies.map(({ lines }) => Math.max(0, ...lines.map((line) => parseAuditEntry(line)?.n ?? 0)));
   const end = Math.max(0, ...ends);
   const longer = copies.filter((_, index) => ends[index] === end);
   return copies.flatMap(({ region, end: written = 0 }, index) => {
     const last = ends[index] ?? 0;
     if (last === end) return [];
-    const missing = longer.flatMap(({ lines }) => lines).map(entryIn);
+    const missing = longer.flatMap(({ lines }) => lines).map(parseAuditEntry);
     const isOwn = missing.some((entry) => entry !== null && last < entry.n && entry.region === region);
     return [{ region, last, end, longer: longer.map((one) => one.region), hadMore: last < written || isOwn }];
   });
@@ -160,7 +160,7 @@ function verifyCopy({ region, lines }: Copy, digest: Digest): readonly AuditViol
   const violations: AuditViolation[] = [];
   let last: Link | null = null;
   for (const line of lines) {
-    const entry = entryIn(line);
+    const entry = parseAuditEntry(line);
     const at: number = entry?.n ?? (last?.n ?? 0) + 1;
     const isValid = entry !== null && isIntact(line, digest);
     if (!isValid) {

@@ -2,7 +2,7 @@
  * Implements the API's authentication handlers from the user directory, the audit log and the agent's state.
  */
 
-import { entryIn } from "../../core/auth/chain.ts";
+import { parseAuditEntry } from "../../core/auth/chain.ts";
 import { viewUsers } from "../../core/auth/directory.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { allAgentsSupport } from "../../core/model/formats.ts";
@@ -14,7 +14,7 @@ import type { Access, AccessStatus, AuthHandlers } from "./handlers.ts";
 import type { Users } from "./users.ts";
 
 /** Shorter than the CLI's timeout of 3 s. */
-const writeMs = 2500;
+const writeTimeoutMs = 2500;
 
 export interface AccessParts {
   readonly region: string;
@@ -29,18 +29,18 @@ export interface AccessParts {
   readonly state: () => AgentState | null;
 }
 
-const codes = {
+const errorCodes = {
   refused: "HOLDFAST_REQUEST_CONFLICT",
   failed: "HOLDFAST_REQUEST_UNAVAILABLE",
   unknown: "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
 } as const;
 
 export function createAccess(parts: AccessParts): Access & AuthHandlers {
-  const { region, topology, people, audit, clock, state } = parts;
+  const { region, topology, people: users, audit, clock, state } = parts;
   return {
-    identify: (token) => people.identify(token),
+    identify: (token) => users.identify(token),
     get people() {
-      return people.record;
+      return users.record;
     },
     get clientSecret() {
       return parts.clientSecret?.() ?? null;
@@ -48,23 +48,23 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
     services: topology.services,
     epochOf: (dataStore) => state()?.dataStores[dataStore]?.lease?.record.epoch ?? 0,
     note: (note) => audit.note(note),
-    propose: (proposal) => people.propose(proposal, clock.timeout(writeMs)),
-    viewPeople: () => viewUsers(people.record, clock.wall()),
+    propose: (proposal) => users.propose(proposal, clock.timeout(writeTimeoutMs)),
+    viewPeople: () => viewUsers(users.record, clock.wall()),
     async changePeople(change, by) {
-      const now = state();
+      const agentState = state();
       // An older agent would keep accepting the shared token from users.
-      const isClosing = change.act === "shared-token" && change.for === "processes";
-      if (isClosing && (now === null || !allAgentsSupport(now, "people")))
+      const restrictsSharedToken = change.act === "shared-token" && change.for === "processes";
+      if (restrictsSharedToken && (agentState === null || !allAgentsSupport(agentState, "people")))
         return problem(
           "HOLDFAST_REQUEST_CONFLICT",
           'an agent has never reported, or its version does not support user accounts: "holdfast status" shows which',
         );
-      const outcome = await people.change(change, by, clock.timeout(writeMs));
+      const outcome = await users.change(change, by, clock.timeout(writeTimeoutMs));
       if (outcome.kind === "changed") return { number: outcome.record.number, token: outcome.token };
-      return problem(codes[outcome.kind], outcome.because);
+      return problem(errorCodes[outcome.kind], outcome.because);
     },
     login: async (tokens) => {
-      const opened = await people.login(tokens);
+      const opened = await users.login(tokens);
       const { name, id, grant } = opened.session;
       const evidence = { session: id, role: grant.role };
       const rest = { on: "", outcome: "done", why: "", epoch: 0 } as const;
@@ -74,7 +74,7 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
     async breakGlass(by, why, forMs) {
       const note = { who: by, how: "shared-token", on: region, outcome: "done", why, epoch: 0 } as const;
       if (forMs === 0) {
-        for (const { id } of audit.openGlass)
+        for (const { id } of audit.activeBreakGlass)
           await audit.note({
             ...note,
             id: `close-glass/${id}`,
@@ -83,7 +83,7 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
           });
         return null;
       }
-      const opened = people.breakGlass(by, why, forMs);
+      const opened = users.breakGlass(by, why, forMs);
       const { id, until } = opened.session;
       await audit.note({
         ...note,
@@ -93,15 +93,15 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
       });
       return opened;
     },
-    async takeProposal(id, judge) {
-      const taken = await people.takeProposal(id, judge, clock.timeout(writeMs));
+    async takeProposal(id, checkProposal) {
+      const taken = await users.takeProposal(id, checkProposal, clock.timeout(writeTimeoutMs));
       if (!("because" in taken)) return taken;
       const { kind, because } = taken;
-      return problem(kind === "refused" ? "HOLDFAST_REQUEST_UNKNOWN" : codes[kind], because);
+      return problem(kind === "refused" ? "HOLDFAST_REQUEST_UNKNOWN" : errorCodes[kind], because);
     },
     async signEvidence(sums, { n, hash }) {
       const [line = ""] = await audit.read(n - 1, 1);
-      if (entryIn(line)?.hash !== hash)
+      if (parseAuditEntry(line)?.hash !== hash)
         return problem(
           "HOLDFAST_REQUEST_CONFLICT",
           `entry ${n} of the audit log of ${region} does not match`,
@@ -119,12 +119,12 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
 
 /** Returns the open break-glass sessions and pending proposals, for the status and the event stream. */
 export function accessStatusOf({
-  people,
+  people: users,
   audit,
   clock,
 }: Pick<AccessParts, "people" | "audit" | "clock">): AccessStatus {
-  const { proposals } = viewUsers(people.record, clock.wall());
-  const { openGlass: breakGlass, closedGlass: closedBreakGlass } = audit;
+  const { proposals } = viewUsers(users.record, clock.wall());
+  const { activeBreakGlass: breakGlass, closedGlass: closedBreakGlass } = audit;
   return {
     ...(breakGlass.length > 0 && { breakGlass }),
     ...(closedBreakGlass.length > 0 && { closedBreakGlass }),

@@ -11,7 +11,7 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { entryIn, firstLink, isIntact, type Link, lineAfter } from "../../core/auth/chain.ts";
+import { firstLink, isIntact, type Link, lineAfter, parseAuditEntry } from "../../core/auth/chain.ts";
 import type { AuditDraft } from "../../core/model/access/audit.ts";
 import type { BreakGlassAccess } from "../../core/model/access/users.ts";
 import { recordKeys, splitKey } from "../../core/model/record.ts";
@@ -24,11 +24,11 @@ import { createRuntime, type Runtime } from "../../runtime/runtime.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
 
 /** Limits pending entries during a long store outage. Further entries go only to the agent's log. */
-const waitingMax = 1000;
-const writeMs = 2000;
+const pendingMax = 1000;
+const writeTimeoutMs = 2000;
 const pageLines = 500;
 /** The store's watch delivers an entry in fewer rounds than this. */
-const roundsUntilAsked = 2;
+const roundsBeforeFetch = 2;
 
 export interface AuditParts {
   readonly region: string;
@@ -39,7 +39,7 @@ export interface AuditParts {
   /**
    * Fetches the lines after entry `after` from another region. Returns none if no reachable region has them.
    */
-  readonly askOthers: (after: number, signal: AbortSignal) => Promise<readonly string[]>;
+  readonly fetchFromPeers: (after: number, signal: AbortSignal) => Promise<readonly string[]>;
   /** How many entries the control store retains. The default of 500 is about 300 KB; tests lower it. */
   readonly storedMax?: number;
 }
@@ -51,70 +51,73 @@ export class Audit {
   /** The newest entry that is known anywhere. */
   #head: Link;
   /** The newest entry on this host's disk. */
-  #kept: Link;
+  #lastOnDisk: Link;
   /** Entries that were received but are not yet on disk. */
-  readonly #heard = new Map<number, string>();
+  readonly #received = new Map<number, string>();
   /** Recent lines by entry number, and their IDs (TRAIL-2). */
   readonly #recent = new Map<number, string>();
   readonly #ids = new Set<string>();
   readonly #revisions = new Map<number, number>();
-  #waiting: readonly AuditDraft[];
-  #working: Promise<void> = Promise.resolve();
+  #pending: readonly AuditDraft[];
+  #queue: Promise<void> = Promise.resolve();
   readonly #stopping = new AbortController();
   /** Whether the pending entries have changed since they were last saved (TRAIL-1). */
   #isUnsaved = false;
   readonly #runtime: Runtime;
   #isLoaded = false;
-  #missedFor = 0;
+  #roundsWithGap = 0;
   /** Missed entries up to this number have been requested for the pending entries (TRAIL-2). */
   #checkedUpTo = 0;
-  #isDiffering = false;
-  readonly #glass = new Map<string, BreakGlassAccess>();
-  readonly #endedGlass = new Map<string, number>();
+  #hasReportedMismatch = false;
+  readonly #breakGlassSessions = new Map<string, BreakGlassAccess>();
+  readonly #revokedBreakGlass = new Map<string, number>();
 
   constructor(parts: AuditParts) {
     this.#parts = parts;
     this.#runtime = createRuntime(parts, this.#stopping.signal);
     this.#storedMax = parts.storedMax ?? 500;
     const { last } = parts.copy;
-    this.#kept = last === null ? firstLink : linkOf(last.n, last.line);
-    this.#head = this.#kept;
-    this.#waiting = parts.copy.readPending();
-    for (const draft of this.#waiting) this.#foldGlass(draft);
+    this.#lastOnDisk = last === null ? firstLink : linkOf(last.n, last.line);
+    this.#head = this.#lastOnDisk;
+    this.#pending = parts.copy.readPending();
+    for (const draft of this.#pending) this.#trackBreakGlass(draft);
   }
 
   /** Loads this host's newest entries. Call it before the first `receive`. */
   async open(): Promise<void> {
-    const lines = await this.#parts.copy.read(Math.max(0, this.#kept.n - this.#storedMax), this.#storedMax);
+    const lines = await this.#parts.copy.read(
+      Math.max(0, this.#lastOnDisk.n - this.#storedMax),
+      this.#storedMax,
+    );
     for (const line of lines) {
-      const entry = entryIn(line);
+      const entry = parseAuditEntry(line);
       if (entry) this.#remember(entry.n, line);
     }
   }
 
   /** Handles a changed record of the control store. */
-  hear({ key, value, revision }: StoredRecord): void {
+  receive({ key, value, revision }: StoredRecord): void {
     if (splitKey(key)[0] !== "audit") return;
     const n = Number(splitKey(key)[1]);
     this.#revisions.set(n, revision);
     const known = this.#recent.get(n);
-    if (known !== undefined && known !== value) this.#alarm(n);
-    if (n <= this.#kept.n || this.#heard.has(n)) return;
+    if (known !== undefined && known !== value) this.#reportMismatch(n);
+    if (n <= this.#lastOnDisk.n || this.#received.has(n)) return;
     // A corrupt entry keeps its number. The chain continues after it, and "audit verify" reports it.
     const line = value.replaceAll("\n", " ");
     if (!isIntact(line, digest))
       this.#parts.log("alarm", `audit entry ${n} was modified in the control store`);
-    this.#heard.set(n, line);
+    this.#received.set(n, line);
     this.#remember(n, line);
     if (this.#head.n < n) this.#head = linkOf(n, line);
-    this.#work(() => this.#write());
+    this.#enqueue(() => this.#flushReceived());
   }
 
   /** Signals that the initial read of the control store is complete, so this agent may start writing. */
   loaded(): void {
     if (this.#isLoaded) return;
     this.#isLoaded = true;
-    this.#work(() => this.#bring());
+    this.#enqueue(() => this.#commitPending());
   }
 
   /**
@@ -124,155 +127,161 @@ export class Audit {
   async note({ unless, ...note }: AuditNote): Promise<void> {
     const { region, clock, log } = this.#parts;
     const draft: AuditDraft = { id: randomBytes(8).toString("hex"), at: clock.wall(), region, ...note };
-    const isKnown = (one: string) => this.#ids.has(one) || this.#waiting.some(({ id }) => id === one);
+    const isKnown = (one: string) => this.#ids.has(one) || this.#pending.some(({ id }) => id === one);
     if (isKnown(draft.id) || (unless !== undefined && isKnown(unless))) return;
-    this.#foldGlass(draft);
+    this.#trackBreakGlass(draft);
     const { who, act, on, outcome, why } = draft;
     log("info", `audit: ${outcome}: ${who}: ${act}${on && ` (${on})`}`, { why });
-    if (waitingMax <= this.#waiting.length)
+    if (pendingMax <= this.#pending.length)
       return log(
         "alarm",
-        `${waitingMax} audit entries are waiting for the control store: this one is written only to the agent's log`,
+        `${pendingMax} audit entries are waiting for the control store: this one is written only to the agent's log`,
       );
-    this.#waiting = [...this.#waiting, draft];
-    await this.#keepWaiting().catch((error: Error) =>
+    this.#pending = [...this.#pending, draft];
+    await this.#savePending().catch((error: Error) =>
       log("alarm", `an audit entry is not on disk yet: ${error.message}`),
     );
-    this.#work(() => this.#bring());
+    this.#enqueue(() => this.#commitPending());
   }
 
   /** Retries failed writes and fetches missed entries. Called periodically. */
-  async look(): Promise<void> {
-    this.#work(async () => {
-      if (this.#isUnsaved) await this.#keepWaiting();
-      await this.#write();
+  async reconcile(): Promise<void> {
+    this.#enqueue(async () => {
+      if (this.#isUnsaved) await this.#savePending();
+      await this.#flushReceived();
       await this.#catchUp();
-      await this.#bring();
+      await this.#commitPending();
     });
-    await this.#working;
+    await this.#queue;
   }
 
   /** Number of the newest entry on this host. */
   get end(): number {
-    return this.#kept.n;
+    return this.#lastOnDisk.n;
   }
 
   read(after: number, max: number): Promise<readonly string[]> {
     return this.#parts.copy.read(after, max);
   }
 
-  get openGlass(): readonly BreakGlassAccess[] {
+  get activeBreakGlass(): readonly BreakGlassAccess[] {
     const now = this.#parts.clock.wall();
-    return [...this.#glass.values()].filter(({ id, until }) => now < until && !this.#endedGlass.has(id));
+    return [...this.#breakGlassSessions.values()].filter(
+      ({ id, until }) => now < until && !this.#revokedBreakGlass.has(id),
+    );
   }
 
   /** Access that was closed in the last 15 s. */
   get closedGlass(): readonly BreakGlassAccess[] {
     const since = this.#parts.clock.wall() - 15_000;
-    return [...this.#glass.values()].filter(({ id }) => since < (this.#endedGlass.get(id) ?? since));
+    return [...this.#breakGlassSessions.values()].filter(
+      ({ id }) => since < (this.#revokedBreakGlass.get(id) ?? since),
+    );
   }
 
-  isGlassEnded(id: string): boolean {
-    return this.#endedGlass.has(id);
+  isBreakGlassRevoked(id: string): boolean {
+    return this.#revokedBreakGlass.has(id);
   }
 
   /** Pending entries stay on disk for the next process. */
   async close(): Promise<void> {
     this.#stopping.abort(new Error("the agent is being stopped"));
-    await this.#working;
+    await this.#queue;
   }
 
-  #work(job: () => Promise<void>): void {
+  #enqueue(job: () => Promise<void>): void {
     const { signal, spawn } = this.#runtime;
-    this.#working = this.#working.then(() =>
-      signal.aborted ? undefined : spawn("writing the audit log", job),
-    );
+    this.#queue = this.#queue.then(() => (signal.aborted ? undefined : spawn("writing the audit log", job)));
   }
 
-  #soon(): AbortSignal {
-    return this.#parts.clock.timeout(writeMs, this.#stopping.signal);
+  #writeTimeout(): AbortSignal {
+    return this.#parts.clock.timeout(writeTimeoutMs, this.#stopping.signal);
   }
 
-  async #keepWaiting(): Promise<void> {
-    const waiting = this.#waiting;
+  async #savePending(): Promise<void> {
+    const pending = this.#pending;
     this.#isUnsaved = true;
-    await this.#parts.copy.savePending(waiting);
+    await this.#parts.copy.savePending(pending);
     // Entries may have been added meanwhile, and saving those may fail.
-    if (waiting === this.#waiting) this.#isUnsaved = false;
+    if (pending === this.#pending) this.#isUnsaved = false;
   }
 
   /** Appends the received entries that continue the local copy without a gap. */
-  async #write(): Promise<void> {
+  async #flushReceived(): Promise<void> {
     const lines: string[] = [];
-    let last = this.#kept;
-    for (let line = this.#heard.get(last.n + 1); line !== undefined; line = this.#heard.get(last.n + 1)) {
+    let last = this.#lastOnDisk;
+    for (
+      let line = this.#received.get(last.n + 1);
+      line !== undefined;
+      line = this.#received.get(last.n + 1)
+    ) {
       lines.push(line);
       last = linkOf(last.n + 1, line);
     }
     if (lines.length === 0) return;
     // TRAIL-2. The next process reads only the newest entries, so an older one must not remain in the pending
     //   file. `reconcile` reports a failure.
-    if (this.#isUnsaved) await this.#keepWaiting().catch(() => undefined);
+    if (this.#isUnsaved) await this.#savePending().catch(() => undefined);
     await this.#parts.copy.append(lines);
-    this.#kept = last;
-    for (const n of this.#heard.keys()) if (n <= last.n) this.#heard.delete(n);
+    this.#lastOnDisk = last;
+    for (const n of this.#received.keys()) if (n <= last.n) this.#received.delete(n);
   }
 
   /** TRAIL-3 */
   async #catchUp(): Promise<void> {
-    if (this.#heard.size === 0) {
-      this.#missedFor = 0;
+    if (this.#received.size === 0) {
+      this.#roundsWithGap = 0;
       return;
     }
-    this.#missedFor++;
-    if (this.#missedFor < roundsUntilAsked) return;
+    this.#roundsWithGap++;
+    if (this.#roundsWithGap < roundsBeforeFetch) return;
     for (;;) {
-      const lines = await this.#parts.askOthers(this.#kept.n, this.#stopping.signal);
+      const lines = await this.#parts.fetchFromPeers(this.#lastOnDisk.n, this.#stopping.signal);
       if (this.#stopping.signal.aborted) return;
-      const before = this.#kept.n;
+      const before = this.#lastOnDisk.n;
       for (const line of lines) {
-        const entry = entryIn(line);
-        if (!entry || !isIntact(line, digest) || this.#heard.has(entry.n)) continue;
-        this.#heard.set(entry.n, line);
-        this.#stopWaitingFor(entry.id);
+        const entry = parseAuditEntry(line);
+        if (!entry || !isIntact(line, digest) || this.#received.has(entry.n)) continue;
+        this.#received.set(entry.n, line);
+        this.#removePending(entry.id);
       }
-      await this.#write();
-      if (this.#heard.size === 0 || this.#kept.n === before) break;
+      await this.#flushReceived();
+      if (this.#received.size === 0 || this.#lastOnDisk.n === before) break;
     }
-    if (this.#heard.size === 0) return;
+    if (this.#received.size === 0) return;
     // No reachable region has the missing entries. The copy eventually skips them, and the gap stays visible.
-    const first = Math.min(...this.#heard.keys());
-    if (this.#missedFor === roundsUntilAsked)
+    const first = Math.min(...this.#received.keys());
+    if (this.#roundsWithGap === roundsBeforeFetch)
       this.#parts.log(
         "alarm",
-        `audit entries ${this.#kept.n + 1} to ${first - 1} are missing from every reachable region`,
+        `audit entries ${this.#lastOnDisk.n + 1} to ${first - 1} are missing from every reachable region`,
       );
-    if (this.#missedFor < pageLines) return;
-    this.#kept = { n: first - 1, hash: "" };
-    await this.#write();
+    if (this.#roundsWithGap < pageLines) return;
+    this.#lastOnDisk = { n: first - 1, hash: "" };
+    await this.#flushReceived();
   }
 
-  async #bring(): Promise<void> {
+  async #commitPending(): Promise<void> {
     if (!this.#isLoaded) return;
-    for (let draft = this.#waiting[0]; draft !== undefined; draft = this.#waiting[0]) {
-      await this.#hearMissed();
+    for (let draft = this.#pending[0]; draft !== undefined; draft = this.#pending[0]) {
+      await this.#refreshHead();
       await this.#checkMissed();
       if (this.#stopping.signal.aborted) return;
-      if (this.#waiting.includes(draft)) {
+      if (this.#pending.includes(draft)) {
         const line = lineAfter(this.#head, draft, digest);
         const key = recordKeys.audit(this.#head.n + 1);
-        const outcome = await writeUntilKnown(this.#parts, key, 0, line, this.#soon());
+        const outcome = await writeUntilKnown(this.#parts, key, 0, line, this.#writeTimeout());
         if (outcome.kind === "unknown") return;
         if (outcome.kind === "conflict") {
           // AUDIT-2. Another agent took this number first, so retry after its entry.
           if (outcome.current === null) return;
-          this.hear(outcome.current);
+          this.receive(outcome.current);
           continue;
         }
-        this.hear({ key, value: line, revision: outcome.revision });
+        this.receive({ key, value: line, revision: outcome.revision });
       }
-      this.#waiting = this.#waiting.filter((one) => one !== draft);
-      await this.#keepWaiting();
+      this.#pending = this.#pending.filter((one) => one !== draft);
+      await this.#savePending();
     }
     await this.#prune();
   }
@@ -281,12 +290,12 @@ export class Audit {
    * Reloads the entries if the newest known one has been pruned (TRAIL-3). The next number could otherwise
    * appear free only because its entry was pruned too.
    */
-  async #hearMissed(): Promise<void> {
+  async #refreshHead(): Promise<void> {
     const { store } = this.#parts;
     const { n } = this.#head;
-    if (0 < n && (await store.get(recordKeys.audit(n), this.#soon())) !== null) return;
-    const { records } = await store.list("audit/", this.#soon());
-    for (const record of records) this.hear(record);
+    if (0 < n && (await store.get(recordKeys.audit(n), this.#writeTimeout())) !== null) return;
+    const { records } = await store.list("audit/", this.#writeTimeout());
+    for (const record of records) this.receive(record);
   }
 
   /**
@@ -294,15 +303,15 @@ export class Audit {
    * without a disk.
    */
   async #checkMissed(): Promise<void> {
-    let after = Math.max(this.#kept.n, this.#checkedUpTo);
+    let after = Math.max(this.#lastOnDisk.n, this.#checkedUpTo);
     while (after < this.#head.n) {
-      if (this.#heard.has(after + 1)) {
+      if (this.#received.has(after + 1)) {
         after++;
         continue;
       }
-      const lines = await this.#parts.askOthers(after, this.#stopping.signal);
-      const entries = lines.flatMap((line) => (isIntact(line, digest) && entryIn(line)) || []);
-      for (const { id } of entries) this.#stopWaitingFor(id);
+      const lines = await this.#parts.fetchFromPeers(after, this.#stopping.signal);
+      const entries = lines.flatMap((line) => (isIntact(line, digest) && parseAuditEntry(line)) || []);
+      for (const { id } of entries) this.#removePending(id);
       const last = entries.at(-1)?.n ?? 0;
       if (last <= after) break;
       after = last;
@@ -311,9 +320,9 @@ export class Audit {
   }
 
   /** TRAIL-2. Drops a pending entry that the chain already contains. */
-  #stopWaitingFor(id: string): void {
-    if (!this.#waiting.some((draft) => draft.id === id)) return;
-    this.#waiting = this.#waiting.filter((draft) => draft.id !== id);
+  #removePending(id: string): void {
+    if (!this.#pending.some((draft) => draft.id === id)) return;
+    this.#pending = this.#pending.filter((draft) => draft.id !== id);
     this.#isUnsaved = true;
   }
 
@@ -321,40 +330,40 @@ export class Audit {
   async #prune(): Promise<void> {
     for (const [n, revision] of [...this.#revisions]) {
       if (this.#head.n - this.#storedMax < n) continue;
-      await writeUntilKnown(this.#parts, recordKeys.audit(n), revision, null, this.#soon());
+      await writeUntilKnown(this.#parts, recordKeys.audit(n), revision, null, this.#writeTimeout());
       this.#revisions.delete(n);
     }
   }
 
   #remember(n: number, line: string): void {
     this.#recent.set(n, line);
-    const entry = entryIn(line);
+    const entry = parseAuditEntry(line);
     if (entry) {
       this.#ids.add(entry.id);
-      this.#stopWaitingFor(entry.id);
-      this.#foldGlass(entry);
+      this.#removePending(entry.id);
+      this.#trackBreakGlass(entry);
     }
     const old = this.#recent.get(n - this.#storedMax);
     if (old === undefined) return;
     this.#recent.delete(n - this.#storedMax);
-    this.#ids.delete(entryIn(old)?.id ?? "");
+    this.#ids.delete(parseAuditEntry(old)?.id ?? "");
   }
 
   /** Each agent shows emergency accesses in its status and events, and logs them. */
-  #foldGlass({ at, act, who, why, outcome, evidence }: AuditDraft): void {
+  #trackBreakGlass({ at, act, who, why, outcome, evidence }: AuditDraft): void {
     const { access, until } = evidence;
     if (outcome !== "done" || typeof access !== "string") return;
-    if (act === "close-glass") this.#endedGlass.set(access, at);
-    if (act !== "break-glass" || typeof until !== "number" || this.#glass.has(access)) return;
-    this.#glass.set(access, { id: access, by: who, why, until });
+    if (act === "close-glass") this.#revokedBreakGlass.set(access, at);
+    if (act !== "break-glass" || typeof until !== "number" || this.#breakGlassSessions.has(access)) return;
+    this.#breakGlassSessions.set(access, { id: access, by: who, why, until });
     if (until <= this.#parts.clock.wall()) return;
     const end = new Date(until).toISOString();
     this.#parts.log("alarm", `${who} has emergency admin access until ${end}: ${why}`, { access });
   }
 
-  #alarm(n: number): void {
-    if (this.#isDiffering) return;
-    this.#isDiffering = true;
+  #reportMismatch(n: number): void {
+    if (this.#hasReportedMismatch) return;
+    this.#hasReportedMismatch = true;
     this.#parts.log(
       "alarm",
       `this region's copy of the audit log differs from the control store at entry ${n}: run "holdfast security audit verify"`,
@@ -363,5 +372,5 @@ export class Audit {
 }
 
 function linkOf(n: number, line: string): Link {
-  return { n, hash: entryIn(line)?.hash ?? "" };
+  return { n, hash: parseAuditEntry(line)?.hash ?? "" };
 }

@@ -51,7 +51,7 @@ export interface AuthHandlers {
   /** Opens a break-glass session. If `forMs` is 0, revokes all open ones instead and returns null. */
   breakGlass(by: string, why: string, forMs: number): Promise<LoggedIn | null>;
   /** Consumes a proposal. `checkProposal` returns a reason to refuse the confirmation, or "" to allow it. */
-  takeProposal(id: string, judge: (proposal: Proposal) => string): Promise<Proposal | Problem>;
+  takeProposal(id: string, checkProposal: (proposal: Proposal) => string): Promise<Proposal | Problem>;
   /** Signs file checksums. `last` identifies the last audit entry in those files. */
   signEvidence(
     sums: string,

@@ -5,7 +5,7 @@ import { tokenForMaxMs } from "../../core/auth/directory.ts";
 import { roles } from "../../core/model/access/users.ts";
 import { readRoute, text, writeRoute } from "../../runtime/routes.ts";
 
-const wall = z.number().describe("milliseconds since 1970");
+const timestamp = z.number().describe("milliseconds since 1970");
 const role = z.enum(roles);
 const limits = {
   services: z
@@ -22,7 +22,7 @@ const limits = {
 const accountName = text
   .regex(/^[\p{L}\p{N}][\p{L}\p{N}._@+-]{0,99}$/u, "letters, digits and . _ @ + -, at most 100")
   .describe("user name in audit records; with an identity provider, the value of its claim");
-const tokenSpan = z.number().min(60_000).max(tokenForMaxMs).describe("milliseconds, at most 366 days");
+const tokenLifetime = z.number().min(60_000).max(tokenForMaxMs).describe("milliseconds, at most 366 days");
 const by = text
   .min(1)
   .max(200)
@@ -48,13 +48,13 @@ export const usersBodySchema = z.discriminatedUnion("act", [
     role,
     ...limits,
     tokenForMs: z
-      .union([z.literal(0), tokenSpan])
+      .union([z.literal(0), tokenLifetime])
       .default(0)
       .describe("0: no token is created"),
     by,
   }),
   z.strictObject({ act: z.literal("remove"), name: text, by }),
-  z.strictObject({ act: z.literal("new-token"), name: text, forMs: tokenSpan, by }),
+  z.strictObject({ act: z.literal("new-token"), name: text, forMs: tokenLifetime, by }),
   z.strictObject({ act: z.literal("revoke-token"), id: text, by }),
   z.strictObject({
     act: z.literal("provider"),
@@ -82,7 +82,7 @@ const tokensSchema = z.strictObject({
     .describe("access token, for claims that only the provider's userinfo endpoint returns"),
 });
 
-const answer = text
+const callbackQuery = text
   .min(1)
   .max(8_000)
   .describe("the query with which the identity provider sent the browser back");
@@ -91,7 +91,7 @@ export const loginBodySchema = z.union([
   tokensSchema,
   z
     .strictObject({
-      answer,
+      answer: callbackQuery,
       back: z
         .url({ protocol: /^http$/, hostname: /^127\.0\.0\.1$/ })
         .describe("the redirect URI to which the provider sent the browser"),
@@ -102,10 +102,10 @@ export const loginBodySchema = z.union([
     .describe("for a provider with `hasSecret`, whose client secret only agents know"),
 ]);
 
-export const endLoginBodySchema = z.strictObject({ answer });
+export const endLoginBodySchema = z.strictObject({ answer: callbackQuery });
 
 /** After this long, an incident should involve a second operator. */
-const glassForMaxMs = 4 * 3_600_000;
+const breakGlassMaxMs = 4 * 3_600_000;
 
 export const breakGlassBodySchema = z.strictObject({
   by,
@@ -113,7 +113,7 @@ export const breakGlassBodySchema = z.strictObject({
   forMs: z
     .number()
     .min(0)
-    .max(glassForMaxMs)
+    .max(breakGlassMaxMs)
     .default(3_600_000)
     .describe("0: revokes all open emergency access"),
 });
@@ -126,11 +126,11 @@ const proposal = z.looseObject({
   needs: z.array(text).optional().describe("roles that may confirm it; absent: any role that may confirm"),
   by: text,
   why: text,
-  at: wall,
-  until: wall,
+  at: timestamp,
+  until: timestamp,
 });
 
-const breakGlass = z.array(z.looseObject({ id: text, by: text, why: text, until: wall })).optional();
+const breakGlass = z.array(z.looseObject({ id: text, by: text, why: text, until: timestamp })).optional();
 
 export const accessResponse = {
   breakGlass: breakGlass.describe("emergency accesses that are open"),
@@ -138,14 +138,20 @@ export const accessResponse = {
   proposals: z.array(proposal).optional().describe("actions that wait for a second user"),
 };
 
-const sessionAnswer = z.looseObject({ token: text, id: text, name: text, ...grant, until: wall });
+const sessionResponse = z.looseObject({ token: text, id: text, name: text, ...grant, until: timestamp });
 
 export const authRoutes = {
   me: {
     ...readRoute,
     path: "/v1/me",
     summary: "The authenticated user and that user's permissions",
-    gives: z.looseObject({ name: text, how: text, ...grant, until: wall.nullable(), may: z.array(text) }),
+    gives: z.looseObject({
+      name: text,
+      how: text,
+      ...grant,
+      until: timestamp.nullable(),
+      may: z.array(text),
+    }),
     answers: { 200: "the sender" },
   },
   people: {
@@ -160,8 +166,8 @@ export const authRoutes = {
           kind: text,
           ...grant,
           by: text,
-          at: wall,
-          tokens: z.array(z.looseObject({ id: text, until: wall, by: text, at: wall })),
+          at: timestamp,
+          tokens: z.array(z.looseObject({ id: text, until: timestamp, by: text, at: timestamp })),
         }),
       ),
       provider: z
@@ -172,7 +178,7 @@ export const authRoutes = {
           groups: z.record(text, text).describe("group -> role"),
         })
         .nullable(),
-      sessionsSince: wall.describe("sessions created before this time are invalid"),
+      sessionsSince: timestamp.describe("sessions created before this time are invalid"),
       sharedToken: text,
       proposals: z.array(proposal),
     }),
@@ -209,7 +215,7 @@ export const authRoutes = {
     summary: "Exchange an identity token for a session of twelve hours",
     needs: [],
     takes: loginBodySchema,
-    gives: sessionAnswer,
+    gives: sessionResponse,
     answers: {
       200: "a session",
       401: "the token is not accepted, or gives no role",
@@ -238,7 +244,7 @@ export const authRoutes = {
     summary: "Complete a browser login: the session is returned in an HttpOnly cookie",
     needs: [],
     takes: endLoginBodySchema,
-    gives: z.looseObject({ name: text, ...grant, until: wall }),
+    gives: z.looseObject({ name: text, ...grant, until: timestamp }),
     answers: {
       200: "the authenticated user",
       401: "the identity provider refuses, or gives no role",
@@ -275,7 +281,7 @@ export const authRoutes = {
     summary: "Open an emergency access as an admin, with the shared token of a host; the status shows it",
     needs: ["break-glass"],
     takes: breakGlassBodySchema,
-    gives: sessionAnswer.partial(),
+    gives: sessionResponse.partial(),
     answers: {
       200: "a session, or nothing if emergency access was revoked",
       422: "the reason is missing, or the duration is too long",

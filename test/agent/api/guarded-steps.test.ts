@@ -23,7 +23,7 @@ test("a guardrail against handing over does not keep people from leaving a regio
     const guard = createGuard({
       ...{ topology: guarded, view: () => view, clock: { wall: () => 1 }, expand, runs: () => [] },
     });
-    return guard.against(guard.does(asked, body));
+    return guard.against(guard.actionsOf(asked, body));
   };
   assert.match(judge([])?.because ?? "", /a second user must confirm it/);
   assert.equal(judge(["west"]), null);

@@ -7,7 +7,12 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { FileAuditCopy } from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { entryIn, findLaggingCopies, lineAfter, verifyAuditCopies } from "../../../src/core/auth/chain.ts";
+import {
+  findLaggingCopies,
+  lineAfter,
+  parseAuditEntry,
+  verifyAuditCopies,
+} from "../../../src/core/auth/chain.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
 import { Audit, type AuditParts } from "../../../src/features/auth/audit.ts";
 import type { AuditNote } from "../../../src/ports/audit.ts";
@@ -52,7 +57,7 @@ async function scene(t: TestContext) {
 async function copyOf(region: OpenRegion, name: string, entries: number) {
   const end = Date.now() + 20_000;
   for (;;) {
-    await region.audit.look();
+    await region.audit.reconcile();
     const lines = await region.audit.read(0, 10_000);
     if (entries <= lines.length || end < Date.now()) return { region: name, lines };
     await new Promise((done) => setTimeout(done, 20));
@@ -112,12 +117,12 @@ test("acts wait on disk while the control store is away, and come into the chain
   const silent = { ...store, watch: async function* () {} } as unknown as typeof store;
   const west = await start("west", silent);
   await west.audit.note(act("orders-db", { id: "kept" }));
-  await west.audit.look();
+  await west.audit.reconcile();
   assert.deepEqual(await west.audit.read(0, 10), []);
   await stop(west);
   const again = await start("west");
   const { lines } = await copyOf(again, "west", 1);
-  assert.equal(entryIn(lines[0] ?? "")?.id, "kept");
+  assert.equal(parseAuditEntry(lines[0] ?? "")?.id, "kept");
 });
 
 test("a region that was away for longer than the store remembers gets the rest from another", async (t) => {
@@ -144,7 +149,7 @@ test("a gap that no region can fill is told once", async (t) => {
     central.log.filter((line) => line.includes("missing from every reachable region")).length;
   const end = Date.now() + 20_000;
   for (let after = 0; after < 5 && Date.now() < end; after += told()) {
-    await central.audit.look();
+    await central.audit.reconcile();
     await new Promise((done) => setTimeout(done, 10));
   }
   assert.equal(told(), 1);
@@ -155,7 +160,7 @@ test("a cut end is found, and so is a history that was written again with hashes
   const chain = (why: string) => {
     const lines: string[] = [];
     for (let n = 1; n <= 4; n++) {
-      const last = entryIn(lines.at(-1) ?? "") ?? { n: 0, hash: "" };
+      const last = parseAuditEntry(lines.at(-1) ?? "") ?? { n: 0, hash: "" };
       lines.push(lineAfter(last, { ...draft, why: n === 2 ? why : "" }, digest));
     }
     return lines;
@@ -176,7 +181,7 @@ test("a cut end is found, and so is a history that was written again with hashes
 test("a region that is merely behind is not called cut, and one that lost entries is", () => {
   const lines: string[] = [];
   for (const region of ["west", "central", "north", "north"]) {
-    const last = entryIn(lines.at(-1) ?? "") ?? { n: 0, hash: "" };
+    const last = parseAuditEntry(lines.at(-1) ?? "") ?? { n: 0, hash: "" };
     lines.push(lineAfter(last, { id: "x", at: 1, region, ...act("orders-db") }, digest));
   }
   const judge = (region: string, count: number, end: number) => {
@@ -206,7 +211,7 @@ test("an act that found no room on the disk is kept there as soon as there is so
   await west.audit.note(act("orders-db", { id: "kept" }));
   assert.ok(west.log.some((line) => line.includes("not on disk")));
   rmSync(file, { recursive: true });
-  await west.audit.look();
+  await west.audit.reconcile();
   assert.match(readFileSync(file, "utf8"), /"id":"kept"/);
 });
 
@@ -223,7 +228,7 @@ test("of two acts at once, one that found no room on the disk is kept there late
   await second;
   assert.ok(west.log.some((line) => line.includes("not on disk")));
   rmSync(file, { recursive: true });
-  await west.audit.look();
+  await west.audit.reconcile();
   assert.match(readFileSync(file, "utf8"), /"id":"second"/);
 });
 
@@ -247,15 +252,23 @@ test("an agent that missed more than the store remembers never gives a number tw
 /** West has written "shared" and 30 later entries, 10 more than its window. No agent watches the store. */
 async function laggingScene(t: TestContext) {
   const { root, store } = await scene(t);
-  const start = async (region: string, askOthers: AuditParts["askOthers"]) => {
+  const start = async (region: string, askOthers: AuditParts["fetchFromPeers"]) => {
     const copy = new FileAuditCopy(join(root, region, "audit.jsonl"));
     const log = () => undefined;
-    const audit = new Audit({ region, store, clock: systemClock, copy, log, askOthers, storedMax: 20 });
+    const audit = new Audit({
+      region,
+      store,
+      clock: systemClock,
+      copy,
+      log,
+      fetchFromPeers: askOthers,
+      storedMax: 20,
+    });
     await audit.open();
     return audit;
   };
   const settle = async (audit: Audit) => {
-    for (let round = 0; round < 3; round++) await audit.look();
+    for (let round = 0; round < 3; round++) await audit.reconcile();
   };
   const west = await start("west", async () => []);
   west.loaded();
@@ -273,7 +286,7 @@ async function laggingScene(t: TestContext) {
     /** The subjects of the entries after west's 32. */
     added: async () =>
       (await stored())
-        .flatMap(({ value }) => entryIn(value) ?? [])
+        .flatMap(({ value }) => parseAuditEntry(value) ?? [])
         .filter(({ n }) => 32 < n)
         .map(({ on }) => on),
   };
@@ -288,11 +301,11 @@ for (const lag of ["late", "missed", "all-missed", "fetched", "restarted", "unre
     await central.note(act("own"));
     const heard = lag === "late" ? lines : lag === "all-missed" ? [] : lines.slice(0, 1);
     for (const [at, value] of heard.entries())
-      central.hear({ key: recordKeys.audit(at + 1), value, revision: at + 1 });
+      central.receive({ key: recordKeys.audit(at + 1), value, revision: at + 1 });
     if (lag === "fetched" || lag === "restarted") {
-      for (const record of await stored()) central.hear(record);
-      await central.look();
-      await central.look();
+      for (const record of await stored()) central.receive(record);
+      await central.reconcile();
+      await central.reconcile();
       assert.equal(central.end, 32);
     }
     if (lag === "restarted") {

@@ -53,7 +53,7 @@ export async function openRegion(root: string, name: string, store: Store, guard
     log: say,
     storedMax: 20,
     copy: new FileAuditCopy(join(folder, "audit.jsonl")),
-    async askOthers(after) {
+    async fetchFromPeers(after) {
       for (const other of others) {
         const lines = await other.read(after, 1000);
         if (lines.length > 0) return lines;
@@ -72,7 +72,7 @@ export async function openRegion(root: string, name: string, store: Store, guard
       load: () => readFileIfAny(join(folder, "people.json")),
       save: (text) => replaceFileAsync(join(folder, "people.json"), text),
     },
-    breakGlass: { isRevoked: (id) => audit.isGlassEnded(id), onUsed: () => undefined },
+    breakGlass: { isRevoked: (id) => audit.isBreakGlassRevoked(id), onUsed: () => undefined },
   });
   const access = createAccess({
     region: name,
@@ -140,7 +140,7 @@ export async function openRegion(root: string, name: string, store: Store, guard
             : [];
       for (const record of records) {
         people.hear(record);
-        if (!isDeaf) audit.hear(record);
+        if (!isDeaf) audit.receive(record);
       }
       if (event.kind === "snapshot") audit.loaded();
     }

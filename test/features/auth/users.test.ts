@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { entryIn } from "../../../src/core/auth/chain.ts";
+import { parseAuditEntry } from "../../../src/core/auth/chain.ts";
 import { type OpenRegion, openRegion, openSharedStore } from "./region.ts";
 
 const switchover = { kind: "switchover", dataStore: "orders-db", toRegion: "central", by: "mallory" };
@@ -52,7 +52,7 @@ test("a refused act names its rule, and is in the audit once a minute", async (t
     assert.equal(status, 403);
     assert.match(json.detail, /^rule "switchover" .*: needs operator or admin, and vera is viewer$/);
   }
-  await west.audit.look();
+  await west.audit.reconcile();
   const lines = await west.audit.read(0, 100);
   assert.equal(lines.filter((line) => line.includes('"outcome":"refused"')).length, 1);
 });
@@ -122,9 +122,9 @@ test("each act is in the audit, whatever key it came with; an act that is asked 
   for (const level of [1, 2])
     await west.ask(oncall, "PUT", "/v1/levels/shop", { level, by: "x" }, { "idempotency-key": "same" });
   for (let times = 0; times < 2; times++) await west.ask(oncall, "POST", "/v1/requests", loss);
-  await west.audit.look();
+  await west.audit.reconcile();
   const lines = (await west.audit.read(0, 100)).filter((line) => line.includes('"who":"oncall"'));
-  const acts = lines.map((line) => entryIn(line)?.act);
+  const acts = lines.map((line) => parseAuditEntry(line)?.act);
   assert.deepEqual(acts, ["degrade to level 1", "degrade to level 2", "allow-data-loss"]);
 });
 
