@@ -19,8 +19,9 @@ const queryToXml = 2924;
 /** The kind of row for a session's temporary schema. An empty one does not prevent a move. */
 export const temporarySchema = "temporary-schema";
 
-/** An SQL condition: the session's commits do not wait for a standby's disk. */
-export const commitsAsynchronously = "current_setting('synchronous_commit') not in ('on', 'remote_apply')";
+/** An SQL condition: the session's commits do not wait for a standby's disk, or did not when it began. */
+export const commitsAsynchronously = `exists (select from pg_show_all_settings()
+  where name = 'synchronous_commit' and not array[setting, reset_val] <@ '{on,remote_apply}')`;
 
 /** This setting marks a read-only session. Its next standby must have replayed all that it has seen or waits for. */
 const readOnlySetting = "current_setting('holdfast.reads', true)";

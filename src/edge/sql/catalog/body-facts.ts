@@ -12,6 +12,8 @@ export const fact = {
   /** A volatile function that may write or lock. */
   sideEffect: "(side effect)",
   changesSession: "(changes session)",
+  /** Unlike `marker.computesNames`, this includes triggers. */
+  dynamicSql: "(dynamic sql)",
   modifies: "(modifies)",
   locks: "(locks)",
   readsTable: "(reads table)",
@@ -32,10 +34,17 @@ export function factsOfBody(body: BodyEffects): readonly string[] {
   const facts: string[] = wordsByFact.flatMap(([name, words]) =>
     [...words].some((word) => identifiers.has(word)) ? name : [],
   );
-  if (identifiers.has("table") || (identifiers.has("select") && identifiers.has("from")))
-    facts.push(fact.readsTable);
+  if (identifiers.has("table") || body.code.some(hasFromClause)) facts.push(fact.readsTable);
+  if (identifiers.has("execute")) facts.push(fact.dynamicSql);
   if (changesSession(body)) facts.push(fact.changesSession);
   return facts;
+}
+
+/** In PL/pgSQL, PERFORM and any expression can have one, without SELECT. */
+function hasFromClause(tokens: readonly string[]): boolean {
+  return tokens.some(
+    (token, at) => token === "from" && tokens[at - 1] !== "distinct" && tokens[at - 3] !== "extract",
+  );
 }
 
 function changesSession({ identifiers, assignments, code }: BodyEffects): boolean {

@@ -82,7 +82,7 @@ export class CallGraph {
       writes: this.#reaching(insertFires, [marker.writes]),
       usesUnlogged: this.#reaching(
         anyUseOfTableFires,
-        this.#callers.has(fact.unlogged) ? [fact.unlogged, computesNames] : [],
+        this.#callers.has(fact.unlogged) ? [fact.unlogged, fact.dynamicSql, computesNames] : [],
       ),
       usesForeign: this.#reaching(anyWriteFires, [fact.foreign]),
       usesInsteadTrigger: this.#reaching(anyWriteFires, [fact.insteadTrigger]),

@@ -1,5 +1,5 @@
 /** The queries whose rows make up a `CallGraph`. They find what depends on what, and leave SQL text to the tokenizer. */
-import { anyStatement, marker } from "../text/effects.ts";
+import { anySequence, anyStatement, marker } from "../text/effects.ts";
 import { repeatableFunctions } from "../text/functions.ts";
 import { fact } from "./body-facts.ts";
 import { anyDdl, anyWrite } from "./call-graph.ts";
@@ -126,5 +126,6 @@ union select 'calls', proname::text, (select relname::text from pg_class where o
   from pg_proc p join pg_depend on classid = 'pg_proc'::regclass and objid = p.oid and refclassid = 'pg_class'::regclass where p.oid >= 16384
 union select 'on-insert', relname::text, '${fact.locks}', null from pg_rewrite join pg_class c on c.oid = ev_class where ev_type = '3'
 union select 'calls', relname::text, '${fact.insteadTrigger}', null from pg_trigger join pg_class c on c.oid = tgrelid where tgtype & 64 <> 0
+union select 'calls', '${anySequence}', '${fact.unlogged}', null from pg_class where relpersistence = 'u' and relkind = 'S'
 union select 'calls', relname::text, case relkind when 'f' then '${fact.foreign}' else '${fact.unlogged}' end, null
   from pg_class where relkind = 'f' or relpersistence = 'u' and relkind in ('r', 'S')`;

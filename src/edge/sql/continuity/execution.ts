@@ -2,6 +2,7 @@
  * Applies the messages that PostgreSQL has completed to the session's state and its transaction, and predicts which statements later
  * messages will execute.
  */
+import { mentionsCommitLevel } from "../text/effects.ts";
 import { boundStatement, type ClientMessage, nameAt } from "./request.ts";
 import type { SequenceUse } from "./sequence-values.ts";
 import type { SessionState } from "./session-state.ts";
@@ -92,6 +93,7 @@ export class Execution {
     const { type, text } = message;
     if (type === "P") this.state.prepare(nameAt(text, 5), message);
     else if (type === "B") {
+      if (mentionsCommitLevel(text)) this.state.isKnown = false;
       if (this.#portals.size >= portalsMax) this.#portals.clear();
       this.#portals.set(nameAt(text, 5), { parse: this.state.prepared(boundStatement(text)), bind: text });
     } else if (type === "C") {

@@ -5,6 +5,7 @@
  *   completes normally, the buffered bytes are fed to the tracker, which is then in the same state as without the fast path.
  */
 import { lengthAt } from "../../../host/postgres-messages.ts";
+import { mentionsCommitLevel } from "../text/effects.ts";
 import { type ClientMessage, clientMessage, nameAt } from "./request.ts";
 import type { SessionState } from "./session-state.ts";
 import { isSequenceQuery, type Statement } from "./statement.ts";
@@ -41,6 +42,7 @@ export class FastPathRead {
     if (type === "Q" && bindAt !== text.length) return null;
     const name = type === "Q" ? "" : executedAt(text, bindAt);
     if (name === null || (bindAt > 0 && name !== "") || restMaxBytes < text.length) return null;
+    if (type !== "Q" && mentionsCommitLevel(text)) return null;
     const source = bindAt > 0 ? clientMessage(text.slice(0, bindAt)) : null;
     const statements = (source ?? state.prepared(name))?.statements;
     const statement = statements?.length === 1 ? statements[0] : undefined;

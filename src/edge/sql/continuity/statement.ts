@@ -5,7 +5,7 @@
  * catalog of the next primary (`recovery-check.ts`).
  */
 import { parseSet, type SetConfigCall, setConfigCalls } from "../text/assignment.ts";
-import { beginsInnerWrite, sequenceNamedAt } from "../text/effects.ts";
+import { beginsInnerWrite, mentionsCommitLevel, sequenceNamedAt } from "../text/effects.ts";
 import { readOnlyWords, sessionChangingFunctions } from "../text/functions.ts";
 import { parseSequenceQuery } from "../text/sequence-query.ts";
 import { identifierOf, tokenize, wordOf } from "../text/tokens.ts";
@@ -153,6 +153,7 @@ function classifyQuery(initial: StatementKind, tokens: readonly string[]): State
   const identifiers: string[] = [];
   for (let at = 0; at < tokens.length; at++) {
     const token = tokens[at] as string;
+    if (token[0] === "'" && mentionsCommitLevel(token)) return opaque;
     const word = wordOf(token);
     if (word === null) continue;
     identifiers.push(word, ...sequenceNamedAt(tokens, at));

@@ -14,6 +14,9 @@ export const minLsnSetting = "holdfast.after";
 /** An identifier that every request uses. It stands for operators, policies and other objects that a statement need not name. */
 export const anyStatement = "(any statement)";
 
+/** An identifier for a sequence whose name is computed. */
+export const anySequence = "(any sequence)";
+
 /** Pseudo-identifiers for effects. They are stored with a text's keywords and identifiers, so the call graph propagates them to callers. */
 export const marker = {
   /** The SQL may leave state in the session that no query can list. */
@@ -74,7 +77,7 @@ const synchronousLevels = setOf("on true yes 1 remote_apply default");
 const readingCommands = setOf("select with table values ( execute declare copy call do explain");
 /** Drivers give each savepoint a new name. */
 const savepointCommands = setOf("savepoint release rollback");
-const sequenceFunctions = setOf("nextval setval currval");
+const sequenceFunctions = setOf("nextval setval");
 const ddlCommands = setOf("create alter drop");
 const callingObjects = setOf("function procedure routine aggregate extension view rule trigger policy");
 /** In PL/pgSQL, a statement also begins after these. */
@@ -113,6 +116,11 @@ export function effectsOfBody(body: string, isTrigger: boolean): BodyEffects {
   return analysis;
 }
 
+/** The name may reach `set_config` or `pg_settings` as a string or parameter. */
+export function mentionsCommitLevel(text: string): boolean {
+  return /synchronous_commit/i.test(text);
+}
+
 export function setsMinLsn({ name, value }: Assignment): boolean {
   return name === minLsnSetting && value !== "" && value !== "default";
 }
@@ -130,8 +138,10 @@ export function beginsInnerWrite(tokens: readonly string[], at: number): boolean
 
 /** The identifiers in the string with which a call such as `nextval('ids')` at `at` names its sequence. */
 export function sequenceNamedAt(tokens: readonly string[], at: number): readonly string[] {
+  if (tokens[at + 1] !== "(" || !sequenceFunctions.has(wordOf(tokens[at]) ?? "")) return [];
   const argument = tokens[at + 2];
-  if (argument?.[0] !== "'" || !sequenceFunctions.has(tokens[at] ?? "")) return [];
+  const next = tokens[at + 5] === "regclass" ? tokens[at + 6] : tokens[at + 3];
+  if (argument?.[0] !== "'" || (next !== ")" && next !== ",")) return [anySequence];
   return tokenizeFragment(argument.slice(1))[0]?.tokens.flatMap((token) => wordOf(token) ?? []) ?? [];
 }
 
@@ -240,8 +250,8 @@ class Analysis implements BodyEffects {
 
   /** The name of the setting may reach `set_config` as an argument. `callee` is the function whose first argument is this string. */
   #addString(token: string, callee = ""): void {
-    if (token.length <= messageLevelSetting.length || callee === "set_config" || callee === "current_setting")
-      return;
+    if (callee === "set_config" || callee === "current_setting") return;
+    if (mentionsCommitLevel(token)) this.identifiers.add(marker.commitsAsynchronously);
     if (token.toLowerCase().includes(messageLevelSetting)) this.identifiers.add(marker.hidesWarnings);
   }
 

@@ -2,9 +2,11 @@
 
 export const setOf = (words: string): ReadonlySet<string> => new Set(words.split(/\s+/));
 
-/** These run a text as SQL. */
+/** These run a text as SQL, or read the tables that a text names. */
 export const sqlRunningFunctions = setOf(
-  `query_to_xml query_to_xmlschema query_to_xml_and_xmlschema table_to_xml table_to_xml_and_xmlschema ts_stat ts_rewrite`,
+  `query_to_xml query_to_xmlschema query_to_xml_and_xmlschema table_to_xml table_to_xml_and_xmlschema schema_to_xml
+   schema_to_xml_and_xmlschema database_to_xml database_to_xml_and_xmlschema ts_stat ts_rewrite crosstab crosstab2 crosstab3 crosstab4
+   connectby xpath_table`,
 );
 
 /** These leave state in the backend that no query can list. */

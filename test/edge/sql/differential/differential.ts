@@ -76,7 +76,7 @@ export class Differential implements AsyncDisposable {
     const login = { role: "app", options: "" };
     const members = await Promise.all(
       teams.map(async (team) => {
-        const sandbox = await this.#open(world.port, login);
+        const sandbox = await this.#open(world.port, { ...login, options: team.options ?? "" });
         const peer = await Session.open(world.port, sandbox.name, login);
         const migration = await Session.open(world.port, sandbox.name, login);
         const response = await migration.close(query(team.schema ?? ""));

@@ -8,6 +8,8 @@ import type { Violation } from "./transcript.ts";
 interface Dependency {
   readonly code: Violation["code"];
   readonly schema?: string;
+  /** The owner's startup options. */
+  readonly options?: string;
   /** What the owner runs before the fault. */
   readonly create: readonly string[];
   /** After the fault, this returns true in any session if that is lost. */
@@ -77,6 +79,9 @@ const dependencies: readonly Dependency[] = [
   ]),
   hasty(["set synchronous_commit = off", note, "reset all"]),
   hasty(["begin", "set local synchronous_commit = local", note, "commit"]),
+  hasty(["update pg_settings set setting = 'off' where name = 'synchronous_commit'", note, "reset all"]),
+  hasty(["begin", "select set_config(lower('SYNCHRONOUS_COMMIT'), 'off', true)", note, "commit"]),
+  { ...hasty([note, "set synchronous_commit = on"]), options: "-c synchronous_commit=off" },
   hasty(["select hurry()"], define(`set local synchronous_commit = off; ${note}`).replace("act", "hurry")),
   ...[["listen jobs"], ["begin", "select count(pg_export_snapshot())"], ["create temp table work ()"]].map(
     (create): Dependency => ({ code: "state-loss-hidden", create, isLost: "true" }),

@@ -22,6 +22,11 @@ const schema = `
   create table updated (n int); create trigger stage after update on updated execute function stage();
   create table inserted (n int); create trigger stage after insert on inserted execute function stage();
   ${define("add_row", "insert into inserted values (1)")}
+  ${define("next_of", "perform nextval('count' || 'er')")}
+  ${define("pivot", "perform crosstab('table staging')")}
+  ${define("log", "execute format('insert into %I default values', tg_argv[0])", "trigger")}
+  create table audited (); create trigger log after update on audited execute function log('staging');
+  ${define("peek", "perform 1 from plain")}
   create view electing as select pg_try_advisory_xact_lock(1);
   create view pinning as select pg_advisory_lock(1)::text;
   ${define("hasty", "set local synchronous_commit = off")}
@@ -30,7 +35,19 @@ const schema = `
   ${define("harmless", "/* listen; update */ perform set_config('app.n', 'delete; set a.b = 1', true)")}`;
 
 const expected: Partial<Record<keyof IdentifiersByEffect, readonly string[]>> = {
-  usesUnlogged: ["staged", "parent", "numbered", "atomic_read", "next_number", "updated", "add_row"],
+  usesUnlogged: [
+    "staged",
+    "parent",
+    "numbered",
+    "atomic_read",
+    "next_number",
+    "updated",
+    "add_row",
+    "next_of",
+    "pivot",
+    "audited",
+  ],
+  readsTable: ["peek", "atomic_read"],
   modifies: ["atomic_write", "add_row", "lo_unlink"],
   locks: [`${insertInto}inserted`, "add_row", "atomic_write"],
   takesAdvisoryLock: ["electing"],

@@ -272,6 +272,10 @@ const cases: Readonly<Record<string, Case>> = {
     before: ["begin", "set synchronous_commit = off"],
     after: [isClosed],
   },
+  "a session that has named synchronous_commit in a parameter is closed": {
+    before: [["select set_config($1, $2, true)", ["synchronous_commit", "off"]]],
+    after: [isClosed],
+  },
   "a read in flight runs again": { inFlight: ["blocked", "select count(*) from locked", "0"] },
   "a write that had not reached its commit runs again": {
     inFlight: [

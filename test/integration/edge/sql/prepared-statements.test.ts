@@ -103,3 +103,14 @@ for (const [kind, change] of Object.entries({
     }
     for (const { direct, moving } of sessions) await Promise.all([direct.end(), moving.end()]);
   });
+
+test("SESSION-11: a session whose driver runs a stale statement again is closed", async () => {
+  await world.observer.query(schema);
+  const client = await world.connect();
+  const statement = named("select * from shop.items");
+  await client.query(statement);
+  await world.observer.query(migration);
+  await world.change();
+  assert.partialDeepStrictEqual(await resultOf(client, statement), { code: "0A000" });
+  assert.equal(await resultOf(client, statement), "closed");
+});
