@@ -248,6 +248,10 @@ export class Continuity {
    */
   interrupt(wasIdleAtGate = false): StateToRestore | Unrecoverable {
     this.#exitFastPath();
+    const { hasCommitTimedOut } = this;
+    // The write has completed without a crash, so it may run once more even if it was a replay.
+    if (hasCommitTimedOut && !this.#tracker.isAfterLateCommit)
+      this.#tracker.execution.transaction.isRetry = false;
     if (this.#interruption === null) {
       this.#wasLostMidMessage = this.#tracker.isInServerMessage;
       const exchange = this.#tracker.autocommitExchange;
@@ -261,6 +265,7 @@ export class Continuity {
     this.#recovery = null;
     this.#toServer = "";
     this.#tracker = this.#createTracker(this.#interruption.state.beforeTransaction());
+    this.#tracker.isAfterLateCommit = hasCommitTimedOut;
     return this.#tracker.execution.state.stateToRestore;
   }
 

@@ -83,6 +83,8 @@ export class Tracker {
   readonly inFlight = new InFlightMessages();
   /** Requests that were sent and have no complete response. */
   readonly pending = new Set<Request>();
+  /** CONTINUITY-13. The next autocommit write has already timed out once, so it is sent without a timer if possible. */
+  isAfterLateCommit = false;
   readonly #output: TrackerOutput;
   readonly #policy: TicketPolicy;
   readonly #framer = new Framer(
@@ -300,8 +302,8 @@ export class Tracker {
     const mayPipeline =
       transaction.hasOnlyPrepared && statements.every(({ identifiers }) => identifiers[0] !== "close");
     // Recording sequence values can fail, and so needs a savepoint.
-    const isPipelined =
-      mayPipeline && this.#policy.isBesidePrimary() && this.#sequenceValuesToRecord === "none";
+    const prefersPipeline = this.#policy.isBesidePrimary() && this.#sequenceValuesToRecord === "none";
+    const isPipelined = mayPipeline && (prefersPipeline || this.isAfterLateCommit);
     if (isPipelined && !isSimple) return "pipelined";
     // CONTINUITY-17.
     const { exist } = this.#policy.deferredTriggers;
@@ -333,6 +335,7 @@ export class Tracker {
   #sendPipelined(request: Request): void {
     const { state } = this.execution;
     this.#ticketExchange = new TicketExchange("autocommit", request, this.execution, true);
+    this.isAfterLateCommit = false;
     const { isSimple } = this.#ticketExchange;
     const { statements, before, after } = isSimple ? pipelines.simple : pipelines.extended;
     for (const { name, close, parse: prepare } of statements) {

@@ -584,3 +584,14 @@ test("CONTINUITY-17: the check is repeated after an autocommit write, and not af
   assert.equal(exchange(query("rollback"), complete("ROLLBACK") + ready("I")), query("rollback"));
   assert.ok(exchange(insert, inserted + probed + ready("T") + committed).endsWith(triggerCheck));
 });
+
+test("CONTINUITY-13: a write whose commit was late runs again without a timer, even after a replay", () => {
+  const { session, exchange } = start();
+  session.fromClient(insert);
+  recover(session, {}, noFindings);
+  exchange("", inserted + probed + ready("T") + encodeMessage("E", "SFATAL\0VFATAL\0C25P03\0\0"));
+  session.interrupt();
+  session.resume(failover, new Map());
+  assert.ok(exchange("", noFindings).endsWith(pipelines.extended.after));
+  assert.equal(session.takeRecoveryOutcome()?.kind, "replayed");
+});
