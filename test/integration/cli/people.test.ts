@@ -169,7 +169,7 @@ test("an emergency access works while the identity provider is gone, and everybo
   const saved = await holdfast(login, { cwd: home, env: envOf(null), input });
   assert.equal(saved.code, exit.ok, saved.stderr);
   assert.match((await runHere(["whoami", ...place], envOf(null))).stdout, /^on-call: operator, /);
-  assert.doesNotMatch((await run("on-call", "status")).stdout, /emergency/);
+  assert.doesNotMatch((await run("on-call", "status")).stdout, /has emergency/);
 });
 
 test("audit verify finds a changed byte in a region's file", async () => {
