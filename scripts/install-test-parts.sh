@@ -12,7 +12,7 @@ set -eu
 # chromium: the console; prometheus, prometheus-alertmanager: alert rules and notifications
 # pgbouncer, python3-psycopg, python3-psycopg2, golang-go, golang-github-lib-pq-dev: SQL clients and the services of the guide
 # patroni, python3-etcd: adoption from Patroni; zsh, fish: shell completion; nginx, wrk: benchmarks
-# redis-server: the Valkey recipe, which also runs with Redis
+# redis-server: the Valkey recipe, which also runs with Redis; gcc, libc6-dev: an extension that writes its own WAL
 # seaweedfs (an S3 server), age, helm and grpcurl come from conda-forge, if micromamba is installed
 # --peers: also what the benchmarks compare Holdfast with
 # --kubernetes: also a Kubernetes node, Gitea and a base image (1.5 GB), for test/full/kubernetes/
@@ -20,7 +20,7 @@ set -eu
 # --drivers: also the SQL drivers of `lab chaos --drivers`
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
 parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
-parts="$parts golang-go golang-github-lib-pq-dev redis-server"
+parts="$parts golang-go golang-github-lib-pq-dev redis-server gcc libc6-dev"
 
 kubernetes=false
 lifecycle=false
@@ -34,7 +34,7 @@ for option in "$@"; do
       ;;
     --lifecycle)
       lifecycle=true
-      parts="$parts mmdebstrap dpkg-dev gcc libc6-dev"
+      parts="$parts mmdebstrap dpkg-dev"
       ;;
     *)
       echo "usage: $0 [--peers] [--kubernetes] [--lifecycle] [--drivers]" >&2

@@ -85,7 +85,7 @@ async function prove(order: RestoreTestOrder, { pgBin, pgUser }: TaskInput): Pro
       'keyFile has only public keys: run "holdfast restore --verify" on a host with the secret key',
     );
   const known = { to, copyRate: defaultRates.copy, replayRate: defaultRates.replay, tables: 0, rows: 0 };
-  const request = { place, to, xids, folder, since, binDir: pgBin, runAs: pgUser, clock: systemClock };
+  const request = { place, store, to, xids, folder, since, binDir: pgBin, runAs: pgUser, clock: systemClock };
   try {
     const { damages, tables, rows, ...took } = await testArchiveRestore(request, ending.signal);
     const [first] = damages;
@@ -112,6 +112,7 @@ async function restore(
     {
       ...{ member: memberIn(store, region), request, binDir: pgBin, runAs: pgUser, clock: systemClock },
       ...{ rates: order.rates, restoredAt: order.restoredAt },
+      store,
       versionChange: { ...order.versionChange, store },
       passwords: readOwnPasswords(secretsDir),
       from: to === null ? null : { place, plan: await planRestore(place, to, signal) },

@@ -177,12 +177,16 @@ function giveToOwnerOf(owned: string, folder: string): void {
 }
 
 async function test(wanted: string, options: TestOptions): Promise<void> {
-  const { folder, name } = splitPath(wanted) ?? { folder: onlyBackupsOf(options).folder, name: wanted };
+  const path = splitPath(wanted);
+  const { folder, name, store } = path
+    ? { ...path, store: undefined }
+    : { ...onlyBackupsOf(options), name: wanted };
   await withTimeLimit(options.within, `the test of ${name}`, "HOLDFAST_BACKUP_UNTESTED", async (signal) => {
     const backup = await findBackup(folder, name);
     const result = await testBackup(
       {
         backup,
+        store,
         scratch: options.scratch === undefined ? folder : resolve(options.scratch),
         binDir: options.pgBin,
         runAs: options.pgUser,

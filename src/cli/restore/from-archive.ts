@@ -25,6 +25,7 @@ import { fileFor } from "../topology/topology-file.ts";
 import type { ArchiveOptions, Options, RestoreJob } from "./options.ts";
 
 interface Chosen {
+  readonly store: DataStore;
   readonly place: ReturnType<typeof openDestination>;
   readonly plan: RestorePlan;
   /** Of the last trial restore, if an agent tells them. */
@@ -44,7 +45,7 @@ export async function chooseDestination(job: RestoreJob) {
   const failures: string[] = [];
   for (const one of wanted) {
     try {
-      return { ...(await provenPlan(job, one)), isAlone };
+      return { ...(await provenPlan(job, one)), store, isAlone };
     } catch (error) {
       signal.throwIfAborted();
       failures.push(error instanceof Error ? error.message : String(error));

@@ -88,7 +88,7 @@ export async function copyToPrimary(
 
 function reportPartial(): void {
   reportError(
-    "the restore is committed, but incomplete: finish it with the steps above",
+    "the restore is committed, but incomplete: the lines above say what is missing",
     exit.objectivesNotMet,
   );
 }

@@ -2,16 +2,17 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import { DirectoryObjects } from "../../../src/adapters/objects/directory.ts";
 import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
 import { readCatalogue } from "../../../src/adapters/postgres/archive/catalogue.ts";
-import { planRestore } from "../../../src/adapters/postgres/archive/plan-restore.ts";
+import { planRestore, type RestorePlan } from "../../../src/adapters/postgres/archive/plan-restore.ts";
 import { pruneArchive } from "../../../src/adapters/postgres/archive/prune.ts";
 import { restoreFromArchive } from "../../../src/adapters/postgres/archive/restore.ts";
 import { readArchived } from "../../../src/adapters/postgres/archive/segments.ts";
@@ -621,4 +622,27 @@ test("a restore ends and changes nothing in a folder that it has not made", asyn
     /is not empty, and was not created by a restore/,
   );
   assert.deepEqual(readdirSync(folder), ["data"]);
+});
+
+test("a recovery waits for a slow destination as long as the feed is alive", async () => {
+  const feed = new WalFeed(mkdtempSync(join(root, "feed-")), findOsUser(undefined));
+  const name = "000000010000000000000001";
+  const objects = [{ stored: name, from: segment, to: 2 * segment }];
+  const segments = [{ name, begin: segment, end: 2 * segment, objects, storedAt: 0 }];
+  const plan = { segments, segmentBytes: segment, histories: new Map() } as unknown as RestorePlan;
+  await feed.prepare(plan);
+  const stop = new AbortController();
+  const slow = { get: () => pause(60_000, null, { signal: stop.signal }) } as unknown as Objects;
+  const running = assert.rejects(feed.run(slow, plan, () => undefined, stop.signal));
+  // Pauses take no time, and the segment arrives after 7,000 of them: 140 s. Every 2,000th lets the feed run.
+  const script = `sleep() {
+      count=$((count + 1))
+      [ $((count % 2000)) != 0 ] || until [ -e alive ]; do command sleep 0.01; done
+      [ $count != 7000 ] || touch ${name}
+    }
+    . "$0"`;
+  const args = ["-c", script, "./fetch", name, "fetched"];
+  await promisify(execFile)("sh", args, { cwd: feed.folder, timeout: 30_000 }).finally(() => stop.abort());
+  await running;
+  assert.ok(existsSync(join(feed.folder, "fetched")));
 });

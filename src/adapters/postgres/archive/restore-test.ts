@@ -8,6 +8,7 @@ import type { BackupDamage } from "../../../core/model/database/backup.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
+import type { DataStore } from "../../../core/model/topology.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { checkRestored } from "../backup/check-restored.ts";
@@ -27,6 +28,8 @@ export interface RestoreTestRequest {
   readonly since?: WallMs;
   /** Removed afterwards. Its disk needs twice the space of the data, so that nobody else runs out of it. */
   readonly folder: string;
+  /** The data store whose libraries the recovery preloads. */
+  readonly store?: DataStore | undefined;
   readonly binDir: string | undefined;
   readonly runAs: string | undefined;
   readonly clock: ClockReadings;

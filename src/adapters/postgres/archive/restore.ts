@@ -12,6 +12,7 @@ import type { RestoreRates } from "../../../core/model/archive.ts";
 import { formatLsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
+import type { DataStore } from "../../../core/model/topology.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { requireFreeSpace } from "../backup/files.ts";
@@ -35,6 +36,8 @@ export interface RestoreRequest {
   readonly plan: RestorePlan;
   /** Gets `data`, and beside it what the restore needs. */
   readonly folder: string;
+  /** The data store whose libraries the recovery preloads. */
+  readonly store?: DataStore | undefined;
   readonly binDir: string | undefined;
   readonly runAs: string | undefined;
   readonly clock: ClockReadings;
@@ -102,7 +105,7 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   const feed = new WalFeed(join(folder, "wal"), account);
   await feed.prepare(left);
   const server = await ScratchServer.prepare(
-    { place: folder, dataDir, binaries, account },
+    { place: folder, dataDir, binaries, account, store: request.store },
     {
       restore_command: feed.command,
       recovery_target_timeline: String(timeline),

@@ -233,7 +233,7 @@ async function recoverKept(
   await feed.prepare({ segments: [], histories });
   const tablespaces = tablespacesRoot(stateDirectoryOf(member));
   const server = await ScratchServer.prepare(
-    { place: folder, dataDir: data, binaries, account, isOwnData: true, tablespaces },
+    { place: folder, dataDir: data, binaries, account, isOwnData: true, tablespaces, store: order.store },
     {
       ...{ restore_command: feed.command, recovery_target_timeline: String(control.timeline) },
       hot_standby: "off",

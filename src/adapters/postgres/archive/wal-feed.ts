@@ -2,8 +2,8 @@
  * Hands a recovery the WAL that it asks for, some segments ahead.
  *
  * PostgreSQL takes each failure of its restore_command for the end of the WAL, and opens the data there as if it were complete. So the
- * command says so only of files that are not part of the plan, and otherwise waits. If nothing comes any more, it ends with 255, which
- * stops the recovery.
+ * command says so only of files that are not part of the plan, and otherwise waits. If the feed has failed, or has been dead for a minute,
+ * the command exits with 255, which stops the recovery.
  */
 import { existsSync } from "node:fs";
 import { readFile, rm } from "node:fs/promises";
@@ -34,6 +34,7 @@ left=3000
 while [ ! -e "$folder/$1" ]; do
   [ -e "$folder/$1.taken" ] && exit 1
   [ -e "$folder/failed" ] && exit 255
+  [ -e "$folder/alive" ] && rm -f "$folder/alive" && left=3000
   left=$((left - 1))
   [ $left -gt 0 ] || exit 255
   sleep 0.02
@@ -89,6 +90,8 @@ export class WalFeed {
     const both = AbortSignal.any([signal, over.signal]);
     const follow = async () => {
       for (; ; await pause(lookEveryMs, undefined, { signal: both })) {
+        // A request to the destination has its own, much longer deadline.
+        if (!existsSync(join(this.folder, "alive"))) await this.#write("alive", "");
         const name = await readFile(join(this.folder, "wanted"), "utf8").catch(() => "");
         wanted = indexes.get(name.trim()) ?? wanted;
         if (existsSync(join(this.folder, `${segments[wanted - 1]?.name}.taken`)))

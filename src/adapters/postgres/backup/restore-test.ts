@@ -14,6 +14,7 @@ import type {
   BackupTest,
   StoredBackup,
 } from "../../../core/model/database/backup.ts";
+import type { DataStore } from "../../../core/model/topology.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import { listCommits } from "../changes/divergence.ts";
 import { DatabaseError } from "../database-error.ts";
@@ -41,6 +42,8 @@ export interface TestRequest {
   readonly backup: StoredBackup;
   /** The folder in which the test makes a temporary folder for the restored data. Its disk needs room for all of it. */
   readonly scratch: string;
+  /** The data store whose libraries the recovery preloads. */
+  readonly store?: DataStore | undefined;
   readonly binDir: string | undefined;
   readonly runAs: string | undefined;
   readonly clock: ClockReadings;
@@ -143,7 +146,13 @@ async function restore(parts: Parts, signal: AbortSignal): Promise<Findings> {
     signal,
   });
   if (damages.length > 0) return { ...nothing, bytes, damages: damages.map(below) };
-  await using server = await ScratchServer.prepare({ place, dataDir, binaries, account });
+  await using server = await ScratchServer.prepare({
+    place,
+    dataDir,
+    binaries,
+    account,
+    store: request.store,
+  });
   const because = await server.start(signal);
   const known = { ...nothing, bytes, postgres: binaries.version };
   if (/No space left on device/.test(because)) throw new DatabaseError("HOLDFAST_BACKUP_NO_ROOM", because);

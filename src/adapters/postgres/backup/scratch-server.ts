@@ -10,6 +10,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HoldfastError } from "../../../core/model/error-code.ts";
+import type { DataStore } from "../../../core/model/topology.ts";
 import { readPrimaryLimits } from "../server/hot-standby-limits.ts";
 import type { OsUser } from "../server/os-user.ts";
 import type { Binaries } from "../server/process/binaries.ts";
@@ -22,6 +23,7 @@ import { quoteSetting } from "../server/settings/settings.ts";
 import { makePrivateDirectory, writeDurable } from "../server/storage/durable-file.ts";
 import { listDirectory } from "../server/storage/managed-files.ts";
 import { until } from "../until.ts";
+import { extensionSettings } from "./extension-settings.ts";
 import { loginTo, type readerRole } from "./reader.ts";
 import { confineWalIn } from "./wal-tablespaces.ts";
 
@@ -35,6 +37,8 @@ export interface ScratchContext {
   readonly isOwnData?: boolean;
   /** The directory with the tablespaces of such data. */
   readonly tablespaces?: string;
+  /** The server preloads the libraries of this data store. */
+  readonly store?: DataStore | undefined;
 }
 
 /** Only names its socket: the server listens on no port. */
@@ -78,6 +82,7 @@ export class ScratchServer implements AsyncDisposable {
     // Recovery needs a slot for each prepared transaction.
     const prepared = readPrimaryLimits(dataDir)?.max_prepared_transactions ?? 0;
     const settings = {
+      ...(place.store && extensionSettings(place.store, place.binaries)),
       listen_addresses: "",
       port: String(port),
       unix_socket_directories: socketDir,

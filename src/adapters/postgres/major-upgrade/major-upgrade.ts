@@ -110,7 +110,8 @@ export class PostgresUpgrade implements MajorUpgrade {
       );
     const copy = new ScratchCopy(server, workspace);
     this.#copied = { workspace, copy };
-    await copy.start((await readClusterFacts(server)).limits, context);
+    const { limits, preload } = await readClusterFacts(server);
+    await copy.start({ ...limits, shared_preload_libraries: preload }, context);
     // So that little is left to sync in the pause.
     await this.#sync(workspace, context.signal);
     return { incarnation: workspace.incarnation };

@@ -39,7 +39,7 @@ export interface DumpCopy {
 export interface CopiedScope {
   readonly tables: number;
   readonly remarks: readonly string[];
-  /** Rows in other schemas are missing, or privileges differ. */
+  /** Rows of unlogged tables or in other schemas are missing, or privileges differ. */
   readonly isPartial: boolean;
 }
 
@@ -140,7 +140,7 @@ export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise
     else remarks.push(`The ${title} used this schema, and is missing or uses the renamed one: recreate it`);
   if (scope.schema === null) remarks.push(...(await databaseWarnings(source)));
   const unlogged = all.filter(({ isUnlogged }) => isUnlogged).map(({ name }) => name);
-  if (unlogged.length > 0) remarks.push(`No archive has the rows of unlogged tables: ${unlogged.join(", ")}`);
+  if (unlogged.length > 0) gaps.push(`No archive has the rows of unlogged tables: ${unlogged.join(", ")}`);
   request.onProgress("analyzing the tables");
   const tables = all.filter(({ isTable }) => isTable);
   for (const { name } of tables)

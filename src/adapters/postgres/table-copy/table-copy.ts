@@ -33,7 +33,7 @@ export interface CopiedTable {
   readonly rows: number;
   /** How it differs from what it was, and what was made beside it: a sentence each. */
   readonly remarks: readonly string[];
-  /** A part of it, such as a foreign key, a policy or a grant, could not be restored. */
+  /** A part of it, such as rows, a foreign key, a policy or a grant, could not be restored. */
   readonly isPartial?: true;
 }
 
@@ -343,12 +343,13 @@ async function giveAway(work: Work): Promise<void> {
 /** RETURN-1: what would change other objects is left to the operator. */
 async function tellTheRest(work: Work, copies: readonly Work[]): Promise<void> {
   const { target, isOwnName, shape, all, remarks } = work;
-  if (shape.isUnlogged) remarks.push("It is unlogged, so no archive has its rows");
+  if (shape.isUnlogged) reportFailed(work, "It is unlogged, so no archive has its rows");
   for (const name of shape.unloggedPartitions)
-    remarks.push(`Its partition ${name} is unlogged, so no archive has its rows`);
+    reportFailed(work, `Its partition ${name} is unlogged, so no archive has its rows`);
   const children = shape.children.filter((name) => !namesOf(copies).includes(name));
   if (children.length > 0)
-    remarks.push(
+    reportFailed(
+      work,
       `Only the table's own rows were copied. Copy the tables that inherit from it one by one: ${children.join(", ")}`,
     );
   if (!isOwnName) {

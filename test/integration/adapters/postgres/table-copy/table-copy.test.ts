@@ -342,7 +342,9 @@ test("revoked privileges, disabled rules and the settings of partitions come bac
     alter table ledger owner to ledger_owner; revoke update on ledger from ledger_owner; grant update (n) on ledger to ledger_owner;
     grant usage on sequence ledger_id_seq to ledger_reader`,
   );
-  assert.equal((await copy("ledger")).isPartial, undefined);
+  const { isPartial, remarks } = await copy("ledger");
+  // Only the rows of the unlogged partition are missing.
+  assert.deepEqual([isPartial, remarks.map((text) => /ledger_rest is unlogged/.test(text))], [true, [true]]);
   const facts = `select has_table_privilege('ledger_owner', 'ledger', 'update'), has_column_privilege('ledger_owner', 'ledger', 'n', 'update'),
       has_sequence_privilege('ledger_reader', 'ledger_id_seq', 'usage'), ev_enabled, relpersistence, attnotnull
     from pg_rewrite, pg_class c join pg_attribute on attrelid = c.oid where rulename = 'swallow' and relname = 'ledger_rest' and attname = 'n'`;
