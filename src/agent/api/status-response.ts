@@ -388,6 +388,10 @@ export const statusResponse = z.looseObject({
           .nullable()
           .describe("the span of writes that would be lost if all members failed now"),
         problem: text.describe("why archiving is stalled, and the consequence"),
+        isBacklog: z
+          .literal(true)
+          .optional()
+          .describe("the problem is a backlog of WAL that is still being archived"),
         undone: z
           .looseObject({
             kind: openEnum("back-up", "prove"),

@@ -46,6 +46,7 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
     takeArchivedBase(
       {
         ...{ place, store, region, walFrom, clock: systemClock, by: version, onProgress: () => undefined },
+        onDamage: (text) => tell({ progress: text }),
         password: readReplicatorPassword(secretsDir),
         tls: await backupTls(topology, store, region, secretsDir),
       },

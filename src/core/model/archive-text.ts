@@ -26,6 +26,7 @@ export function describeArchive(
     restoreWithinMs,
     proof: restoreTest,
     undone: failedTask,
+    isBacklog,
     keyless: missingKeyText,
   } = archive;
   const keyWarnings = missingKeyText ? [{ text: missingKeyText, isBad: true }] : [];
@@ -34,7 +35,10 @@ export function describeArchive(
     text: `with the previous PostgreSQL version from ${isoSeconds(range.from + 999)} to ${isoSeconds(range.until)}`,
     isBad: false,
   }));
-  if (problem !== "") return [{ text: `archive ${destination} stands still: ${problem}`, isBad: true }];
+  if (problem !== "")
+    return [
+      { text: `archive ${destination} ${isBacklog ? "is behind" : "stands still"}: ${problem}`, isBad: true },
+    ];
   // A base backup is restorable only once the WAL up to its end is archived.
   if (behindMs === null || from === null || now - behindMs < from) {
     const unknownStartText =

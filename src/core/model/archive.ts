@@ -41,6 +41,8 @@ export interface ArchiveRecord {
   readonly walFrom?: Lsn | undefined;
   /** When the archive last had all of the data store's WAL, or null if never. */
   readonly completeAt: WallMs | null;
+  /** The bytes of WAL that the last upload left waiting. Absent if it caught up. */
+  readonly backlogBytes?: number | undefined;
   /** Why archiving is stalled, or empty. */
   readonly problem: string;
   /** Set if the destination causes `problem`, rather than a member or an unknown cause. */
@@ -201,6 +203,8 @@ export interface ArchiveView {
   readonly behindMs: SpanMs | null;
   /** Why archiving is stalled and what that means, or empty. */
   readonly problem: string;
+  /** Set if `problem` describes a backlog of WAL that is still being archived. */
+  readonly isBacklog?: true;
   /** See `ArchiveRecord`. */
   readonly isPlaceFault?: true;
   /** Why the last base backup or restore test could not run. */

@@ -74,6 +74,7 @@ function ofDataStore(store: DataStore, host: HostName, data: DataRequirements | 
     all.push({ kind: "extension", name, major, member, isDeclared: declared.includes(name) });
   for (const { name } of store.singletons ?? []) all.push({ kind: "singleton", name });
   for (const name of store.onRoleChange ?? []) all.push({ kind: "hook", name });
+  if (store.archive?.proveFolder) all.push({ kind: "directory", name: store.archive.proveFolder });
   const credentials = destinations.map((to) => (to.kind === "s3" ? to.credentialsFile : undefined));
   for (const name of [store.archive?.keyFile, ...credentials]) if (name) all.push({ kind: "file", name });
   return all;

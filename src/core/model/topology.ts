@@ -237,6 +237,8 @@ export interface ArchivePolicy {
   readonly keepMs: SpanMs;
   /** The interval between restore tests. */
   readonly proveEveryMs: SpanMs;
+  /** The directory for restore tests. The default is the member's state directory. */
+  readonly proveFolder?: string;
   /** The restore time objective, if any. */
   readonly restoreWithinMs?: SpanMs;
   /** The absolute path of the key file. If this field is absent, nothing is encrypted. */

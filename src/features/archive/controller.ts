@@ -17,7 +17,16 @@ import type { Objects } from "../../ports/objects.ts";
 import { watchRecords } from "../../runtime/records.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { walNeededFrom } from "./decisions/progress.ts";
-import { claimOf, isAlive, isOurTurn, sourceIn } from "./decisions/turn.ts";
+import {
+  claimOf,
+  isAlive,
+  isOnTimeline,
+  isOurTurn,
+  reportOn,
+  type Source,
+  shouldRelieve,
+  sourceIn,
+} from "./decisions/turn.ts";
 import { viewArchive } from "./diagnostics.ts";
 import { createShipping, createTaskRunner } from "./effects.ts";
 import { parseArchiveRecord } from "./record.ts";
@@ -57,6 +66,8 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
   const startedAt = clock.now();
   /** What WAL the local members keep for archives, in bytes. */
   const kept = new Map<string, number>();
+  /** By data store: the source since which the local member has streamed in one epoch, and has kept all WAL. */
+  const streamed = new Map<string, Source | null>();
   const restoreTest = { isRunning: false };
 
   const recordOf = (store: string, place: ArchiveDestination) =>
@@ -75,25 +86,38 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
     const destination = { region, dataStore, place, objects, state, update };
     const shipping = createShipping(runtime, destination);
     const upkeep = runArchiveTask && createTaskRunner(runtime, destination, own, runArchiveTask, restoreTest);
+    const relieves = (record: ArchiveRecord, source: Source) =>
+      shouldRelieve({
+        record,
+        source,
+        streamedFrom: (streamed.get(dataStore.name) ?? source).end,
+        own: reportOn(state(), dataStore, region),
+        holder: reportOn(state(), dataStore, record.by),
+        gaveMs: shipping.gaveMs(),
+      });
     const loop = runtime.every(`archiving ${dataStore.name} in ${place.name}`, shipEveryMs, async () => {
       // Its backup has failed, or this agent was restarted.
       if (!upkeep?.isBusy())
         await update(({ backingUp }) => backingUp?.by === region && { backingUp: undefined });
       const wal = members.get(own.name)?.database.wal;
       const source = sourceIn(state(), dataStore);
+      if (streamed.get(dataStore.name)?.writer.epoch !== source?.writer.epoch)
+        streamed.set(dataStore.name, source);
       if (!wal || source === null || !allAgentsSupport(state(), "archives")) return;
       const { record = null, revision = 0, seenAt = startedAt } = seen.get(key) ?? {};
       const now = clock.now();
       const turn = { self: region, record, isPrimary: source.isPrimary, unchangedMs: now - seenAt };
-      if (!isOurTurn({ ...turn, isAlive: isAlive(state(), record?.by, now), gaveMs: shipping.gaveMs() }))
-        return;
+      const hasTurn =
+        isOurTurn({ ...turn, isAlive: isAlive(state(), record?.by, now), gaveMs: shipping.gaveMs() }) ||
+        (record !== null && relieves(record, source) && (await shipping.canReach()));
+      if (!hasTurn) return;
       const claim = claimOf(record, region, place);
       if (claim !== record && (await records.write(key, revision, claim)).kind !== "succeeded") return;
       const shipped = await shipping.ship(wal, source, claim).catch((error) => shipping.fail(error, now));
       const after = recordOf(dataStore.name, place);
       if (!shipped || after?.by !== region) return;
       if (!shipped.isComplete) loop.wake();
-      else if (!source.isStopped) void upkeep?.runDue(wal, source, after);
+      if (!source.isStopped && isOnTimeline(shipped.upTo, source)) void upkeep?.runDue(wal, source, after);
     });
     // A major upgrade holds clients until the last WAL of the old version is archived.
     runtime.listeners.add(
@@ -126,6 +150,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
       if (bytes === null && kept.get(name) !== 0)
         log("alarm", `${own.name} no longer keeps WAL for the archive of ${name}, which would fill its disk`);
       kept.set(name, bytes ?? 0);
+      if (bytes === null) streamed.delete(name);
     }
   };
   runtime.every("keeping WAL for the archives", keepEveryMs, keep);
@@ -139,6 +164,8 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
           viewArchive(dataStore, place, recordOf(dataStore.name, place), {
             now: clock.wall(),
             uptimeMs: clock.now() - startedAt,
+            unchangedMs:
+              clock.now() - (seen.get(recordKeys.archive(dataStore.name, place.name))?.seenAt ?? startedAt),
             isSupported: allAgentsSupport(state(), "archives"),
             keptBytes: kept.get(dataStore.name) ?? 0,
             isHeard: (other) => other === region || wasHeard(state(), other),

@@ -12,6 +12,8 @@ import { earlierRanges, restoreMsOf, retainedFrom } from "./decisions/schedule.t
 interface ViewFacts {
   readonly now: WallMs;
   readonly uptimeMs: SpanMs;
+  /** The time since the record last changed. */
+  readonly unchangedMs: SpanMs;
   readonly isSupported: boolean;
   /** WAL that the local member keeps for archives. */
   readonly keptBytes: number;
@@ -28,11 +30,16 @@ export function viewArchive(
   const behindMs = completeAt === null ? null : Math.max(0, facts.now - completeAt);
   const standsMs = behindMs ?? facts.uptimeMs;
   const isReached = to.kind !== "folder" || facts.isHeard(hostOf(to));
+  const backlogBytes = (!record?.problem && facts.unchangedMs < stillMs && record?.backlogBytes) || 0;
+  const whyLate =
+    backlogBytes > 0 ? `${describeSize(backlogBytes)} of WAL wait to be uploaded` : whyUnwritten(to);
   const because = !facts.isSupported
     ? "archiving starts when the agents of all regions have a version that supports archives"
-    : record?.problem || (standsMs < stillMs && isReached ? "" : whyUnwritten(to));
+    : record?.problem || (standsMs < stillMs && isReached ? "" : whyLate);
   const problem = because === "" ? "" : tellStill(because, behindMs, facts.keptBytes);
-  const from = retainedFrom(record ?? null, archive ? facts.now - archive.keepMs : 0);
+  const retained = retainedFrom(record ?? null, archive ? facts.now - archive.keepMs : 0);
+  // A base backup can be restored only with the WAL that was written while it ran.
+  const from = record?.backlogBytes && (completeAt ?? 0) < (retained ?? 0) ? null : retained;
   const earlier = record && archive ? earlierRanges(record, facts.now - archive.keepMs) : [];
   return {
     dataStore,
@@ -42,6 +49,7 @@ export function viewArchive(
     completeAt,
     behindMs,
     problem,
+    ...(problem !== "" && backlogBytes > 0 && { isBacklog: true }),
     ...(earlier.length > 0 && { earlier }),
     ...(record?.problem && record.isPlaceFault && { isPlaceFault: true }),
     ...(record?.undone && { undone: record.undone }),

@@ -11,8 +11,8 @@ import type { Objects } from "../../ports/objects.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { keylessUntil } from "./decisions/keys.ts";
 import { afterBackup, afterShipping, type DueTask, nextTask } from "./decisions/progress.ts";
-import { withMark } from "./decisions/schedule.ts";
-import { completeUntil, isAlive, type Source, shouldYieldTurn } from "./decisions/turn.ts";
+import { restorableFrom, withMark } from "./decisions/schedule.ts";
+import { completeUntil, isAlive, isOnTimeline, type Source, shouldYieldTurn } from "./decisions/turn.ts";
 import { describeKeyless } from "./diagnostics.ts";
 import { createKeyCheck } from "./key-check.ts";
 
@@ -22,6 +22,9 @@ const taskSoonMs: SpanMs = 10_000;
 /** It lists the objects since the last base backup: some requests to a bucket. */
 const findLossEveryMs: SpanMs = 300_000;
 const markWithinMs: SpanMs = 5000;
+const probeWithinMs: SpanMs = 5000;
+/** A new primary's host starts no backup or restore test for this long, so that a standby's host can take the turn. */
+const reliefWithinMs: SpanMs = 30_000;
 const shipWithinMs: SpanMs = 120_000;
 
 const placeCodes: readonly string[] = ["HOLDFAST_ARCHIVE_PLACE", "HOLDFAST_ARCHIVE_DAMAGED"];
@@ -60,7 +63,9 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     if (logged !== "") log("info", `${title} has resumed`);
     logged = "";
     if (shipped.gap) log("alarm", `${title} has a gap: WAL was removed before it was archived`);
-    const until = shipped.isComplete ? completeUntil(shipped.upTo.position, source.known, awaited) : null;
+    const until = isOnTimeline(shipped.upTo, source)
+      ? completeUntil(shipped.upTo.position, source.known, awaited)
+      : null;
     if (until !== null) awaited = null;
     const keys = await keysNow(before, within);
     if (keylessUntil(before.keys) < keylessUntil(keys)) log("alarm", `${title}: ${describeKeyless(keys)}`);
@@ -70,6 +75,7 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     const change = {
       ...afterShipping(before, { ...shipped, startedAt, keys, isRestored, isUpgraded }),
       completeAt: until === null ? before.completeAt : clock.wall() - (clock.now() - until),
+      backlogBytes: shipped.isComplete ? undefined : Math.max(0, end - shipped.upTo.position),
       replaces: replaces || undefined,
     };
     // Another agent may have taken the turn meanwhile, and be further.
@@ -91,7 +97,19 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     return null;
   };
 
-  return { ship, fail, gaveMs: () => (gaveAt === null ? null : clock.now() - gaveAt) };
+  /** Whether this host has the keys and credentials for the destination, and a route to it. */
+  const canReach = async () => {
+    const within = clock.timeout(probeWithinMs, signal);
+    try {
+      await objects.keys?.();
+      if (!(await objects.isWriteOnly?.(within))) await objects.list("timelines/", within);
+      return true;
+    } catch {
+      return false;
+    }
+  };
+
+  return { ship, fail, canReach, gaveMs: () => (gaveAt === null ? null : clock.now() - gaveAt) };
 }
 
 /**
@@ -111,13 +129,16 @@ export function createTaskRunner(
   /** For each kind of task whose last attempt failed. A failing restore test must not delay a base backup. */
   const retryAt = new Map<DueTask["kind"], InstantMs>();
   let findLossAt: InstantMs = 0;
+  let primarySince: InstantMs | null = null;
 
   const perform = async (task: DueTask, wal: MemberWal, source: Source) => {
     const now = clock.wall();
     switch (task.kind) {
       case "back-up": {
         await update(() => ({ backingUp: { by: region, since: now } }));
-        const { backups } = await run({ ...order, ...task }, signal);
+        const { backups } = await run({ ...order, ...task }, signal, (text) =>
+          log("alarm", `${text}; the base backup uses another member`),
+        );
         log("info", `${objects.title} has the base backup ${backups?.last.name} of ${store.name}`);
         return await update((before) => afterBackup(before, backups));
       }
@@ -138,7 +159,10 @@ export function createTaskRunner(
       }
       case "prove": {
         restoreTest.isRunning = true;
-        const folder = `${own.dataDir}.holdfast/proof-${place.name}`;
+        const parent = store.archive?.proveFolder;
+        const folder = parent
+          ? `${parent}/holdfast-proof.${own.name}.${place.name}`
+          : `${own.dataDir}.holdfast/proof-${place.name}`;
         const { proof } = await run({ ...order, ...task, folder }, signal).finally(() => {
           restoreTest.isRunning = false;
         });
@@ -180,6 +204,11 @@ export function createTaskRunner(
     async runDue(wal: MemberWal, source: Source, record: ArchiveRecord) {
       if (!store.archive || isBusy) return;
       const paused = [...retryAt].flatMap(([kind, at]) => (clock.now() < at ? kind : []));
+      primarySince = source.isPrimary ? (primarySince ?? clock.now()) : null;
+      const awaitsRelief = primarySince !== null && clock.now() < primarySince + reliefWithinMs;
+      // Only a bucket is shared by several hosts, and the first backup is urgent.
+      if (awaitsRelief && place.to.kind === "s3" && restorableFrom(record) !== null)
+        paused.push("back-up", "prove");
       const task = nextTask(record, store.archive, {
         self: region,
         now: clock.wall(),

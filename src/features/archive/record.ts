@@ -38,6 +38,7 @@ const archiveRecord = z.looseObject({
     })
     .nullable(),
   walFrom: z.number().optional(),
+  backlogBytes: z.number().optional(),
   completeAt: z.number().nullable(),
   problem: z.string(),
   undone: z

@@ -37,7 +37,7 @@ function agentAt(
   const regions = members.map(({ region: name }) => ({ name, agent: {} }));
   const sight = { state: "standby", streaming: true, epoch: 1, timeline: 1, position, sealedBasis: 0 };
   const leader = { ...sight, state: "primary", position: 900 };
-  const record = { reads: ownVersionInfo.reads, members: { "pg-east": leader } };
+  const record = { reads: ownVersionInfo.reads, members: { "pg-east": leader, "pg-west": sight } };
   const primary = { member: "pg-east", incarnation: "i", epoch: 1 };
   const lease = { record: { phase: "committed", epoch: 1, holder: "pg-east", primary } };
   const state = {
@@ -80,6 +80,8 @@ function agentAt(
   return {
     archiving: { ...archiving, hear: runtime.hear },
     records,
+    wal,
+    reports: { east: leader, west: sight },
     seeAllAt(at: number): void {
       state.dataStores["orders-db"].local.sightAt = at;
       for (const agent of Object.values(state.agents)) agent.seenAt = at;
@@ -205,6 +207,8 @@ function withRounds(t: TestContext, place: object, more: object = {}) {
   return {
     orders,
     record,
+    wal: agent.wal,
+    reports: agent.reports,
     view: () => agent.archiving.view()[0],
     async round() {
       await new Promise(setImmediate);
@@ -334,3 +338,40 @@ for (const [code, isPersistent] of [
     const { undone } = await agent.end();
     assert.deepEqual([undone?.kind, undone?.isPersistent], ["prove", isPersistent]);
   });
+
+const damaged = { failures: 1, since: 1 };
+const reliefs: readonly [
+  string,
+  string,
+  { east?: object; west?: object; position?: number; isReachable?: boolean },
+][] = [
+  ["east has the primary", "west", {}],
+  ["east has a damaged standby", "west", { east: { state: "standby", damaged } }],
+  ["east has a healthy standby", "east", { east: { state: "standby" } }],
+  ["the standby in west is damaged", "east", { west: { damaged } }],
+  ["west cannot reach the bucket", "east", { isReachable: false }],
+  ["west is behind the archive", "east", { position: 901 }],
+  ["west may lack the next WAL", "east", { position: 899 }],
+];
+for (const [when, expected, { east = {}, west = {}, position = 900, isReachable = true }] of reliefs)
+  test(`after east has archived, ${expected} continues if ${when}`, async (t) => {
+    const agent = withRounds(t, { list: async () => (isReachable ? [] : assert.fail("no route")) });
+    await agent.round();
+    Object.assign(agent.reports.east, east);
+    Object.assign(agent.reports.west, west);
+    agent.rewrite({ by: "east", upTo: { timeline: "7-00000001-i", position } });
+    await agent.round();
+    assert.equal(agent.record().by, expected);
+  });
+
+test("a WAL backlog is reported as one, and delays no base backup", async (t) => {
+  const agent = withRounds(t, {});
+  await agent.round();
+  agent.wal.uploadWal = async () => {
+    await new Promise(setImmediate);
+    return { upTo: { timeline: "7-00000001-i", position: 100 }, isComplete: false, gap: null, begins: null };
+  };
+  agent.rewrite({ backups: undefined });
+  for (let round = 0; round < 8; round++) await agent.round();
+  assert.deepEqual([agent.orders.length, agent.view()?.isBacklog, agent.view()?.from], [2, true, null]);
+});

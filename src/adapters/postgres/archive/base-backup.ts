@@ -1,5 +1,6 @@
 /** Copies a data store into its archive as a base backup: in pieces, so that none of it is ever sent twice, or kept on a disk in between. */
 import { createHash } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import { recordName } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
@@ -8,13 +9,16 @@ import type { DataStore } from "../../../core/model/topology.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { backupName } from "../backup/backup-directory.ts";
-import { type BackupTls, findSource } from "../backup/source.ts";
+import { type BackupTls, copyFromIntactSource, findSource, type Source } from "../backup/source.ts";
 import { type BackupSink, manifestFile, streamBaseBackup } from "../replication/base-backup.ts";
 import { ReplicationConnection } from "../replication/replication.ts";
 
 const pieceBytes = 16 * 2 ** 20;
 /** Pieces on their way, which bounds the memory. */
 const atATime = 4;
+/** A standby gets 25 s in all to replay a new checkpoint. Then the primary is copied. */
+const standbyAttempts = 8;
+const replayWaitMs = 100;
 
 export interface BaseBackupRequest {
   readonly place: Objects;
@@ -30,37 +34,52 @@ export interface BaseBackupRequest {
   /** Version of Holdfast. */
   readonly by: string;
   readonly onProgress: (doneBytes: number, totalBytes: number) => void;
+  /** Gets a message for each member whose copy failed on damaged pages. */
+  readonly onDamage?: (text: string) => void;
 }
 
 export async function takeArchivedBase(
   request: BaseBackupRequest,
   signal: AbortSignal,
 ): Promise<ArchivedBackup> {
-  try {
-    return await take(request, false, signal);
-  } catch (error) {
-    // A standby begins at its last checkpoint, and a primary makes one.
-    if (error instanceof BeginsTooEarly) return take(request, true, signal);
-    throw error;
+  const { store, region, password, tls, onDamage = () => undefined } = request;
+  const sources = { members: store.members, region, password, database: defaultDatabase, tls };
+  // A standby's backup begins at the last checkpoint that it has replayed, which may be older than the archive's WAL.
+  for (let attempt = 0; ; attempt++) {
+    const onlyPrimary = attempt === standbyAttempts;
+    try {
+      const copy = (source: Source) => take(source, request, signal);
+      return await copyFromIntactSource({ ...sources, onlyPrimary }, copy, onDamage, signal);
+    } catch (error) {
+      if (!(error instanceof BeginsTooEarly) || onlyPrimary) throw error;
+    }
+    if (attempt === 0)
+      await requestCheckpoint(await findSource({ ...sources, onlyPrimary: true }, signal), signal);
+    await sleep(replayWaitMs * 2 ** attempt, undefined, { signal });
   }
 }
 
 class BeginsTooEarly extends Error {}
 
+/** The replication role may not run CHECKPOINT. The start of a backup makes one, in a new WAL segment. */
+async function requestCheckpoint(primary: Source, signal: AbortSignal): Promise<void> {
+  const connection = await ReplicationConnection.open(primary.target, "physical", signal);
+  try {
+    await new Promise((onRow, reject) => {
+      const command = "BASE_BACKUP (CHECKPOINT 'fast', WAIT false, MAX_RATE 32)";
+      connection.copy(command, { onRow, onCopy: async () => undefined }).catch(reject);
+    });
+  } finally {
+    connection.close();
+  }
+}
+
 async function take(
+  source: Source,
   request: BaseBackupRequest,
-  onlyPrimary: boolean,
   signal: AbortSignal,
 ): Promise<ArchivedBackup> {
   const { place, store, clock, walFrom } = request;
-  const source = await findSource(
-    {
-      onlyPrimary,
-      ...{ members: store.members, region: request.region, password: request.password },
-      ...{ database: defaultDatabase, tls: request.tls },
-    },
-    signal,
-  );
   const connection = await ReplicationConnection.open(source.target, "physical", signal);
   const ask = async () => ({
     ...(await connection.identify()),
@@ -82,7 +101,8 @@ async function take(
         withWal: false,
         onBegin: (lsn) => {
           // A restore reads the first segment from its start. A primary begins a new segment for a backup.
-          if ((onlyPrimary ? lsn : lsn - (lsn % segmentBytes)) < walFrom) throw new BeginsTooEarly();
+          if ((source.role === "primary" ? lsn : lsn - (lsn % segmentBytes)) < walFrom)
+            throw new BeginsTooEarly();
         },
         onProgress: (doneBytes, totalBytes) => {
           bytes = doneBytes;

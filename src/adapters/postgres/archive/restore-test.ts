@@ -3,10 +3,9 @@
  * one that must not. Then every table is read, every page is checked, and every index too where `amcheck` is installed. What that
  * restore did not need is checked from listings, and a sample of it is read.
  */
-import { rm, statfs } from "node:fs/promises";
+import { rm, stat } from "node:fs/promises";
+import { dirname } from "node:path";
 import type { BackupDamage } from "../../../core/model/database/backup.ts";
-import { HoldfastError } from "../../../core/model/error-code.ts";
-import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
@@ -15,8 +14,9 @@ import { checkRestored } from "../backup/check-restored.ts";
 import type { ScratchServer } from "../backup/scratch-server.ts";
 import { findOsUser } from "../server/os-user.ts";
 import { makePrivateDirectory } from "../server/storage/durable-file.ts";
-import { planRestore } from "./plan-restore.ts";
+import { planRestore, type RestorePlan } from "./plan-restore.ts";
 import { neededBytes, restoreFromArchive } from "./restore.ts";
+import { withReservedSpace } from "./space-guard.ts";
 import { routineSample, verifyArchive } from "./verify.ts";
 
 export interface RestoreTestRequest {
@@ -26,7 +26,7 @@ export interface RestoreTestRequest {
   readonly xids: { readonly before: string; readonly after: string };
   /** See `verifyArchive`. Absent: every backup is checked. */
   readonly since?: WallMs;
-  /** Removed afterwards. Its disk needs twice the space of the data, so that nobody else runs out of it. */
+  /** Removed afterwards. Its parent must exist. */
   readonly folder: string;
   /** The data store whose libraries the recovery preloads. */
   readonly store?: DataStore | undefined;
@@ -52,35 +52,40 @@ export async function testArchiveRestore(
 ): Promise<RestoreTestResult> {
   const { place, to, folder } = request;
   const plan = await planRestore(place, to, signal);
+  // A missing parent may be a disk that is not mounted.
+  await stat(dirname(folder));
   await rm(folder, { recursive: true, force: true });
   await makePrivateDirectory(folder, findOsUser(request.runAs));
   try {
-    const { bavail, bsize } = await statfs(folder);
-    const needed = 2 * neededBytes(plan);
-    if (bavail * bsize < needed)
-      throw new HoldfastError(
-        "HOLDFAST_RESTORE_IMPOSSIBLE",
-        `the disk of ${folder} needs ${describeSize(needed)} of free space for a trial restore, and has ${describeSize(bavail * bsize)}`,
-      );
-    const {
-      server,
-      walEdits: _,
-      ...took
-    } = await restoreFromArchive({ ...request, plan, onProgress: () => undefined }, signal);
-    await using restored = server;
-    const marks = await checkMarks(restored, request.xids, signal);
-    const { tables, rows, damages } = await checkRestored(restored, `${folder}/data`, signal);
-    const others = await verifyArchive(place, () => undefined, signal, request.since, routineSample);
-    return {
-      ...took,
-      tables,
-      rows,
-      bytes: plan.backup.bytes,
-      damages: [...marks, ...damages, ...others.damages],
-    };
+    const work = (guarded: AbortSignal) => restoreAndCheck(request, plan, guarded);
+    return await withReservedSpace(folder, neededBytes(plan), work, signal);
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
+}
+
+async function restoreAndCheck(
+  request: RestoreTestRequest,
+  plan: RestorePlan,
+  signal: AbortSignal,
+): Promise<RestoreTestResult> {
+  const { place, folder } = request;
+  const {
+    server,
+    walEdits: _,
+    ...took
+  } = await restoreFromArchive({ ...request, plan, onProgress: () => undefined }, signal);
+  await using restored = server;
+  const marks = await checkMarks(restored, request.xids, signal);
+  const { tables, rows, damages } = await checkRestored(restored, `${folder}/data`, signal);
+  const others = await verifyArchive(place, () => undefined, signal, request.since, routineSample);
+  return {
+    ...took,
+    tables,
+    rows,
+    bytes: plan.backup.bytes,
+    damages: [...marks, ...damages, ...others.damages],
+  };
 }
 
 async function checkMarks(

@@ -1,5 +1,8 @@
-/** Chooses the member to copy a backup from: a streaming standby, which spares the primary, or else the primary. */
+/** Chooses the member to copy a backup from: the nearest intact standby that streams, or else the primary. */
+
+import { setTimeout as sleep } from "node:timers/promises";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
+import { hostOf } from "../../../core/model/hosts.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import type { Credentials } from "../../../host/trust/credentials.ts";
 import { DatabaseError } from "../database-error.ts";
@@ -16,11 +19,12 @@ export interface Source {
   readonly epoch: number;
   readonly systemId: string;
   readonly position: Lsn;
+  readonly hasChecksumFailures: boolean;
 }
 
 export interface SourceRequest {
   readonly members: readonly Member[];
-  /** Standbys in this region are preferred, so that the copy uses no link between regions. */
+  /** A standby on this host, or else in its region, is preferred, so that the copy uses no link between regions. */
   readonly region: string;
   /** Absent: a standby is preferred. */
   readonly onlyPrimary?: boolean;
@@ -64,8 +68,42 @@ async function passwordInForce(request: SourceRequest, signal: AbortSignal): Pro
   return (await Promise.all(tries)).includes(true) ? other : request.password;
 }
 
+/** Runs `copy` on the best source, and on the next one if PostgreSQL finds damaged pages. `onDamage` gets a message that names the member. */
+export async function copyFromIntactSource<T>(
+  request: SourceRequest,
+  copy: (source: Source) => Promise<T>,
+  onDamage: (text: string) => void,
+  signal: AbortSignal,
+): Promise<T> {
+  const damaged: string[] = [];
+  for (;;) {
+    const source = await findSource(request, signal, damaged);
+    try {
+      return await copy(source);
+    } catch (error) {
+      if (!isDataCorrupted(error)) throw error;
+      damaged.push(source.member.name);
+      onDamage(describeDamage(source.member.name));
+      // A backup is named after the second in which it starts.
+      await sleep(1000, undefined, { signal });
+    }
+  }
+}
+
+const describeDamage = (member: string) => `${member} is damaged: pages failed their checksum`;
+
+function isDataCorrupted(error: unknown): boolean {
+  return (
+    error instanceof Error && (("code" in error && error.code === "XX001") || isDataCorrupted(error.cause))
+  );
+}
+
 /** Asks all members at once. Rejects with HOLDFAST_BACKUP_NO_SOURCE and the answer of each member. */
-export async function findSource(request: SourceRequest, signal: AbortSignal): Promise<Source> {
+export async function findSource(
+  request: SourceRequest,
+  signal: AbortSignal,
+  damaged: readonly string[] = [],
+): Promise<Source> {
   const password = await passwordInForce(request, signal);
   const asked = await Promise.all(
     request.members.map((member) => ask({ ...request, password }, member, signal)),
@@ -74,14 +112,22 @@ export async function findSource(request: SourceRequest, signal: AbortSignal): P
   const answered = asked.filter((one) => typeof one !== "string");
   // A member of an earlier epoch is still on its way to the current primary, or was left behind.
   const epoch = Math.max(...answered.map((one) => one.epoch));
-  const rank = (one: Source) => (one.role === "primary" ? 2 : one.member.region === request.region ? 0 : 1);
+  const here = request.members.find((member) => hostOf(member) === request.region);
+  const rank = ({ member, role, hasChecksumFailures }: Source) => {
+    if (hasChecksumFailures) return 4;
+    if (role === "primary") return 3;
+    if (member === here) return 0;
+    return member.region === (here?.region ?? request.region) ? 1 : 2;
+  };
   const [best] = answered
     .filter((one) => one.epoch === epoch && (one.role === "primary" || !request.onlyPrimary))
+    .filter(({ member }) => !damaged.includes(member.name))
     .sort((a, b) => rank(a) - rank(b) || b.position - a.position);
   if (best) return best;
+  const reasons = [...damaged.map(describeDamage), ...asked.filter((one) => typeof one === "string")];
   throw new DatabaseError(
     "HOLDFAST_BACKUP_NO_SOURCE",
-    `there is no member to back up: ${asked.filter((one) => typeof one === "string").join("; ")}`,
+    `there is no member to back up: ${reasons.join("; ")}`,
     { retryable: true },
   );
 }
@@ -122,12 +168,20 @@ async function ask(
     const { systemId, position } = await connection.identify();
     const [row] = await connection.sql(
       `${requireHoldfastSchema} select pg_is_in_recovery() as standby, exists (select from pg_stat_wal_receiver) as streams,
-       (select epoch from holdfast.epoch) as epoch`,
+       (select epoch from holdfast.epoch) as epoch, exists (select from pg_stat_database where 0 < checksum_failures) as damaged`,
     );
     const role = row?.standby === true ? "standby" : "primary";
     if (role === "standby" && row?.streams !== true)
       return `${member.name} is a standby at ${formatLsn(position)} without a primary`;
-    return { member, target, role, epoch: Number(row?.epoch ?? 0), systemId, position };
+    return {
+      member,
+      target,
+      role,
+      epoch: Number(row?.epoch ?? 0),
+      systemId,
+      position,
+      hasChecksumFailures: row?.damaged === true,
+    };
   } catch (error) {
     const { cause = error } = error as Error;
     const isOther = isWrongDatabase(cause) || isRefusedLogin(cause);

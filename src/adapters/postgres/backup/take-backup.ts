@@ -25,7 +25,7 @@ import {
 } from "./backup-directory.ts";
 import { listFile, requireFreeSpace, treeOf } from "./files.ts";
 import { readManifest } from "./manifest.ts";
-import { type BackupTls, findSource } from "./source.ts";
+import { type BackupTls, copyFromIntactSource, type Source } from "./source.ts";
 
 export interface TakeBackupRequest {
   /** A folder for this data store alone. */
@@ -44,15 +44,18 @@ export interface TakeBackupRequest {
 }
 
 /** Resolves when the backup is synced to disk. */
-export async function takeBackup(request: TakeBackupRequest, signal: AbortSignal): Promise<StoredBackup> {
+export function takeBackup(request: TakeBackupRequest, signal: AbortSignal): Promise<StoredBackup> {
+  const { store, region, password, tls, say } = request;
+  const sources = { members: store.members, region, password, database: defaultDatabase, tls };
+  return copyFromIntactSource(sources, (source) => takeFrom(source, request, signal), say, signal);
+}
+
+async function takeFrom(
+  source: Source,
+  request: TakeBackupRequest,
+  signal: AbortSignal,
+): Promise<StoredBackup> {
   const { folder, store, clock } = request;
-  const source = await findSource(
-    {
-      ...{ members: store.members, region: request.region, password: request.password },
-      ...{ database: defaultDatabase, tls: request.tls },
-    },
-    signal,
-  );
   request.say(`copying from ${source.member.name}, ${source.role} of epoch ${source.epoch}`);
   await makeBackupDirectory(folder);
   await clearUnfinished(folder, signal);

@@ -103,7 +103,11 @@ export const archiveKind = object({
   proveEvery: byDefault(
     duration("7d", 3_600_000),
     "7d",
-    "How often a test restore runs from each destination, to a random point in time. The disk of a member needs twice the space of the data for that.",
+    "How often a test restore runs from each destination, to a random point in time.",
+  ),
+  proveFolder: optional(
+    path("/srv/restore-tests"),
+    "Existing directory for test restores on each host of a member, with space for one copy of the data. Absent: beside the member's data directory.",
   ),
   restoreWithin: optional(
     duration("30m", 60_000),
@@ -121,6 +125,7 @@ export function assembleArchive(spec: ValueOf<typeof archiveKind>, baseDir: stri
     ...(spec.backupEvery !== null && { backupEveryMs: spec.backupEvery }),
     keepMs: spec.keep,
     proveEveryMs: spec.proveEvery,
+    ...(spec.proveFolder !== null && { proveFolder: absolutePath(baseDir, spec.proveFolder) }),
     ...(spec.restoreWithin !== null && { restoreWithinMs: spec.restoreWithin }),
     ...(spec.keyFile !== null && { keyFile: absolutePath(baseDir, spec.keyFile) }),
     places: spec.places.map(({ name, to }) => {

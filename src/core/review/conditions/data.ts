@@ -282,7 +282,7 @@ export function archiveConditions(view: StatusView): readonly Diagnostic[] {
           "archive",
           subject,
           archivePageMs < (behindMs ?? 0) ? "error" : "warning",
-          `${where} stands still: ${problem}`,
+          `${where} ${archive.isBacklog ? "is behind" : "stands still"}: ${problem}`,
           archive.by !== "" && isSilent(view, archive.by)
             ? `bring back the agent of ${archive.by}, or give the archive another destination in the topology`
             : "remove the cause, or give the archive another destination in the topology",

@@ -84,9 +84,9 @@ export function nextTask(record: ArchiveRecord, policy: ArchivePolicy, facts: Up
   const isPaused = paused.includes("back-up");
   const yields = (isPaused && undone?.kind === "back-up") || dueAfter <= (backups?.last.endedAt ?? 0);
   if (check && yields && restorableFrom(record) !== null) return check;
-  return isPaused
-    ? null
-    : ({ kind: "back-up", keepMs: policy.keepMs, dueAfter, walFrom, before: backups } as const);
+  // A newer backup replaces an older one only when its WAL is archived, so retention counts from there.
+  const keepMs = policy.keepMs + Math.max(0, now - (record.completeAt ?? 0));
+  return isPaused ? null : ({ kind: "back-up", keepMs, dueAfter, walFrom, before: backups } as const);
 }
 
 function dueChecks(

@@ -3,9 +3,10 @@
  * spare work, and keep nothing safe.
  */
 
+import { timelineOf } from "../../../core/archive/layout.ts";
 import { isStoppedFor } from "../../../core/machine/cutover.ts";
 import type { AgentState } from "../../../core/machine/state.ts";
-import type { ArchiveRecord } from "../../../core/model/archive.ts";
+import type { ArchivedUpTo, ArchiveRecord } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { hostOf, hostOfMember } from "../../../core/model/hosts.ts";
 import type { RegionName } from "../../../core/model/id.ts";
@@ -90,6 +91,44 @@ export function isOurTurn({ self, record, unchangedMs, isAlive, isPrimary, gaveM
   const patience = isPrimary ? primaryWaitsMs : 0;
   if (record === null || record.by === "" || !isAlive) return patience <= unchangedMs;
   return silentMs + patience <= unchangedMs;
+}
+
+/** A host that could not upload does not interrupt a working archive again soon. */
+const reliefRestMs: SpanMs = 3_600_000;
+
+interface Relief {
+  readonly record: ArchiveRecord;
+  readonly source: Source;
+  /** The local member has streamed without interruption from this position on, so it has that WAL. */
+  readonly streamedFrom: Lsn;
+  /** The reports of the local member, and of the member beside the archiving agent. */
+  readonly own: MemberReport | undefined;
+  readonly holder: MemberReport | undefined;
+  readonly gaveMs: SpanMs | null;
+}
+
+/** Whether this standby's host takes the turn from that of a primary or an unhealthy member. It must be able to continue without a gap. */
+export function shouldRelieve({ record, source, streamedFrom, own, holder, gaveMs }: Relief): boolean {
+  const isHealthyStandby = (report: MemberReport) =>
+    report.state === "standby" && !report.damaged && !report.full;
+  if (source.isPrimary || !own || !holder || !isHealthyStandby(own) || isHealthyStandby(holder)) return false;
+  if (gaveMs !== null && gaveMs < reliefRestMs) return false;
+  const { upTo, problem } = record;
+  if (problem !== "" || upTo === null || !isOnTimeline(upTo, source)) return false;
+  return streamedFrom <= upTo.position && upTo.position <= source.end;
+}
+
+export function isOnTimeline(upTo: ArchivedUpTo, { timeline }: Source): boolean {
+  return timelineOf(upTo.timeline) === timeline;
+}
+
+export function reportOn(
+  { agents }: AgentState,
+  { members }: DataStore,
+  host: RegionName,
+): MemberReport | undefined {
+  const member = members.find((one) => hostOf(one) === host);
+  return member && agents[host]?.record.members[member.name];
 }
 
 /** Whether the agent that writes there should let another one try. `failingMs`: how long the place has refused it. */

@@ -11,7 +11,7 @@ import { ArchivedLab } from "../../../../adapters/postgres/archive/archived-lab.
 import { Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok } from "../../../../contract/database.ts";
 
-const prefix = "/opt/holdfast-postgres/18";
+const prefix = "/opt/holdfast-postgres/17";
 const skip = !(existsSync(prefix) && findProgram("gcc")) && `needs gcc and ${prefix}`;
 
 /** An extension with its own WAL resource manager. */
