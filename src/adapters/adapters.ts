@@ -73,6 +73,7 @@ export type { Survey } from "./postgres/adopt/survey.ts";
 export { takeArchivedBase } from "./postgres/archive/base-backup.ts";
 export { bootstrapFromRestored, requireEmpty } from "./postgres/archive/bootstrap.ts";
 export { type Catalogue, readCatalogue } from "./postgres/archive/catalogue.ts";
+export { listMonthly } from "./postgres/archive/monthly.ts";
 export { planRestore, type RestorePlan } from "./postgres/archive/plan-restore.ts";
 export { pruneArchive } from "./postgres/archive/prune.ts";
 export { restoreFromArchive } from "./postgres/archive/restore.ts";

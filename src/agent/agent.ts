@@ -18,7 +18,7 @@ import type { Topology } from "../core/model/topology.ts";
 import { publishedRoundTrips } from "../core/traffic/distance/round-trips.ts";
 import { type Alerting, startAlerts } from "../features/alerts/controller.ts";
 import { alertStatus } from "../features/alerts/diagnostics.ts";
-import { startArchiving } from "../features/archive/controller.ts";
+import { type Archiving, startArchiving } from "../features/archive/controller.ts";
 import { createLiveDrills, type LiveDrills } from "../features/drills/live-drills.ts";
 import { createDrillRecords, type DrillRecords } from "../features/drills/record.ts";
 import { startFeatureLevel } from "../features/feature-level/controller.ts";
@@ -100,6 +100,7 @@ export interface Agent {
   readonly losses: Losses;
   readonly reviews: Reviews;
   readonly rehearsals: DrillRecords;
+  readonly archiving: Archiving;
   readonly liveDrills: LiveDrills;
   readonly majorUpgrades: MajorUpgrades;
   readonly demand: Demand;
@@ -395,6 +396,7 @@ export function startAgent(options: AgentOptions): Agent {
     losses,
     reviews,
     rehearsals: createDrillRecords(parts),
+    archiving,
     liveDrills,
     majorUpgrades,
     demand,

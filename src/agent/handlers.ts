@@ -181,6 +181,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
       (await agent.planning.runs?.start(request, body, signal)) ?? noRuns,
     answerRun: async (id, body, whyNotOther, signal) =>
       (await agent.planning.runs?.answer(id, body, whyNotOther, signal)) ?? noRuns,
+    requestBackup: (targets, signal) => agent.archiving.requestBackup(targets, signal),
     faults: () => agent.liveDrills.all(),
     injectFault: (body, signal) => agent.liveDrills.start(body, signal),
     stopFault: (by, signal) => agent.liveDrills.stop(by, signal),

@@ -8,6 +8,7 @@ import type {
   UsersView,
 } from "../../core/model/access/users.ts";
 import { urlOf } from "../../core/model/address.ts";
+import type { BackupTargets } from "../../core/model/archive.ts";
 import type { LostVersion } from "../../core/model/database/active-active.ts";
 import type { UpgradeBody, UpgradeRecord } from "../../core/model/database/major-upgrade.ts";
 import { type ErrorCode, errorCodes, HoldfastError } from "../../core/model/error-code.ts";
@@ -161,6 +162,9 @@ export class AgentClient {
   readonly injectFault = (body: FaultBody) => this.#call<FaultOrder>("POST", "/v1/faults", body);
 
   readonly stopFault = (by: string) => this.#call<FaultOrder>("POST", "/v1/faults/stop", { by });
+
+  readonly requestBackup = (body: BackupTargets & { readonly by: string }) =>
+    this.#call<void>("POST", "/v1/backups", body);
 
   readonly majorUpgrades = () => this.#call<readonly UpgradeRecord[]>("GET", "/v1/major-upgrades");
 

@@ -163,6 +163,9 @@ export function createApi(options: ApiOptions): Api {
   serve("fileDrill", async (c, { body: { by, ...drill } }) =>
     done(c, await handlers.fileDrill(drill, by, within(c))),
   );
+  serve("requestBackup", async (c, { body }) =>
+    done(c, (await handlers.requestBackup(body, within(c))) ?? ""),
+  );
   serve("faults", (c) => c.json(handlers.faults()));
   serve("injectFault", async (c, { body }) => reply(c, "order", await handlers.injectFault(body, within(c))));
   serve("stopFault", async (c, { body }) => reply(c, "order", await handlers.stopFault(body.by, within(c))));

@@ -18,6 +18,7 @@ import type { RoutersView } from "../../core/model/traffic/data-plane.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import type { Alerting } from "../../features/alerts/controller.ts";
+import type { Archiving } from "../../features/archive/controller.ts";
 import type { FaultOutcome } from "../../features/drills/live-drills.ts";
 import type { MajorUpgrades } from "../../features/major-upgrade/controller.ts";
 import type { Outcomes } from "../../features/outcomes/controller.ts";
@@ -92,6 +93,7 @@ export interface ApiHandlers {
   startRun: RunRequests["start"];
   answerRun: RunRequests["answer"];
   acknowledge: Alerting["acknowledge"];
+  requestBackup: Archiving["requestBackup"];
   tryNotifier: Alerting["try"];
   /** The newest first. */
   incidents(): readonly IncidentSummary[] | Promise<readonly IncidentSummary[]>;

@@ -3,6 +3,7 @@
 import { z } from "zod";
 import type { Action } from "../../core/auth/rules.ts";
 import { alertRoutes } from "../../features/alerts/routes.ts";
+import { archiveRoutes } from "../../features/archive/routes.ts";
 import { authRoutes } from "../../features/auth/routes.ts";
 import { faultRoutes } from "../../features/drills/routes.ts";
 import { majorUpgradeRoutes } from "../../features/major-upgrade/routes.ts";
@@ -227,6 +228,7 @@ export const routes = {
   ...reviewRoutes,
   ...outcomeRoutes,
   ...faultRoutes,
+  ...archiveRoutes,
   ...majorUpgradeRoutes,
   ...planRoutes,
   ...authRoutes,

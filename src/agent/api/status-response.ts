@@ -388,6 +388,10 @@ export const statusResponse = z.looseObject({
           .nullable()
           .describe("the span of writes that would be lost if all members failed now"),
         problem: text.describe("why archiving is stalled, and the consequence"),
+        lastBackup: z
+          .looseObject({ name: text, takenAt: z.number(), endedAt: z.number() })
+          .optional()
+          .describe("the newest base backup, with Unix times in milliseconds"),
         isBacklog: z
           .literal(true)
           .optional()

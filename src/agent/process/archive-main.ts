@@ -52,7 +52,8 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
       },
       signal,
     );
-  const prune = () => pruneArchive(place, order.keepMs, systemClock.wall(), signal);
+  const prune = () =>
+    pruneArchive(place, order.keepMs, systemClock.wall(), signal, store.archive?.keepMonths);
   if (await place.isWriteOnly?.(signal)) {
     const last = sightOf(await take());
     // The bucket removes old ones by a rule of its own.

@@ -7,6 +7,7 @@ import {
   FileJournal,
   findBackup,
   listBackups,
+  listMonthly,
   pruneBackups,
   readCatalogue,
   readReplicatorPassword,
@@ -24,6 +25,8 @@ import { describeSize, describeSpan } from "../../core/model/primitives/describe
 import type { ArchiveDestination, BackupPolicy, DataStore, Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { backupsOf, type LocationOptions, onlyBackupsOf, splitPath } from "../backup-locations.ts";
+import { backUpNow } from "../backup-now.ts";
+import { agentCommand } from "../connect.ts";
 import { exit, exitWith, reportError } from "../exit.ts";
 import { absolutePath, secretsDir } from "../host-options.ts";
 import { spanOption } from "../input/span.ts";
@@ -72,6 +75,12 @@ export function register(program: Command): void {
     .addOption(timeLimit())
     .option("--json", "print the backup as JSON")
     .action(take);
+  agentCommand(backup, "now")
+    .description("have the agents take a base backup into the archive now")
+    .option("--data-store <name>", "data store; default: each one with an archive")
+    .option("--to <place>", "archive destination; default: all")
+    .addOption(timeLimit())
+    .action(backUpNow);
   withPlace(
     backup
       .command("test")
@@ -229,11 +238,11 @@ async function list(options: ListOptions): Promise<void> {
       table(`${dataStore} in ${folder}`, backups, readiness, now, paint),
     ),
     ...archives.map(({ dataStore, place, backups, problem }) => {
-      const rows = backups.map(({ name, takenAt, bytes, member }) => [
+      const rows = backups.map(({ name, takenAt, endedAt, bytes, member, isMonthly }) => [
         name,
         ageOf(takenAt, now),
         describeSize(bytes),
-        member,
+        isMonthly ? `${member}; monthly: restore with --to ${new Date(endedAt).toISOString()}` : member,
       ]);
       return `${paint("bold", `${dataStore} in the archive ${place}`)}\n${problem ? `  not read: ${problem}` : indented(rows)}`;
     }),
@@ -274,13 +283,15 @@ const listWithinMs = 30_000;
 async function listArchive(store: DataStore, place: ArchiveDestination, options: ListOptions) {
   const about = { dataStore: store.name, place: place.name };
   try {
-    const catalogue = await readCatalogue(
-      openLocally(place, store, options),
-      AbortSignal.timeout(listWithinMs),
-    );
+    const [objects, signal] = [openLocally(place, store, options), AbortSignal.timeout(listWithinMs)];
+    const catalogue = await readCatalogue(objects, signal);
+    const monthly = await listMonthly(objects, signal);
     return {
       ...about,
-      backups: catalogue.backups.map(({ files: _files, pieceBytes: _size, ...backup }) => backup),
+      backups: catalogue.backups.map(({ files: _files, pieceBytes: _size, ...backup }) => ({
+        ...backup,
+        isMonthly: monthly.has(backup.name),
+      })),
       problem: "",
     };
   } catch (error) {

@@ -8,6 +8,7 @@
  *   segment and the bytes that it has of it.
  * - `backups/NAME.json` and `base/NAME/`: a base backup, as `pg_basebackup` makes it with `--format=tar`, in pieces. The first is written
  *   when everything of the second is there.
+ * - `monthly/NAME.json`: marks a base backup that is kept beyond the retention period, with only the first WAL after it.
  */
 
 import type { Lsn } from "../model/database/lsn.ts";
@@ -25,8 +26,7 @@ export function timelineOf(id: string): number {
   return Number.parseInt(id.split("-")[1] ?? "", 16);
 }
 
-/** Below `timelines/` and `backups/`. */
-export const recordName = (folder: "timelines" | "backups", id: string) => `${folder}/${id}.json`;
+export const recordName = (folder: "timelines" | "backups" | "monthly", id: string) => `${folder}/${id}.json`;
 
 /** A name without the endings that say how an object is packed. */
 export function plainName(stored: string): string {

@@ -50,6 +50,7 @@ export const rules = {
   switchover: { means: "switch the primary of a data store to another region", roles: operators },
   failback: { means: "move the primary of a data store back to its home region", roles: operators },
   restart: { means: "restart the members of a data store", roles: operators },
+  "back-up": { means: "request a base backup in the archive", roles: operators },
   reseed: { means: "rebuild a standby", roles: operators },
   degrade: { means: "switch features of a service off and on", roles: operators },
   drain: { means: "drain and undrain a region, also for maintenance", roles: operators },

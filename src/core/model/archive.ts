@@ -72,6 +72,8 @@ export interface ArchiveRecord {
    * objects.
    */
   readonly keys?: KeyHistory | undefined;
+  /** When an operator last requested a base backup. */
+  readonly backupRequestedAt?: WallMs | undefined;
   /** The agent that is taking a base backup. The backup continues if another agent takes over archiving. */
   readonly backingUp?: { readonly by: RegionName; readonly since: WallMs } | undefined;
 }
@@ -197,6 +199,7 @@ export interface ArchiveView {
   readonly from: WallMs | null;
   /** Earlier recovery ranges, which need the binaries of another major version. */
   readonly earlier?: readonly RestoreRange[];
+  readonly lastBackup?: Pick<BackupSummary, "name" | "takenAt" | "endedAt">;
   /** The latest recovery point, or null if nothing is archived. */
   readonly completeAt: WallMs | null;
   /** The age of `completeAt`: the writes that a loss of all members would cost now. */
@@ -223,4 +226,14 @@ export interface ArchiveView {
   readonly restoreWithinMs: SpanMs | null;
   /** The last restore test, or null. */
   readonly proof: Pick<RestoreTestResult, "at" | "problem"> | null;
+}
+
+/** The destinations for a base backup on demand. An absent field matches all. */
+export interface BackupTargets {
+  readonly dataStore?: StoreName | undefined;
+  readonly place?: string | undefined;
+}
+
+export function isBackupTarget({ dataStore, place }: ArchiveView, targets: BackupTargets): boolean {
+  return dataStore === (targets.dataStore ?? dataStore) && place === (targets.place ?? place);
 }

@@ -41,6 +41,7 @@ export const formats = {
   routes: "0.5.0",
   "service-checks": "0.6.0",
   "session-risks": "0.6.0",
+  "backup-requests": "0.6.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */

@@ -235,6 +235,8 @@ export interface ArchivePolicy {
   readonly backupEveryMs?: SpanMs;
   /** The retention period. */
   readonly keepMs: SpanMs;
+  /** The number of past months whose first base backup is kept. */
+  readonly keepMonths?: number;
   /** The interval between restore tests. */
   readonly proveEveryMs: SpanMs;
   /** The directory for restore tests. The default is the member's state directory. */

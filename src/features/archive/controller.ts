@@ -4,7 +4,12 @@
  */
 
 import type { AgentState } from "../../core/machine/state.ts";
-import type { ArchiveRecord, ArchiveView } from "../../core/model/archive.ts";
+import {
+  type ArchiveRecord,
+  type ArchiveView,
+  type BackupTargets,
+  isBackupTarget,
+} from "../../core/model/archive.ts";
 import { allAgentsSupport } from "../../core/model/formats.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
@@ -54,6 +59,8 @@ export interface Archiving {
   view(): readonly ArchiveView[];
   /** The position up to which every destination has the WAL; infinite without an archive. */
   archivedUpTo(dataStore: DataStore): number;
+  /** Makes a base backup due now. Resolves with the reason for a refusal, or null. */
+  requestBackup(targets: BackupTargets, signal: AbortSignal): Promise<string | null>;
 }
 
 export function startArchiving(runtime: Runtime, { region, parts, state, wasHeard }: Options): Archiving {
@@ -155,22 +162,43 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
   };
   runtime.every("keeping WAL for the archives", keepEveryMs, keep);
 
+  const view = () =>
+    dataStores.flatMap((dataStore) =>
+      (dataStore.archive?.places ?? []).map((place) =>
+        viewArchive(dataStore, place, recordOf(dataStore.name, place), {
+          now: clock.wall(),
+          uptimeMs: clock.now() - startedAt,
+          unchangedMs:
+            clock.now() - (seen.get(recordKeys.archive(dataStore.name, place.name))?.seenAt ?? startedAt),
+          isSupported: allAgentsSupport(state(), "archives"),
+          keptBytes: kept.get(dataStore.name) ?? 0,
+          isHeard: (other) => other === region || wasHeard(state(), other),
+        }),
+      ),
+    );
+
   return {
+    async requestBackup(targets, signal) {
+      const wanted = view().filter((archive) => isBackupTarget(archive, targets));
+      if (wanted.length === 0)
+        return 'there is no such archive destination: see spec.archive, or "holdfast status"';
+      if (!allAgentsSupport(state(), "backup-requests"))
+        return "backups on demand need Holdfast 0.6.0 on every host";
+      for (const { dataStore, place } of wanted) {
+        const outcome = await records.update(
+          recordKeys.archive(dataStore, place),
+          (record) =>
+            record
+              ? { ...record, backupRequestedAt: clock.wall() }
+              : `${dataStore} has no archive in ${place} yet`,
+          signal,
+        );
+        if (outcome.kind !== "succeeded") return outcome.because;
+      }
+      return null;
+    },
     archivedUpTo: ({ name, archive }) =>
       Math.min(...(archive?.places ?? []).map((place) => recordOf(name, place)?.upTo?.position ?? 0)),
-    view: () =>
-      dataStores.flatMap((dataStore) =>
-        (dataStore.archive?.places ?? []).map((place) =>
-          viewArchive(dataStore, place, recordOf(dataStore.name, place), {
-            now: clock.wall(),
-            uptimeMs: clock.now() - startedAt,
-            unchangedMs:
-              clock.now() - (seen.get(recordKeys.archive(dataStore.name, place.name))?.seenAt ?? startedAt),
-            isSupported: allAgentsSupport(state(), "archives"),
-            keptBytes: kept.get(dataStore.name) ?? 0,
-            isHeard: (other) => other === region || wasHeard(state(), other),
-          }),
-        ),
-      ),
+    view,
   };
 }

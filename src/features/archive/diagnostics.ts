@@ -41,6 +41,7 @@ export function viewArchive(
   // A base backup can be restored only with the WAL that was written while it ran.
   const from = record?.backlogBytes && (completeAt ?? 0) < (retained ?? 0) ? null : retained;
   const earlier = record && archive ? earlierRanges(record, facts.now - archive.keepMs) : [];
+  const last = record?.backups?.last;
   return {
     dataStore,
     place,
@@ -50,6 +51,7 @@ export function viewArchive(
     behindMs,
     problem,
     ...(problem !== "" && backlogBytes > 0 && { isBacklog: true }),
+    ...(last && { lastBackup: { name: last.name, takenAt: last.takenAt, endedAt: last.endedAt } }),
     ...(earlier.length > 0 && { earlier }),
     ...(record?.problem && record.isPlaceFault && { isPlaceFault: true }),
     ...(record?.undone && { undone: record.undone }),

@@ -12,6 +12,7 @@ import { promisify } from "node:util";
 import { DirectoryObjects } from "../../../src/adapters/objects/directory.ts";
 import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
 import { readCatalogue } from "../../../src/adapters/postgres/archive/catalogue.ts";
+import { findLoss } from "../../../src/adapters/postgres/archive/find-loss.ts";
 import { planRestore, type RestorePlan } from "../../../src/adapters/postgres/archive/plan-restore.ts";
 import { pruneArchive } from "../../../src/adapters/postgres/archive/prune.ts";
 import { restoreFromArchive } from "../../../src/adapters/postgres/archive/restore.ts";
@@ -23,8 +24,14 @@ import { crc32c } from "../../../src/adapters/postgres/replication/crc32c.ts";
 import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import type { Server } from "../../../src/adapters/postgres/server/server.ts";
 import { walName } from "../../../src/core/archive/layout.ts";
-import type { ArchivedBackup, ArchivedTimeline, ArchivedUpTo } from "../../../src/core/model/archive.ts";
+import type {
+  ArchivedBackup,
+  ArchivedTimeline,
+  ArchivedUpTo,
+  ArchiveRecord,
+} from "../../../src/core/model/archive.ts";
 import { formatLsn } from "../../../src/core/model/database/lsn.ts";
+import { backupDueAfter, restoreMsOf } from "../../../src/features/archive/decisions/schedule.ts";
 import type { Objects } from "../../../src/ports/objects.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-archive-files-"));
@@ -645,4 +652,107 @@ test("a recovery waits for a slow destination as long as the feed is alive", asy
   await promisify(execFile)("sh", args, { cwd: feed.folder, timeout: 30_000 }).finally(() => stop.abort());
   await running;
   assert.ok(existsSync(join(feed.folder, "fetched")));
+});
+
+const day = 24 * hour;
+
+/** A base backup every `everyMs` from `noon` on, each at the start of its own WAL segment, which has one later commit. */
+async function archiveWith(count: number, everyMs: number) {
+  const place = placeIn();
+  const wal = new MadeWal();
+  await addTimeline(place, id);
+  for (let n = 0; n < count; n++) {
+    const [begin, takenAt] = [Math.max(wal.at, segment + 40), noon + n * everyMs];
+    wal.fill(100);
+    await addBackup(place, `b${n}`, { begin, end: wal.at, takenAt, endedAt: takenAt + 1000 });
+    wal.commit(takenAt + hour);
+    wal.fill(segment);
+  }
+  await addWal(place, id, wal);
+  const list = place.list.bind(place);
+  place.list = async (...args) =>
+    (await list(...args)).map((object) => {
+      const number = Number.parseInt(/\/[0-9A-F]{16}([0-9A-F]{8})/.exec(object.name)?.[1] ?? "0", 16);
+      return { ...object, storedAt: noon + number * everyMs };
+    });
+  return place;
+}
+
+test("monthly backups stay restorable without the WAL between them, until their months have passed", async () => {
+  const place = await archiveWith(12, 7 * day);
+  const now = noon + 78 * day;
+  const names = (backups: readonly ArchivedBackup[]) => backups.map(({ name }) => name).join();
+  // A longer retention period does not bring the removed WAL back.
+  for (const keepMs of [2 * day, 2 * day, 100 * day])
+    assert.equal(names(await pruneArchive(place, keepMs, now, within(), 2)), "b10,b11");
+  const { backups } = await readCatalogue(place, within());
+  assert.equal(names(backups), "b0,b5,b9,b10,b11");
+  for (const { name, endedAt } of backups)
+    assert.equal((await planRestore(place, endedAt, within())).backup.name, name);
+  assert.equal((await place.list(`wal/${id}/`, within())).length, 8);
+  assert.deepEqual((await verifyArchive(place, () => undefined, within())).damages, []);
+
+  await pruneArchive(place, 2 * day, now, within(), 1);
+  assert.equal(names((await readCatalogue(place, within())).backups), "b5,b9,b10,b11");
+  assert.equal((await place.list(`wal/${id}/`, within())).length, 6);
+});
+
+test("a restore in place from a monthly backup keeps the later ones, and the WAL of the new timeline", async () => {
+  const place = await archiveWith(12, 7 * day);
+  const now = noon + 78 * day;
+  await pruneArchive(place, 2 * day, now, within(), 2);
+  const [restored, fork] = ["7-00000002-b", formatLsn(segment + 1000)];
+  await addTimeline(place, restored, {
+    timeline: 2,
+    parent: id,
+    history: `1\t${fork}\tbefore LSN ${fork}\n`,
+    startedAt: now,
+  });
+  const wal = new MadeWal();
+  wal.fill(4 * segment);
+  await addWal(place, restored, wal, [], 2);
+  assert.deepEqual(await pruneArchive(place, 2 * day, now, within(), 2), []);
+  assert.equal((await place.list(`wal/${restored}/`, within())).length, 5);
+  assert.equal((await planRestore(place, noon + 35 * day + 1000, within())).backup.name, "b5");
+});
+
+test("the routine check downloads the record of one backup", async (t) => {
+  const place = await archiveWith(3, day);
+  const get = t.mock.method(place, "get");
+  assert.equal(await findLoss(place, "b2", { timeline: id, position: 4 * segment }, within()), "");
+  assert.deepEqual(
+    get.mock.calls.map((call) => call.arguments[0]),
+    [`timelines/${id}.json`, "backups/b2.json"],
+  );
+});
+
+test("a terabyte with 2 % daily change and weekly backups keeps four of them at most, and meets its objectives", async () => {
+  const place = placeIn();
+  await addTimeline(place, id);
+  const policy = {
+    places: [],
+    backupHour: 2,
+    backupEveryMs: 7 * day,
+    keepMs: 14 * day,
+    proveEveryMs: day,
+    restoreWithinMs: 5 * hour,
+  };
+  let kept: readonly ArchivedBackup[] = [];
+  for (let now = noon; now <= noon + 30 * day; now += hour) {
+    const position = Math.round((20e9 * (now - noon)) / day);
+    const [first, last] = [kept[0], kept.at(-1)];
+    const record = { upTo: { timeline: id, position }, backups: last && { first, last } } as ArchiveRecord;
+    assert.ok((restoreMsOf(record) ?? 0) <= policy.restoreWithinMs);
+    assert.ok((first?.endedAt ?? noon) <= Math.max(noon, now - policy.keepMs));
+    if (last && backupDueAfter(record, now, policy) <= last.takenAt) continue;
+    await addBackup(place, String(now), {
+      begin: position,
+      end: position,
+      takenAt: now,
+      endedAt: now,
+      bytes: 1e12,
+    });
+    kept = await pruneArchive(place, policy.keepMs, now, within());
+    assert.ok(kept.length <= 4);
+  }
 });

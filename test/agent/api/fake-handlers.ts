@@ -74,6 +74,7 @@ export function fakeHandlers(more: Partial<ApiHandlers> = {}): FakeHandlers {
     fileDrill: async () => "",
     faults: () => [],
     injectFault: async () => ({ kind: "ordered", order: faultOrder }),
+    requestBackup: async () => null,
     stopFault: async () => ({ kind: "ordered", order: faultOrder }),
     readiness: async () => ({
       at: 1,

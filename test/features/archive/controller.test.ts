@@ -208,6 +208,7 @@ function withRounds(t: TestContext, place: object, more: object = {}) {
     orders,
     record,
     wal: agent.wal,
+    requestBackup: (name: string) => agent.archiving.requestBackup({ place: name }, t.signal),
     reports: agent.reports,
     view: () => agent.archiving.view()[0],
     async round() {
@@ -374,4 +375,13 @@ test("a WAL backlog is reported as one, and delays no base backup", async (t) =>
   agent.rewrite({ backups: undefined });
   for (let round = 0; round < 8; round++) await agent.round();
   assert.deepEqual([agent.orders.length, agent.view()?.isBacklog, agent.view()?.from], [2, true, null]);
+});
+
+test("a request causes exactly one more base backup", async (t) => {
+  const agent = withRounds(t, {});
+  for (let round = 0; round < 2; round++) await agent.round();
+  assert.notEqual(await agent.requestBackup("unknown"), null);
+  assert.equal(await agent.requestBackup("far"), null);
+  for (let round = 0; round < 3; round++) await agent.round();
+  assert.deepEqual([agent.orders.length, agent.orders[1]?.dueAfter], [2, agent.record().backupRequestedAt]);
 });

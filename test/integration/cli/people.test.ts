@@ -216,6 +216,7 @@ const asking: Readonly<Record<string, readonly string[]>> = {
   failback: ["db"],
   restart: ["db", "--rolling"],
   reseed: ["db", "--region", "west"],
+  "backup now": [],
   approve: ["db"],
   failover: ["db", "--if-epoch", "1", "--reason", "a test", "--allow-data-loss"],
   degrade: ["orders", "--level", "0"],

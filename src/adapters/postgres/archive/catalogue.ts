@@ -20,17 +20,18 @@ export interface ArchivedRange extends TimelineRange {
 }
 
 export async function readCatalogue(place: Objects, signal: AbortSignal): Promise<Catalogue> {
-  const timelines = await readRecords<ArchivedTimeline>(place, "timelines", signal);
+  const timelines = await readTimelines(place, signal);
   const backups = await readRecords<ArchivedBackup>(place, "backups", signal);
+  return { timelines, backups: [...backups.values()].sort((a, b) => a.takenAt - b.takenAt) };
+}
+
+/** Leaves out the records of backups, which have 4 MB for each terabyte. */
+export async function readTimelines(place: Objects, signal: AbortSignal): Promise<Catalogue["timelines"]> {
+  const timelines = await readRecords<ArchivedTimeline>(place, "timelines", signal);
   const parents = new Set([...timelines.values()].map(({ parent }) => parent));
   // Hosts with different clocks have written them: one that another has followed is never the last.
   const isOver = (id: string) => (parents.has(id) ? 0 : 1);
-  return {
-    timelines: new Map(
-      [...timelines].sort(([x, a], [y, b]) => isOver(x) - isOver(y) || a.startedAt - b.startedAt),
-    ),
-    backups: [...backups.values()].sort((a, b) => a.takenAt - b.takenAt),
-  };
+  return new Map([...timelines].sort(([x, a], [y, b]) => isOver(x) - isOver(y) || a.startedAt - b.startedAt));
 }
 
 async function readRecords<T extends { readonly schema: 1 }>(
@@ -42,20 +43,30 @@ async function readRecords<T extends { readonly schema: 1 }>(
   for (const { name } of await place.list(`${folder}/`, signal)) {
     const id = name.slice(folder.length + 1, -".json".length);
     if (name !== recordName(folder, id)) continue;
-    const text = await place.get(name, signal);
-    if (text === null) continue;
-    try {
-      const record = JSON.parse(text.toString("utf8")) as T;
-      if (record.schema === 1) found.set(id, record);
-    } catch (cause) {
-      throw new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", `${name} in ${place.title} is damaged`, cause);
-    }
+    const record = await readRecord<T>(place, name, signal);
+    if (record !== null) found.set(id, record);
   }
   return found;
 }
 
+/** Returns null if the record is missing, or has an unknown schema. */
+export async function readRecord<T extends { readonly schema: 1 }>(
+  place: Objects,
+  name: string,
+  signal: AbortSignal,
+): Promise<T | null> {
+  const text = await place.get(name, signal);
+  if (text === null) return null;
+  try {
+    const record = JSON.parse(text.toString("utf8")) as T;
+    return record.schema === 1 ? record : null;
+  } catch (cause) {
+    throw new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", `${name} in ${place.title} is damaged`, cause);
+  }
+}
+
 /** The WAL that leads to the timeline `id`, oldest first. Timelines from before the archive are missing. */
-export function lineageOf({ timelines }: Catalogue, id: string): readonly ArchivedRange[] {
+export function lineageOf({ timelines }: Pick<Catalogue, "timelines">, id: string): readonly ArchivedRange[] {
   const last = timelines.get(id);
   if (last === undefined) return [];
   const stretches = parseHistory(last.timeline, last.history);

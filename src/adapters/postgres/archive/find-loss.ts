@@ -1,9 +1,10 @@
 /** Notices, from names alone, that others have removed what a restore of the newest data needs: a lifecycle rule, a job that cleans up. */
 import { setTimeout as pause } from "node:timers/promises";
-import type { ArchivedUpTo } from "../../../core/model/archive.ts";
+import { recordName } from "../../../core/archive/layout.ts";
+import type { ArchivedBackup, ArchivedUpTo } from "../../../core/model/archive.ts";
 import { formatLsn } from "../../../core/model/database/lsn.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { lineageOf, readCatalogue } from "./catalogue.ts";
+import { lineageOf, readRecord, readTimelines } from "./catalogue.ts";
 import { segmentsFrom, settlesWithinMs } from "./segments.ts";
 import { unlessWriteOnly } from "./write-only.ts";
 
@@ -15,15 +16,15 @@ export async function findLoss(
   signal: AbortSignal,
 ): Promise<string> {
   const look = async () => {
-    const catalogue = await readCatalogue(place, signal);
+    const timelines = await readTimelines(place, signal);
     // Without the record of its timeline nothing more is shipped, and the status says so.
-    const { segmentBytes } = catalogue.timelines.get(upTo.timeline) ?? {};
+    const { segmentBytes } = timelines.get(upTo.timeline) ?? {};
     if (segmentBytes === undefined) return "";
-    const backup = catalogue.backups.find((one) => one.name === name);
-    if (backup === undefined) return `${place.title} lacks the base backup ${name}`;
+    const backup = await readRecord<ArchivedBackup>(place, recordName("backups", name), signal);
+    if (backup === null) return `${place.title} lacks the base backup ${name}`;
     if ((await place.list(`base/${name}/`, signal)).length < backup.files.flatMap(({ sums }) => sums).length)
       return `${place.title} lacks pieces of the base backup ${name}`;
-    const lineage = lineageOf(catalogue, upTo.timeline);
+    const lineage = lineageOf({ timelines }, upTo.timeline);
     const { segments } = await segmentsFrom(place, lineage, backup.begin, segmentBytes, signal);
     const end = segments.at(-1)?.end ?? backup.begin;
     return end < upTo.position ? `${place.title} lacks the WAL from ${formatLsn(end)} on` : "";

@@ -67,8 +67,10 @@ export async function planRestore(
 async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal): Promise<RestorePlan> {
   const catalogue = await readCatalogue(place, signal);
   const newest = [...catalogue.timelines.keys()].at(-1) ?? "";
+  // A monthly backup is restored to its exact end. Other histories may have no WAL of that time any more.
+  const exact = catalogue.backups.find(({ endedAt }) => endedAt === to);
   const hasBackup = (id: string) =>
-    backupsInLineage(catalogue, id).some(({ endedAt }) => endedAt <= (to ?? 0));
+    backupsInLineage(catalogue, id).some((one) => (exact ? one === exact : one.endedAt <= (to ?? 0)));
   const left = to === null ? [] : abandonedTimelines(catalogue, to).filter(hasBackup);
   // No backup of the newest cluster reaches back before a major upgrade.
   const [first = newest, ...others] = hasBackup(newest) ? [newest, ...left] : left;

@@ -34,7 +34,7 @@ import { readLocalHistory, type TimelineRange } from "../replication/local-timel
 import { segmentSize } from "../replication/wal-files.ts";
 import { readControlFile } from "../server/hot-standby-limits.ts";
 import type { Server } from "../server/server.ts";
-import { readCatalogue } from "./catalogue.ts";
+import { readTimelines } from "./catalogue.ts";
 import {
   abandonTimeline,
   completeSegmentsEnd,
@@ -150,7 +150,7 @@ export class WalShipper {
 
   /** SHIP-3 */
   async #requireAlone(place: Objects, signal: AbortSignal): Promise<void> {
-    const { timelines } = await readCatalogue(place, signal);
+    const timelines = await readTimelines(place, signal);
     const [id, other] = [...timelines].at(-1) ?? [];
     if (id === undefined || other === undefined) return;
     const newest = (await place.list(`wal/${id}/`, signal)).map(({ storedAt }) => storedAt);

@@ -14,7 +14,7 @@ import { HoldfastError } from "../../../core/model/error-code.ts";
 import type {} from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { parseHistory, type TimelineRange } from "../replication/local-timeline.ts";
-import { readCatalogue } from "./catalogue.ts";
+import { readTimelines } from "./catalogue.ts";
 import { unlessWriteOnly } from "./write-only.ts";
 
 /** Segments on their way at a time. Each is packed by one of the four threads that also do all that the agent does with files. */
@@ -86,7 +86,7 @@ export async function lastIn(
   segmentBytes: number,
   signal: AbortSignal,
 ): Promise<{ readonly upTo: ArchivedUpTo; readonly from: Lsn } | null> {
-  const { timelines } = await readCatalogue(place, signal);
+  const timelines = await readTimelines(place, signal);
   const [timeline] = [...timelines.keys()].filter((id) => id.startsWith(`${systemId}-`)).slice(-1);
   if (timeline === undefined) return null;
   const objects = await listWal(place, timeline, 0, segmentBytes, signal);
@@ -115,7 +115,7 @@ export async function findChild(
   { timeline, begin }: TimelineRange,
   signal: AbortSignal,
 ): Promise<string | null> {
-  const { timelines } = await readCatalogue(place, signal);
+  const timelines = await readTimelines(place, signal);
   const same = [...timelines].filter(
     ([, one]) =>
       one.parent === parent &&

@@ -18,6 +18,7 @@ import {
   readCatalogue,
   requireNewest,
 } from "./catalogue.ts";
+import { listMonthly } from "./monthly.ts";
 import { readArchived, type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
 
 export interface Verified {
@@ -121,6 +122,7 @@ export async function verifyArchive(
       if ((await place.get(file, signal)) === null) throw damage("it is missing, although its pieces exist");
     });
   }
+  const monthly = await listMonthly(place, signal);
   const wal = new Map<string | undefined, Segment>();
   // RESTORE-7. What was left may end before the WAL of its last backup had come.
   for (const last of [id, ...abandonedTimelines(catalogue, since)]) {
@@ -131,8 +133,15 @@ export async function verifyArchive(
       const { name, begin, end } = from;
       const list = () => segmentsFrom(place, way, begin, newest.segmentBytes, signal);
       const seen = await list();
-      const lacks = ({ segments, gap }: typeof seen) =>
-        gap !== null || (last === id && (segments.at(-1)?.end ?? 0) < end);
+      const lacks = ({ segments, gap }: typeof seen) => {
+        const reached = segments.at(-1)?.end ?? 0;
+        const isShort = reached < end;
+        if (!monthly.has(name)) return gap !== null || (last === id && isShort);
+        // The WAL after a monthly backup ends early on purpose, unless a regular backup needs it.
+        return (
+          isShort || (gap !== null && onWay.some((one) => !monthly.has(one.name) && one.begin <= reached))
+        );
+      };
       const found = lacks(seen) ? await pause(settlesWithinMs, undefined, { signal }).then(list) : seen;
       const { segments, gap } = found;
       const because = gap?.message ?? `the WAL that ${name} needs is missing`;

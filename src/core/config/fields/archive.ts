@@ -100,6 +100,10 @@ export const archiveKind = object({
     "14d",
     "How far back the data can be restored. What is not needed for that is removed.",
   ),
+  keepMonthly: optional(
+    { kind: "integer", min: 1, max: 240, example: 12 },
+    "For how many past calendar months the first base backup is kept beyond `keep`. Each can be restored to the time at which it ended.",
+  ),
   proveEvery: byDefault(
     duration("7d", 3_600_000),
     "7d",
@@ -111,7 +115,7 @@ export const archiveKind = object({
   ),
   restoreWithin: optional(
     duration("30m", 60_000),
-    "How long a restore may take. If it would take longer, a new base backup is taken, and an alert is raised.",
+    "How long a restore may take. A new base backup is taken before the WAL to replay exceeds that time. If a restore would still take longer, an alert is raised.",
   ),
   keyFile: optional(
     path("secrets/archive.key"),
@@ -124,6 +128,7 @@ export function assembleArchive(spec: ValueOf<typeof archiveKind>, baseDir: stri
     backupHour: spec.backupHour,
     ...(spec.backupEvery !== null && { backupEveryMs: spec.backupEvery }),
     keepMs: spec.keep,
+    ...(spec.keepMonthly !== null && { keepMonths: spec.keepMonthly }),
     proveEveryMs: spec.proveEvery,
     ...(spec.proveFolder !== null && { proveFolder: absolutePath(baseDir, spec.proveFolder) }),
     ...(spec.restoreWithin !== null && { restoreWithinMs: spec.restoreWithin }),

@@ -7,6 +7,8 @@ import type { ArchivePolicy } from "../../../core/model/topology.ts";
 import { keylessUntil } from "./keys.ts";
 
 const hourMs = 3_600_000;
+/** Of the time that the restore objective leaves for replay. The rest is for the WAL that is written while the next backup runs. */
+const replayShareMax = 0.8;
 
 /** 1970-01-04: weekly backups fall on Sundays. */
 const firstSunday: WallMs = 3 * 24 * hourMs;
@@ -63,16 +65,24 @@ export function restoreMsOf(record: ArchiveRecord | null, wal?: number): SpanMs 
   );
 }
 
-/** A backup must have been taken at or after this instant: the declared hour, a gap in the WAL, or now if a restore would take too long. */
+/** A backup must have been taken at or after this instant: the declared hour, a gap in the WAL, a request, or an hour ago if a restore would soon take too long. */
 export function backupDueAfter(
   record: ArchiveRecord | null,
   now: WallMs,
   { backupHour, backupEveryMs, restoreWithinMs = Number.POSITIVE_INFINITY }: ArchivePolicy,
 ): WallMs {
   // Less WAL is all that a new one changes. Where the backup alone takes too long, one an hour would only fill the place.
-  const isTooLong =
-    restoreWithinMs < (restoreMsOf(record) ?? 0) && (restoreMsOf(record, 0) ?? 0) <= restoreWithinMs;
-  return Math.max(lastHour(now, backupHour, backupEveryMs), brokenAt(record), isTooLong ? now - hourMs : 0);
+  const copyMs = restoreMsOf(record, 0) ?? 0;
+  const replayMs = (restoreMsOf(record) ?? 0) - copyMs;
+  const isTooLong = copyMs <= restoreWithinMs && replayShareMax * (restoreWithinMs - copyMs) < replayMs;
+  // The time of a request comes from another host, whose clock may be ahead.
+  const { backupRequestedAt = 0 } = record ?? {};
+  return Math.max(
+    lastHour(now, backupHour, backupEveryMs),
+    brokenAt(record),
+    backupRequestedAt <= now ? backupRequestedAt : 0,
+    isTooLong ? now - hourMs : 0,
+  );
 }
 
 const marksMax = 48;

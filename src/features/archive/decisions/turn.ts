@@ -112,7 +112,7 @@ export function shouldRelieve({ record, source, streamedFrom, own, holder, gaveM
   const isHealthyStandby = (report: MemberReport) =>
     report.state === "standby" && !report.damaged && !report.full;
   if (source.isPrimary || !own || !holder || !isHealthyStandby(own) || isHealthyStandby(holder)) return false;
-  if (gaveMs !== null && gaveMs < reliefRestMs) return false;
+  if (source.isStopped || (gaveMs !== null && gaveMs < reliefRestMs)) return false;
   const { upTo, problem } = record;
   if (problem !== "" || upTo === null || !isOnTimeline(upTo, source)) return false;
   return streamedFrom <= upTo.position && upTo.position <= source.end;
