@@ -1,7 +1,6 @@
 /** Finds the settings with which a restored copy loads the same extensions as the members of its data store. */
 import type { DataStore } from "../../../core/model/topology.ts";
 import type { Binaries } from "../server/process/binaries.ts";
-import { toSafeSettings } from "../server/settings/safe-settings.ts";
 import type { Settings } from "../server/settings/settings.ts";
 import { mergeUserSettings, missingLibraries } from "../server/settings/user-settings.ts";
 import { readAdoptedSettings } from "../server/storage/adopted-settings.ts";
@@ -12,7 +11,7 @@ import { readAdoptedSettings } from "../server/storage/adopted-settings.ts";
  */
 export function extensionSettings(store: DataStore, binaries: Binaries): Settings {
   const adopted = store.members.map(({ dataDir }) => adoptedSettingsIn(dataDir)).find(Boolean);
-  const all = toSafeSettings({ ...adopted, ...mergeUserSettings(store, {}) });
+  const all: Settings = { ...adopted, ...mergeUserSettings(store, {}) };
   const libraries = (all.shared_preload_libraries ?? "").split(",");
   return {
     ...Object.fromEntries(Object.entries(all).filter(([name]) => name.includes("."))),
