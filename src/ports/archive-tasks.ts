@@ -64,6 +64,8 @@ export interface DropOrder extends Order {
 /** The fields to update in the destination's record. */
 export interface ArchiveOutcome {
   readonly backups?: ArchiveRecord["backups"];
+  /** The members that could not be backed up, because pages failed their checksum. */
+  readonly damaged?: readonly string[];
   readonly proof?: RestoreTestResult;
 }
 

@@ -31,6 +31,8 @@ export interface MemberWal {
    * nothing is missing or the destination cannot be read.
    */
   findLoss(destination: Objects, name: string, upTo: ArchivedUpTo, signal: AbortSignal): Promise<string>;
+  /** Records that a base backup found a damaged page. Inspections report it for as long as the data has this incarnation. */
+  reportDamage(incarnation: Incarnation): void;
   /** Commits an empty transaction on the primary, and resolves with its id. */
   commitMarker(primary: MemberName, signal: AbortSignal): Promise<string>;
   /**

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { type CommitStall, trackCommitStall } from "../../core/model/database/commit-stall.ts";
 import { type Lsn, parseLsn } from "../../core/model/database/lsn.ts";
 import { syncOverdueMs } from "../../core/model/database/storage.ts";
+import type { Incarnation } from "../../core/model/id.ts";
 import type { MemberInspection, ReplicaInspection } from "../../core/model/inspection.ts";
 import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import { membersAndWalCopy } from "../../core/model/topology.ts";
@@ -164,6 +165,11 @@ export class Inspector {
     this.#timeline = new LocalTimeline(server.dataDir);
     const turn = server.context.conf.store.members.findIndex(({ name }) => name === file.state.member);
     this.#checkSettingsAt = performance.now() + settingsApartMs * (turn + 1);
+  }
+
+  /** PostgreSQL does not count a checksum failure that a base backup finds, if it is the only one in its file. */
+  reportDamage(incarnation: Incarnation): void {
+    this.#damage.update(incarnation, 1);
   }
 
   /** `activity` describes the running operation, if any. Never rejects. */

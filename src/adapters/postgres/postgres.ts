@@ -103,6 +103,7 @@ export class PostgresMember implements Database {
     this.wal = {
       uploadWal: (wanted, signal) => shipper.ship(wanted, signal),
       findLoss,
+      reportDamage: (incarnation) => this.#inspector.reportDamage(incarnation),
       commitMarker: (primary, signal) => markPrimary(server, primary, signal),
       retainWalFrom: (position) => retainWalFrom(server, position),
     };

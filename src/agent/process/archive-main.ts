@@ -42,11 +42,12 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
   const { signal } = ending;
   const { topology, region, store, dueAfter, walFrom } = order;
   const place = openDestination(order.place, store.name, order.keyFile, { outage: longJobOutagePolicy });
+  const damaged: string[] = [];
   const take = async () =>
     takeArchivedBase(
       {
         ...{ place, store, region, walFrom, clock: systemClock, by: version, onProgress: () => undefined },
-        onDamage: (text) => tell({ progress: text }),
+        onDamage: (member) => damaged.push(member),
         password: readReplicatorPassword(secretsDir),
         tls: await backupTls(topology, store, region, secretsDir),
       },
@@ -59,14 +60,14 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
     // The bucket removes old ones by a rule of its own.
     const known = [order.before?.first, order.before?.last];
     const first = known.find((one) => one && last.takenAt - order.keepMs < one.takenAt) ?? last;
-    return { backups: { first, last } };
+    return { backups: { first, last }, damaged };
   }
   // First too, since a full disk would never come to it.
   if (!(await prune()).some(({ takenAt }) => dueAfter <= takenAt)) await take();
   const left = await prune();
   const [first, last] = [left[0], left.at(-1)];
   if (first === undefined || last === undefined) throw new Error("the new backup is missing");
-  return { backups: { first: sightOf(first), last: sightOf(last) } };
+  return { backups: { first: sightOf(first), last: sightOf(last) }, damaged };
 }
 
 function sightOf({ name, takenAt, endedAt, bytes, end }: ArchivedBackup) {

@@ -72,6 +72,8 @@ export interface ArchiveRecord {
    * objects.
    */
   readonly keys?: KeyHistory | undefined;
+  /** The data directories in which the last base backup found damaged pages. Their own agents record that. */
+  readonly damaged?: readonly Incarnation[] | undefined;
   /** When an operator last requested a base backup. */
   readonly backupRequestedAt?: WallMs | undefined;
   /** The agent that is taking a base backup. The backup continues if another agent takes over archiving. */

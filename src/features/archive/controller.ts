@@ -146,10 +146,11 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
       const sight = state().dataStores[name]?.local.sight;
       if (!wal || !sight || !["primary", "standby"].includes(sight.state) || sight.sealedBasis !== 0)
         continue;
-      const needed = walNeededFrom(
-        archive?.places.map((place) => recordOf(name, place)) ?? [],
-        sight.timeline,
-      );
+      const all = archive?.places.map((place) => recordOf(name, place)) ?? [];
+      const { incarnation } = sight;
+      if (incarnation && all.some((record) => record?.damaged?.includes(incarnation)))
+        wal.reportDamage(incarnation);
+      const needed = walNeededFrom(all, sight.timeline);
       // Its records may not have been read yet, and nothing is needed of an archive that has not begun.
       if (needed === null && (archive !== undefined || kept.has(name))) continue;
       const bytes = await wal.retainWalFrom(needed);

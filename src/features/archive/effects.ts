@@ -2,6 +2,7 @@
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveRecord, FailedArchiveTask } from "../../core/model/archive.ts";
 import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
+import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { ArchiveDestination, DataStore, Member } from "../../core/model/topology.ts";
@@ -12,7 +13,14 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { keylessUntil } from "./decisions/keys.ts";
 import { afterBackup, afterShipping, type DueTask, nextTask } from "./decisions/progress.ts";
 import { restorableFrom, withMark } from "./decisions/schedule.ts";
-import { completeUntil, isAlive, isOnTimeline, type Source, shouldYieldTurn } from "./decisions/turn.ts";
+import {
+  completeUntil,
+  isAlive,
+  isOnTimeline,
+  reportOn,
+  type Source,
+  shouldYieldTurn,
+} from "./decisions/turn.ts";
 import { describeKeyless } from "./diagnostics.ts";
 import { createKeyCheck } from "./key-check.ts";
 
@@ -136,11 +144,14 @@ export function createTaskRunner(
     switch (task.kind) {
       case "back-up": {
         await update(() => ({ backingUp: { by: region, since: now } }));
-        const { backups } = await run({ ...order, ...task }, signal, (text) =>
-          log("alarm", `${text}; the base backup uses another member`),
+        // A member may be reseeded while the backup runs.
+        const incarnations = new Map(
+          store.members.map((one) => [one.name, reportOn(state(), store, hostOf(one))?.incarnation]),
         );
+        const { backups, damaged: members = [] } = await run({ ...order, ...task }, signal);
+        const damaged = members.flatMap((member) => incarnations.get(member) ?? []);
         log("info", `${objects.title} has the base backup ${backups?.last.name} of ${store.name}`);
-        return await update((before) => afterBackup(before, backups));
+        return await update((before) => ({ ...afterBackup(before, backups), damaged }));
       }
       case "find-loss": {
         findLossAt = clock.now() + findLossEveryMs;

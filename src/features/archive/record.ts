@@ -58,6 +58,7 @@ const archiveRecord = z.looseObject({
   marks: z.array(mark).optional(),
   proof: proof.optional(),
   keys: keyHistory.optional(),
+  damaged: z.array(z.string()).optional(),
   backupRequestedAt: z.number().optional(),
   backingUp: z.looseObject({ by: z.string(), since: z.number() }).optional(),
 });

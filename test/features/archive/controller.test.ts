@@ -385,3 +385,16 @@ test("a request causes exactly one more base backup", async (t) => {
   for (let round = 0; round < 3; round++) await agent.round();
   assert.deepEqual([agent.orders.length, agent.orders[1]?.dueAfter], [2, agent.record().backupRequestedAt]);
 });
+
+test("damage that a backup finds is recorded for that incarnation of the member only", async (t) => {
+  const last = { name: "a", takenAt: 9e7, endedAt: 9e7, bytes: 3, end: 4 };
+  const runArchiveTask = async () => ({ backups: { first: last, last }, damaged: ["pg-west"] });
+  const agent = withRounds(t, {}, { runArchiveTask });
+  const reported = new Set<string>();
+  Object.assign(agent.wal, { reportDamage: (incarnation: string) => reported.add(incarnation) });
+  for (const incarnation of ["old", "old", "reseeded"]) {
+    Object.assign(agent.reports.west, { incarnation });
+    await agent.round();
+  }
+  assert.deepEqual([...reported], ["old"]);
+});

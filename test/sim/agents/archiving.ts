@@ -29,6 +29,7 @@ export function archiving(stage: Stage): Scenario {
             begins: upTo ? null : 0,
           };
         },
+        reportDamage: () => undefined,
         findLoss: async () => "",
         commitMarker: async () => "1",
         async retainWalFrom(position) {

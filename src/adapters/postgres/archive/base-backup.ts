@@ -34,8 +34,8 @@ export interface BaseBackupRequest {
   /** Version of Holdfast. */
   readonly by: string;
   readonly onProgress: (doneBytes: number, totalBytes: number) => void;
-  /** Gets a message for each member whose copy failed on damaged pages. */
-  readonly onDamage?: (text: string) => void;
+  /** Gets the name of each member whose copy failed on damaged pages. */
+  readonly onDamage?: (member: string) => void;
 }
 
 export async function takeArchivedBase(

@@ -68,11 +68,11 @@ async function passwordInForce(request: SourceRequest, signal: AbortSignal): Pro
   return (await Promise.all(tries)).includes(true) ? other : request.password;
 }
 
-/** Runs `copy` on the best source, and on the next one if PostgreSQL finds damaged pages. `onDamage` gets a message that names the member. */
+/** Runs `copy` on the best source, and on the next one if PostgreSQL finds damaged pages. `onDamage` gets the name of such a member. */
 export async function copyFromIntactSource<T>(
   request: SourceRequest,
   copy: (source: Source) => Promise<T>,
-  onDamage: (text: string) => void,
+  onDamage: (member: string) => void,
   signal: AbortSignal,
 ): Promise<T> {
   const damaged: string[] = [];
@@ -83,14 +83,14 @@ export async function copyFromIntactSource<T>(
     } catch (error) {
       if (!isDataCorrupted(error)) throw error;
       damaged.push(source.member.name);
-      onDamage(describeDamage(source.member.name));
+      onDamage(source.member.name);
       // A backup is named after the second in which it starts.
       await sleep(1000, undefined, { signal });
     }
   }
 }
 
-const describeDamage = (member: string) => `${member} is damaged: pages failed their checksum`;
+export const describeDamage = (member: string) => `${member} is damaged: pages failed their checksum`;
 
 function isDataCorrupted(error: unknown): boolean {
   return (

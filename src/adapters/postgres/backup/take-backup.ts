@@ -25,7 +25,7 @@ import {
 } from "./backup-directory.ts";
 import { listFile, requireFreeSpace, treeOf } from "./files.ts";
 import { readManifest } from "./manifest.ts";
-import { type BackupTls, copyFromIntactSource, type Source } from "./source.ts";
+import { type BackupTls, copyFromIntactSource, describeDamage, type Source } from "./source.ts";
 
 export interface TakeBackupRequest {
   /** A folder for this data store alone. */
@@ -47,7 +47,12 @@ export interface TakeBackupRequest {
 export function takeBackup(request: TakeBackupRequest, signal: AbortSignal): Promise<StoredBackup> {
   const { store, region, password, tls, say } = request;
   const sources = { members: store.members, region, password, database: defaultDatabase, tls };
-  return copyFromIntactSource(sources, (source) => takeFrom(source, request, signal), say, signal);
+  return copyFromIntactSource(
+    sources,
+    (source) => takeFrom(source, request, signal),
+    (member) => say(describeDamage(member)),
+    signal,
+  );
 }
 
 async function takeFrom(
