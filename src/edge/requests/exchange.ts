@@ -305,6 +305,7 @@ export class Exchange implements AttemptListener {
     if (!isCausedByPrimary) this.#countForCanary(current, null);
     const next = decideRetry(this.#tries.retrySafety, end);
     this.#measurement.failed(end, isCausedByPrimary || attempt.isWaitingForClient || next.kind === "hold");
+    if (isCausedByPrimary && !this.#user.hasSession) this.#user.home = null;
     // The service was waiting for its primary, so its targets may be tried again.
     if (isCausedByPrimary) this.#tries.clearTried();
     else if (isLost || (next.kind === "repeat" && this.#countsAgainst(current.target, end)))

@@ -18,7 +18,7 @@ import { sessionsAwaitFailover } from "./primary-retry.ts";
 import type { RequestAccounting } from "./request-accounting.ts";
 import { livenessTimeoutMs } from "./streams.ts";
 import { Try } from "./try.ts";
-import { isRegionSilent } from "./unresponsive-region.ts";
+import { isCutOffFromPrimary, isRegionSilent } from "./unresponsive-region.ts";
 
 /** EXCHANGE-8. The first two tries may each have reached an instance that was just shutting down. */
 const droppedMax = 3;
@@ -226,6 +226,8 @@ export class Tries {
     if (!attempt.wasSent)
       return hasTimedOut ? attempt.timeoutOutcome : Math.min(tryTimeoutMs - current.elapsedMs, leftMs);
     if (current.isWrite && !hasTimedOut) context.primaries.suspect(dataStores);
+    if (this.#mayRetry && isCutOffFromPrimary(this.#scope, current.target) && this.#hasReachableTarget)
+      return attempt.timeoutOutcome;
     // A gRPC stream may wait for its first message without any limit.
     if (current.request.isGrpc) current.watchLiveness(() => livenessTimeoutMs(this.#scope));
     const decision = current.checkProgress({
@@ -291,6 +293,11 @@ export class Tries {
     const isTargetHealthy =
       target.liveness.since(this.#firstDroppedAt) === "answers" && context.primaries.areHealthy(dataStores);
     return droppedMax <= this.#dropped && isTargetHealthy;
+  }
+
+  get #hasReachableTarget(): boolean {
+    const others = this.#picker?.ordered.filter((one) => !one.isEjected && !this.#tried.includes(one)) ?? [];
+    return others.some((one) => !isRegionSilent(this.#scope, one));
   }
 
   /** Whether there is a healthy target that was not tried yet. */

@@ -33,6 +33,13 @@ export function isRegionSilent({ context: { paths } }: ExchangeScope, { region }
   return since !== undefined && since + avoidAfterMs <= monotonicNow() && !paths.hasRelayTo(region);
 }
 
+/** An instance behind a hung edge passes its health check, but its queries never leave the region. */
+export function isCutOffFromPrimary(scope: ExchangeScope, upstream: Upstream): boolean {
+  const { route, table } = scope.backend;
+  if (!isRegionSilent(scope, upstream)) return false;
+  return route.dataStores.some((name) => table.stores[name]?.writer?.region !== upstream.region);
+}
+
 /** The primary's region is exempt, because the queries of every other region would cross the same link. */
 export function isUnstable({ context, backend }: ExchangeScope, { region }: Upstream): boolean {
   if (!context.paths.unstableRegions.includes(region)) return false;

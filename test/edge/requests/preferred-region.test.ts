@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ServiceRoute } from "../../../src/core/model/routing.ts";
-import { edgeConfig, folder, startHere } from "../parts/edges.ts";
+import { Serving } from "../../../src/edge/processes/serving.ts";
+import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
+import { edgeConfig, folder, startHere, until } from "../parts/edges.ts";
 import { startOrigin } from "../parts/origins.ts";
 import { patient, service, signed, table, target } from "../parts/tables.ts";
 
@@ -43,4 +45,32 @@ test("requests go to a preferred standby region, within sovereignty, affinity an
 
   await apply({ targets: [west, { ...east, keeps: 1e-9 }] });
   assert.equal(await regionOf(), "west");
+});
+
+test("a GET leaves a healthy instance whose edge hangs while the primary is elsewhere", async () => {
+  using state = folder();
+  let hasArrived = false;
+  await using west = await startOrigin((_, response) => response.end("west"));
+  await using central = await startOrigin(({ url }, response) => {
+    if (url === "/healthz") response.end();
+    else hasArrived = true;
+  });
+  await using stack = new AsyncDisposableStack();
+  const serving = new Serving({
+    config: edgeConfig(state.path),
+    metrics: new Metrics(),
+    logSink: null,
+    sqlTls: null,
+  });
+  stack.defer(() => serving.close());
+  const targets = [target("west", west.port), target("central", central.port)];
+  const orders = service(targets, { rules: patient, dataStores: ["db"], prefer: { regions: ["central"] } });
+  const writer = { member: "pg", region: "west", gate: { host: "127.0.0.1", port: west.port } };
+  serving.applyTable(
+    table(1, { services: { orders }, stores: { db: { epoch: 1, writer, changing: false } } }),
+  );
+  const page = fetch(`http://127.0.0.1:${(await serving.listen()).http?.port}`);
+  await until(() => hasArrived, "it has arrived");
+  serving.updatePaths({ silent: ["central"], cut: [], detours: {} }, "");
+  assert.equal(await (await page).text(), "west");
 });
