@@ -65,7 +65,7 @@ export const failureKinds: readonly FailureKind[] = [
     title: "A region passes its health check, and fails its users",
     realDrill: "holdfast test drill inject region-errors --region REGION --percent 20 --reason drill",
     faults: ["region-errors", "region-slow"],
-    scenarios: [],
+    scenarios: ["bad-release"],
   },
   {
     name: "network",
