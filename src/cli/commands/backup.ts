@@ -290,7 +290,7 @@ async function listArchive(store: DataStore, place: ArchiveDestination, options:
       ...about,
       backups: catalogue.backups.map(({ files: _files, pieceBytes: _size, ...backup }) => ({
         ...backup,
-        isMonthly: monthly.has(backup.name),
+        ...(monthly.has(backup.name) && { isMonthly: true }),
       })),
       problem: "",
     };
