@@ -68,6 +68,12 @@ const moves: readonly (readonly [string, Fault[], number, Partial<Shape>?])[] = 
     24,
     witness,
   ],
+  [
+    "a gate that is blocked for two of five regions, beside a lost one",
+    [...onLinks("gate-blocked"), ...inRegion("kill-region", 4)],
+    28,
+    { members: 5 },
+  ],
   ["a flapping gate port", flapping(), 23],
   ["a dead gate with asynchronous replication", inRegion("kill-gate"), 20, asynchronous],
   ["a blocked gate with asynchronous replication", onLinks("gate-blocked"), 22, asynchronous],

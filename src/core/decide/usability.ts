@@ -23,7 +23,7 @@ import { unresponsiveGateText } from "../model/member-diagnostic.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import type { LossyLinks } from "../model/status.ts";
 import { type Member, membersAndWalCopy } from "../model/topology.ts";
-import { isVoteQuorum, type VotersByRegion } from "../model/voters.ts";
+import { isVoteQuorum, majorityOf, type VotersByRegion } from "../model/voters.ts";
 import {
   blockWithoutProof,
   hold,
@@ -70,7 +70,7 @@ export function findSymptom(facts: PrimaryFacts): Symptom | null {
     if (local !== "up" && local !== "recovered") continue;
     const down = hostsThatSee(facts, primary, port, ["down"]);
     // A firewall may block new connections, while the standbys keep streaming over theirs.
-    if (isMajority(facts, down) && (port === "gate" || facts.lacksStandbys))
+    if (isMajorityWithLost(facts, down) && (port === "gate" || facts.lacksStandbys))
       return { kind: "down", port, from: down };
     const unstable = hostsThatSee(facts, primary, port, ["unstable"]);
     const from = [...down, ...unstable];
@@ -78,6 +78,15 @@ export function findSymptom(facts: PrimaryFacts): Symptom | null {
       return { kind: "unstable", port, from };
   }
   return lossyLinks ? { kind: "lossy", links: lossyLinks } : null;
+}
+
+/** Lost regions cannot use the primary either. They count only if a majority remains without them and the primary. */
+function isMajorityWithLost(facts: PrimaryFacts, failing: readonly HostName[]): boolean {
+  const { voters, reports, primaryHost } = facts;
+  const otherRegions = voters.filter((hosts) => !hosts.includes(primaryHost));
+  const lost = otherRegions.filter((hosts) => !hosts.some((host) => reports.has(host)));
+  const countsLost = failing.length > 0 && majorityOf(voters) <= otherRegions.length - lost.length;
+  return isMajority(facts, countsLost ? [...failing, ...lost.flat()] : failing);
 }
 
 /** Whether a member would be unusable as the primary, as far as its ports were probed. */
@@ -170,10 +179,8 @@ function isFreeOf(symptom: Symptom, member: Member, reachability: Reachability, 
     case "unstable": {
       const good: readonly PortState[] = symptom.kind === "down" ? ["up", "recovered"] : ["up"];
       const reaching = hostsThatSee(reachability, member.name, symptom.port, good);
-      return isMajority(
-        reachability,
-        reaching.filter((host) => symptom.from.includes(host)),
-      );
+      const gaining = reaching.filter((host) => symptom.from.includes(host));
+      return isMajority(reachability, gaining.length === symptom.from.length ? reaching : gaining);
     }
     case "lossy":
       return hasCleanLinks(member, symptom.links, facts);

@@ -108,7 +108,8 @@ function strike(
 ): readonly Fault[] {
   if (!linkFaults.includes(kind)) return [fault(kind, at, { a: region, lasts })];
   const sizes: Partial<Record<FaultKind, number>> = {
-    delay: chance.skewed(50, 3000),
+    // A synchronous commit takes up to two round trips here, so longer delays to an only standby exceed the bound of LIVE-1.
+    delay: chance.skewed(50, 1000),
     resend: chance.pick([0.05, 0.15, 0.3]),
     flap: chance.skewed(300, 6000),
   };
