@@ -37,7 +37,7 @@ export interface Unit {
   readonly text: string;
 }
 
-/** More than one where a timer starts it. */
+/** Includes the timer that starts the unit. The fencer, which runs beside every member, brings the handover unit. */
 export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
   const { region, topology, stateDir, user, isHardened } = places;
   const etcd = findProgram("etcd") ?? "/usr/bin/etcd";
@@ -62,6 +62,7 @@ export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
   };
   const folder = join(packageDirectory, "systemd");
   const files = readdirSync(folder).filter((file) => file.startsWith(`holdfast-${name}.`));
+  if (name === "fencer") files.push("holdfast-handover.service");
   const secrets = hasVault && name !== "edge" ? ["secrets"] : [];
   return files.sort().map((file) => {
     const sandbox = isHardened && file.endsWith(".service") ? ["common", name, ...secrets] : [];

@@ -1,10 +1,13 @@
 /** `node src/edge/main.ts --config FILE.json`: runs one edge. It prints its addresses and shuts down gracefully on SIGTERM. */
+import cluster from "node:cluster";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { version } from "../core/model/version.ts";
+import { startHangMonitor } from "../host/hang-monitor.ts";
 import { dnsCacheFile, installDnsCache } from "../host/network/dns-cache.ts";
 import { connectLocally } from "../host/network/nat.ts";
 import { raiseOwnPriority } from "../host/priority.ts";
+import { setProcessName } from "../host/process-name.ts";
 import { readConfig } from "./config.ts";
 import { ConfigError } from "./config-error.ts";
 import { type RunningEdge, startEdge } from "./edge.ts";
@@ -26,9 +29,12 @@ async function start(): Promise<RunningEdge> {
   if (config.gates.length > 0) raiseOwnPriority(niceWithLocalMember);
   const warning = openFilesWarning(config.connectionsMax);
   if (warning !== "") logError(warning);
+  const workers = () => Object.values(cluster.workers ?? {}).flatMap((worker) => worker?.process.pid ?? []);
+  startHangMonitor({ name: "the edge", warn: logError, workers });
   return startEdge(config, values.config);
 }
 
+setProcessName("edge");
 setGcFlags();
 try {
   const edge = await start();

@@ -12,8 +12,10 @@ import { parseArgs } from "node:util";
 import { killTree } from "../adapters/postgres/server/process/process-tree.ts";
 import { HoldfastError } from "../core/model/error-code.ts";
 import { version } from "../core/model/version.ts";
+import { startHangMonitor } from "../host/hang-monitor.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { raiseOwnPriority } from "../host/priority.ts";
+import { setProcessName } from "../host/process-name.ts";
 import { findSingletons, killSingletons } from "../host/singleton-processes.ts";
 import { type FencerConfig, readFencerFile } from "./config.ts";
 import { createLog } from "./log.ts";
@@ -37,6 +39,7 @@ async function main(): Promise<void> {
   }
   const { members, watchdog: device } = readFencerFile(values.config);
   for (const { socket } of members) await assertNotRunning(socket);
+  setProcessName("fencer");
   raisePriority();
   const boot = bootId();
   const guarded: GuardedMember[] = [];
@@ -45,6 +48,7 @@ async function main(): Promise<void> {
   const allMembers = { ...(members[0] as FencerConfig), member: "all" };
   const watchdog =
     device === null ? null : startWatchdog(device, 500, combineFencers(fencers), createLog(allMembers));
+  startHangMonitor({ name: "the fencer", warn: createLog(allMembers) });
 
   let stopping = false;
   const stop = async (reason: string, exitCode: number) => {

@@ -27,7 +27,7 @@ for (const command of ["run", "server run"])
     const ended = once(child, "exit");
     const pid = runningIn(folder);
     assert.equal(pid, child.pid);
-    assert.equal(await stopRunning(pid as number), "");
+    assert.equal(await stopRunning(pid as number, "SIGTERM"), "");
     assert.deepEqual(await ended, [0, null]);
     assert.equal(runningIn(folder), null);
   });

@@ -24,6 +24,7 @@ const deployment = [
   "full/cli/recovery-kit.",
   "full/cli/role-secrets.",
   "full/cli/store.",
+  "full/cli/supervision.",
   "full/console/plans.",
   "full/console/practice.",
   "full/examples/cart.",

@@ -136,7 +136,7 @@ spec:
             {{- range $portName, $port := merge dict $host.ports $host.clientPorts }}
             - { name: {{ $portName }}, containerPort: {{ $port }} }
             {{- end }}
-          # No liveness or startup probe: "holdfast server run" restarts what exits, and the lease replaces a primary that hangs.
+          # No liveness or startup probe: a process that exits or hangs is restarted inside its container, without PostgreSQL.
           readinessProbe:
             httpGet: { path: /readyz, port: {{ ternary "edge" "agent" (hasKey $host.ports "edge") }} }
             periodSeconds: 2

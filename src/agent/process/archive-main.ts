@@ -24,6 +24,7 @@ import type { RegionName } from "../../core/model/id.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { connectLocally } from "../../host/network/nat.ts";
+import { setProcessName } from "../../host/process-name.ts";
 import type {
   ArchiveOutcome,
   BackUpOrder,
@@ -170,5 +171,6 @@ async function perform(order: TaskInput["order"], input: TaskInput): Promise<Arc
   }
 }
 
+setProcessName("backup");
 connectLocally();
 await main();

@@ -22,9 +22,12 @@ import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { startRollout } from "../../features/rollout/controller.ts";
 import type { TopologyInForce } from "../../features/rollout/record.ts";
+import { handOverPrimaries } from "../../features/shutdown/handover.ts";
 import type { OrderTimes } from "../../features/traffic-orders/orders.ts";
+import { startHangMonitor } from "../../host/hang-monitor.ts";
 import { dnsCacheFile, installDnsCache } from "../../host/network/dns-cache.ts";
 import { raiseOwnPriority } from "../../host/priority.ts";
+import { setProcessName } from "../../host/process-name.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
 import { isWitness } from "../../host/witness-secrets.ts";
 import type { Log } from "../../runtime/log.ts";
@@ -52,9 +55,10 @@ export interface AgentProcessOptions
   readonly file: string;
 }
 
-/** Runs until SIGTERM or SIGINT, and then ends the process. Rejects if the agent cannot start. */
+/** Runs until SIGTERM, SIGINT, or the end of the handover that SIGUSR2 starts, and then ends the process. Rejects if the agent cannot start. */
 export async function runAgentProcess(options: AgentProcessOptions): Promise<void> {
   const { region, stateDir, file } = options;
+  setProcessName("agent");
   raiseOwnPriority();
   leaveParserUnoptimized();
   // The young generation has 2 MB: waking four threads costs more than collecting it.
@@ -67,6 +71,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   }).with({ agent: region });
   const log: Log = (level, text, fields = {}) =>
     logger.log(level === "alarm" ? "error" : level === "warning" ? "warn" : "info", text, fields);
+  startHangMonitor({ name: "the agent", warn: (text) => log("warning", text) });
   let { inForce } = options;
   installDnsCache(join(stateDir, dnsCacheFile), reachedHosts(inForce.topology));
   void unreachableNames(peerFacingHosts(inForce.topology)).then((all) => {
@@ -225,6 +230,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   const askedToEnd = new Promise<void>((resolve) => {
     process.once("SIGTERM", resolve).once("SIGINT", resolve);
   });
+  const hostShutdown = new Promise((resolve) => process.on("SIGUSR2", resolve));
   // Other servers read their files again then. Without this, the agent would end, and a copy that it makes would begin anew.
   process.on("SIGHUP", () =>
     log(
@@ -272,7 +278,13 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     haveAllJoined: () => hostsOf(inForce.topology).every(({ name }) => name in life.agent.state().agents),
   });
   trust.keep(() => life.agent.state(), background);
-  await askedToEnd;
+  const handedOver = hostShutdown.then(() =>
+    handOverPrimaries(background, {
+      state: () => life.agent.state(),
+      submit: (id, body, signal) => life.agent.planning.ordering.submit(id, body, signal),
+    }),
+  );
+  await Promise.race([askedToEnd, handedOver]);
   stopping.abort();
   await runtime.idle();
   await listening.close();

@@ -106,7 +106,9 @@ async function run({ configDir, undo, ...given }: Options): Promise<void> {
     printStep(isCurrent ? "kept" : "written", `${unitDirectory}/${unit.file}`);
   }
   if (units.length > 0 && hasSystemd()) execFileSync("systemctl", ["daemon-reload"]);
-  const services = units.filter(({ file }) => !file.startsWith("holdfast-backup.")).map((unit) => unit.file);
+  const services = units
+    .filter(({ file }) => !/^holdfast-(backup|handover)\./.test(file))
+    .map((unit) => unit.file);
   const restart =
     units.length > 0 ? `systemctl restart ${services.join(" ")}` : 'restart "holdfast server run"';
   if (!undo) await hardenSecrets(topology, region, file, filesIn(configDir).secrets);

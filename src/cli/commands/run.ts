@@ -2,6 +2,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { type Command, Option } from "commander";
 import { membersIn } from "../../agent/units.ts";
+import { setProcessName } from "../../host/process-name.ts";
 import { exit, reportError } from "../exit.ts";
 import { orReportError } from "../failure.ts";
 import { absolutePath, requireHost } from "../host-options.ts";
@@ -55,9 +56,10 @@ export function register(program: Command): void {
         .argParser(parseSpan)
         .default(60_000, "1m"),
     )
-    .action((options: Options) =>
-      options.from === undefined ? run(options) : runFrom(options.from, options),
-    );
+    .action((options: Options) => {
+      if (!options.stop) setProcessName("server");
+      return options.from === undefined ? run(options) : runFrom(options.from, options);
+    });
 }
 
 async function runFrom(from: string, { host, stateDir, handover }: Options): Promise<void> {
@@ -73,7 +75,7 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
   const pid = runningIn(stateDir);
   if (stop) {
     if (pid === null) return reportError("Holdfast is not running on this host", exit.ok);
-    const because = await stopRunning(pid);
+    const because = await stopRunning(pid, "SIGTERM");
     return because === "" ? undefined : reportError(because, exit.failed);
   }
   if (pid !== null)
@@ -94,6 +96,9 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
   writeFileSync(pidFile(stateDir), `${process.pid}\n`);
   const ending = new AbortController();
   for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, () => ending.abort());
+  // As in a container, SIGINT skips the handover, or cuts it short.
+  const interrupt = new AbortController();
+  process.on("SIGINT", () => interrupt.abort());
   // Closing the terminal ends nothing, and neither does a line that it no longer takes.
   process.on("SIGHUP", () => undefined);
   process.stderr.on("error", () => undefined);
@@ -103,6 +108,7 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
         processes: commandsOf(loaded.topology, region, { configDir, stateDir }),
         dataDirs: membersIn(loaded.topology, region).map(({ dataDir }) => dataDir),
         runner: serviceUserOf(stateDir),
+        handover: { interrupt: interrupt.signal },
         say: (text) => process.stderr.write(`${text}\n`),
       },
       ending.signal,

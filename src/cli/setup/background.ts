@@ -50,12 +50,12 @@ export function runInBackground({ configDir, stateDir }: HostDirectories): strin
   return logFile;
 }
 
-/** It needs half of that if it has to end everything by force. */
-const endWithinMs = 60_000;
+/** A handover takes up to 60 s, and stopping every process by force another 30 s. */
+const endWithinMs = 120_000;
 
-/** Ends it with its PostgreSQL. Resolves with why not; empty: it has ended. */
-export async function stopRunning(pid: number): Promise<string> {
-  process.kill(pid, "SIGTERM");
+/** Stops it with its PostgreSQL; after SIGTERM it first hands over. Resolves with an error message, or an empty string. */
+export async function stopRunning(pid: number, signal: "SIGINT" | "SIGTERM" = "SIGINT"): Promise<string> {
+  process.kill(pid, signal);
   // Ctrl-Z has stopped it, or a debugger: then it hears of nothing else.
   process.kill(pid, "SIGCONT");
   if (await poll(50, endWithinMs, () => wordsOf(pid).length === 0)) return "";

@@ -102,7 +102,10 @@ export function commandsOf(
       name,
       command: process.execPath,
       args: [...noInspector, program, ...args[name]],
-      env: () => (name === "agent" ? agentEnvironment : {}),
+      env: () => ({
+        HOLDFAST_RESTART_HUNG: process.env.HOLDFAST_RESTART_HUNG ?? "true",
+        ...(name === "agent" && agentEnvironment),
+      }),
       ...(name === "edge" && (hasEdgeContainer ? prepared : ownAccount)),
     })),
   ];

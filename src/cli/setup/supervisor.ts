@@ -6,6 +6,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { terminateServer } from "../../adapters/adapters.ts";
+import { handoverMaxMs } from "../../features/shutdown/handover.ts";
 import type { ServiceUser } from "./host.ts";
 import type { HostProcess } from "./processes.ts";
 
@@ -24,18 +25,26 @@ export interface Supervised {
   /** The user that they run as; null: that of this process. */
   readonly runner: ServiceUser | null;
   readonly say: (text: string) => void;
+  /** If set, the agent hands over its primaries before it stops, until `interrupt` aborts. */
+  readonly handover?: { readonly interrupt: AbortSignal };
 }
 
 /** Resolves when the signal has aborted and everything has ended. */
 export async function supervise(
-  { processes, dataDirs, runner, say }: Supervised,
+  { processes, dataDirs, runner, say, handover }: Supervised,
   signal: AbortSignal,
 ): Promise<void> {
   const stops = new Map(processes.map(({ name }) => [name, new AbortController()]));
   const runs = new Map(
     processes.map((one) => [
       one.name,
-      keepRunning(one, runner, say, stops.get(one.name)?.signal as AbortSignal),
+      keepRunning(
+        one,
+        runner,
+        say,
+        stops.get(one.name)?.signal as AbortSignal,
+        one.name === "agent" ? handover : undefined,
+      ),
     ]),
   );
   if (!signal.aborted)
@@ -54,6 +63,7 @@ async function keepRunning(
   runner: Supervised["runner"],
   say: (text: string) => void,
   signal: AbortSignal,
+  handover: Supervised["handover"],
 ): Promise<void> {
   let pauseMs = restartMs.first;
   while (!signal.aborted) {
@@ -62,7 +72,7 @@ async function keepRunning(
       continue;
     }
     const startedAt = performance.now();
-    const how = await runOnce(one, runner, signal).catch((error: Error) => error.message);
+    const how = await runOnce(one, runner, signal, handover).catch((error: Error) => error.message);
     if (signal.aborted) return;
     if (wellMs < performance.now() - startedAt) pauseMs = restartMs.first;
     say(`${one.name} ended (${how}); it is started again`);
@@ -75,6 +85,7 @@ export async function runOnce(
   { command, args, env, account, prepare }: HostProcess,
   runner: Supervised["runner"],
   signal: AbortSignal,
+  handover?: Supervised["handover"],
 ): Promise<string> {
   if (prepare) await runOnce(prepare, runner, signal);
   // In a session of its own, so that Ctrl-C reaches only the supervisor, which ends all in their order.
@@ -84,15 +95,18 @@ export async function runOnce(
     env: { ...process.env, ...env() },
     ...(account ?? runner),
   });
-  return await endOf(child, signal);
+  return await endOf(child, signal, handover?.interrupt);
 }
 
-/** Resolves when the process has ended, which the signal asks it to do. */
-async function endOf(child: ChildProcess, signal: AbortSignal): Promise<string> {
+/** Resolves when the process has ended, which the signal asks it to do. With `interrupt`, it may hand over first. */
+async function endOf(child: ChildProcess, signal: AbortSignal, interrupt?: AbortSignal): Promise<string> {
   let force: NodeJS.Timeout | undefined;
   const ask = () => {
-    child.kill("SIGTERM");
-    force = setTimeout(() => child.kill("SIGKILL"), endWithinMs);
+    const handsOver = interrupt?.aborted === false;
+    child.kill(handsOver ? "SIGUSR2" : "SIGTERM");
+    clearTimeout(force);
+    force = setTimeout(() => child.kill("SIGKILL"), endWithinMs + (handsOver ? handoverMaxMs : 0));
+    if (handsOver) interrupt.addEventListener("abort", ask);
   };
   signal.addEventListener("abort", ask, { once: true });
   if (signal.aborted) ask();
@@ -103,6 +117,7 @@ async function endOf(child: ChildProcess, signal: AbortSignal): Promise<string> 
     });
   } finally {
     signal.removeEventListener("abort", ask);
+    interrupt?.removeEventListener("abort", ask);
     clearTimeout(force);
   }
 }

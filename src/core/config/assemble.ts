@@ -35,8 +35,17 @@ import { walCopyName } from "./validation/wal-copy-rules.ts";
 /** Requires complete drafts without any problem. */
 export function assemble(drafts: Drafts, baseDir: string, digest: (text: string) => string): Topology {
   const [topology] = drafts.Topology as readonly [Draft<"Topology">];
-  const { mode, leaseProfile, store, failback, storageFailover, rehearse, tracing, metrics } =
-    whole(topology);
+  const {
+    mode,
+    handOverAtShutdown,
+    leaseProfile,
+    store,
+    failback,
+    storageFailover,
+    rehearse,
+    tracing,
+    metrics,
+  } = whole(topology);
   const dataStores = drafts.DataStore.flatMap((draft) => dataStore(draft, drafts.Region, baseDir));
   const edges = drafts.Edge.map((draft) => withParts(edge(draft, baseDir), dataStores));
   const isLed = (name: string) => dataStores.some((store) => store.name === name);
@@ -44,6 +53,7 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     name: nameOf(topology),
     digest: digest(canonical(drafts)),
     mode,
+    ...(handOverAtShutdown !== null && { handOverAtShutdown }),
     profile: leaseProfiles[leaseProfile],
     store: controlStore(store, baseDir),
     failback: { mode: failback.mode, stableForMs: failback.stableFor, perDayMax: failback.perDayMax },

@@ -43,6 +43,10 @@ const topology = object({
     "auto",
     "Whether another member may take over without an operator. `auto`: yes. `approve`: after `holdfast approve`. `advise` and `observe`: no, the agents only report which member could; `observe` also creates no first primary.",
   ),
+  handOverAtShutdown: optional(
+    flag,
+    "Whether a host that shuts down cleanly first switches its primaries over, without an approval. Absent: only in mode `auto`. Pods always do.",
+  ),
   leaseProfile: byDefault(
     choice("fitted", "fast", "balanced", "cautious"),
     "fitted",

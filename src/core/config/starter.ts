@@ -86,6 +86,8 @@ export function starterText(starter: Starter): string {
     ...document("Topology", name, [
       '  # auto: another region takes over by itself. approve: after an operator has run "holdfast approve".',
       `  mode: ${mode}`,
+      "  # true: a host that shuts down cleanly first switches its primary over, without an approval.",
+      `  handOverAtShutdown: ${mode === "auto" || mode === "approve"}`,
       "  # The primary's lease lasts 1.9 to 5 s, depending on the delays that the agents measure. For a fixed duration:",
       "  # leaseProfile: fast (1.5 s), balanced (5 s), cautious (15 s)",
       "  store:",

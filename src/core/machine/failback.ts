@@ -2,7 +2,8 @@
  * Automatic failback (`failback.mode: auto`): some time after a failover, the primary returns to the region of the first
  * promotable member in the topology.
  *
- * FAILBACK-1. Automatic failback only reverts a failover, never a change that an operator requested.
+ * FAILBACK-1. Automatic failback only reverts a failover or the handover of a host that shut down, never a change that an
+ *   operator requested.
  * FAILBACK-2. All of these must hold continuously for `stableFor`: every agent is alive; every standby streams, is intact, reachable and
  *   published; every other data store has a primary; the target region is not drained; and the data store's services are
  *   healthy there, at degradation level 0.
@@ -33,6 +34,9 @@ const dayMs = 24 * 3_600_000;
 
 /** The name of the requester in the request that the holder writes. */
 export const automaticRequester = "holdfast";
+
+/** Starts the ID of a switchover that an agent requests because its host shuts down. */
+export const shutdownRequestPrefix = "shutdown-";
 
 /** Returns the failback request that is due now. Otherwise returns null, and sets the wait reason if a failback is waiting. */
 export function dueFailback(

@@ -38,6 +38,7 @@ import {
   scheduleWakeUp,
   type TransitionContext,
 } from "./context.ts";
+import { shutdownRequestPrefix } from "./failback.ts";
 import { confirmedAt, freeze, gateModeOf, profileOf, sendGateMode, sendKeepalive } from "./fencing.ts";
 import { withFollowers } from "./followers.ts";
 import { initialQuorum } from "./initial-quorum.ts";
@@ -307,7 +308,8 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
 
 /** Whether an operator chose this primary (FAILBACK-1). The choice persists if the same member becomes primary again after a crash. */
 function wasChosenByOperator({ holder, handover, primary }: LeaseRecord): boolean {
-  return primary?.member === holder ? isChosenByOperator(primary) : handover?.to === holder;
+  if (primary?.member === holder) return isChosenByOperator(primary);
+  return handover?.to === holder && !handover.request.startsWith(shutdownRequestPrefix);
 }
 
 /** Whether the claim needs data that the member does not have yet: for a first primary, or for a restore. */

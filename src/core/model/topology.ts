@@ -30,6 +30,8 @@ export interface Topology {
   /** The hexadecimal SHA-256 of the canonical text, which identifies the topology in data directories and records. */
   readonly digest: string;
   readonly mode: PolicyMode;
+  /** The default is true in mode `auto`, and false otherwise. */
+  readonly handOverAtShutdown?: boolean;
   readonly profile: LeaseProfile;
   readonly store: ControlStore;
   readonly failback: FailbackPolicy;

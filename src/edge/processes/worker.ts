@@ -10,6 +10,7 @@ import { version } from "../../core/model/version.ts";
 import { deferred } from "../../host/deferred.ts";
 import { dnsCacheFile, installDnsCache } from "../../host/network/dns-cache.ts";
 import { connectLocally } from "../../host/network/nat.ts";
+import { setProcessName } from "../../host/process-name.ts";
 import { Credentials } from "../../host/trust/credentials.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
 import { localGateAt } from "../sql/gate/member-gates.ts";
@@ -37,6 +38,7 @@ const reportEveryMs = 2000;
 
 const logFlushTimeoutMs = 1000;
 
+setProcessName("worker");
 setGcFlags();
 const metrics = new Metrics();
 /** Needs no keys, because the main process has verified the tables. */

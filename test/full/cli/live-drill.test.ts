@@ -22,6 +22,9 @@ import { eventually } from "../../eventually.ts";
 const addresses = { west: "127.0.23.1", east: "127.0.23.2", north: "127.0.23.3" } as const;
 const servicePort = 7490;
 const hosts = new Hosts(addresses);
+// One test keeps an agent frozen.
+process.env.HOLDFAST_RESTART_HUNG = "false";
+
 const missing = ["etcd", "pg_lsclusters", "ps"].filter((name) => findProgram(name) === null);
 const skip = missing.length > 0 && `needs ${missing.join(" and ")}`;
 const options = { skip, timeout: 240_000 };

@@ -142,6 +142,7 @@ test("a witness gets the agent's unit only, and a region that is not in the file
     [...text.matchAll(/^# (holdfast-\w+)\.service, written/gm)].map(([, name]) => name);
   assert.deepEqual(filesIn((await unitsOf("eu-west")).stdout), [
     "holdfast-fencer",
+    "holdfast-handover",
     "holdfast-agent",
     "holdfast-edge",
   ]);
