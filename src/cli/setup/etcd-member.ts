@@ -50,7 +50,7 @@ export async function joinCluster(
   const isKnown = existsSync(etcd);
   const isFirst = isKnown && readFileSync(etcd, "utf8").includes(`${stateSetting}new`);
   if (isFirst) return;
-  await withCluster(configDir, topology, own, async (cluster) => {
+  await withCluster(configDir, otherEndpoints(topology, own), async (cluster) => {
     if (hasData(stateDir)) {
       await checkIsMember(cluster, own, stateDir);
       if (isKnown) return;
@@ -100,16 +100,37 @@ export async function promoteLearner(
       );
     await sleep(lookEveryMs);
   }
-  await withCluster(host.configDir, topology, own, (cluster) => cluster.promote(own.peer, until));
+  await withCluster(host.configDir, otherEndpoints(topology, own), (cluster) =>
+    cluster.promote(own.peer, until),
+  );
+}
+
+/** Rejects unless this host's member responds in time. The other members keep listing one that cannot start. */
+export async function requireRunningMember(
+  host: HostDirectories,
+  own: LocalEtcdMember,
+  withinMs: number,
+): Promise<void> {
+  await withCluster(host.configDir, [own.client], async (member) => {
+    for (const until = performance.now() + withinMs; performance.now() < until; await sleep(5 * lookEveryMs))
+      if (await member.members().catch(() => null)) return;
+    const dataDir = join(host.stateDir, "etcd");
+    throw new HoldfastError(
+      "HOLDFAST_STORE_UNREACHABLE",
+      `etcd of this host has not responded within ${withinMs / 1000} s: ${describeLastLogError(host, "holdfast-etcd")}\nIf its data is damaged, and a majority of the members runs, replace it with a copy of theirs: run "mv -T ${dataDir} ${dataDir}.damaged", and then this command again`,
+    );
+  });
+}
+
+function otherEndpoints({ store }: Topology, own: LocalEtcdMember): readonly string[] {
+  return store.kind === "etcd" ? store.endpoints.filter((one) => one !== own.client) : [];
 }
 
 async function withCluster(
   configDir: string,
-  { store }: Topology,
-  own: LocalEtcdMember,
+  endpoints: readonly string[],
   act: (cluster: EtcdCluster) => Promise<void>,
 ): Promise<void> {
-  const endpoints = store.kind === "etcd" ? store.endpoints.filter((one) => one !== own.client) : [];
   const { tls } = await readEtcdSecrets(filesIn(configDir).secrets);
   const cluster = new EtcdCluster(endpoints, tls);
   try {

@@ -17,7 +17,7 @@ import { effectiveTopology } from "../topology/effective-topology.ts";
 import { saveHostNetwork } from "../topology/host-network.ts";
 import { requireValid } from "../topology/topology-file.ts";
 import { makeEtcdCertificate } from "./etcd-certificates.ts";
-import { joinCluster, promoteLearner } from "./etcd-member.ts";
+import { joinCluster, promoteLearner, requireRunningMember } from "./etcd-member.ts";
 import { hardenNewHost } from "./harden.ts";
 import {
   chownToServiceUser,
@@ -45,6 +45,7 @@ export interface JoinArguments extends HostArguments {
 
 /** etcd copies a few megabytes. */
 const voteWithinMs = 60_000;
+const respondWithinMs = 30_000;
 /** What comes sooner is not worth a line. */
 const quietMs = 1000;
 const repeatMs = 15_000;
@@ -89,6 +90,10 @@ export async function join(text: string | undefined, given: JoinArguments): Prom
     const text = `etcd of this host is replicating the control store; waiting at most ${voteWithinMs / 1000} s`;
     await whileWaiting(text, promoteLearner(options, topology, member, voteWithinMs));
     chownToServiceUser(options);
+    await whileWaiting(
+      "etcd of this host does not respond yet",
+      requireRunningMember(options, member, respondWithinMs),
+    );
   }
   await followJoin(topology, region, options);
 }

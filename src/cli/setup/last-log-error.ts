@@ -7,19 +7,19 @@ import { serviceManagerOf } from "./start.ts";
 const charactersMax = 300;
 
 /** What the log says last, and the command that shows the rest. */
-export function describeLastLogError(host: HostDirectories): string {
-  const complaint = lastComplaint(host);
+export function describeLastLogError(host: HostDirectories, units = "holdfast-*"): string {
+  const complaint = lastComplaint(host, units);
   const command =
     serviceManagerOf(host.configDir) === "systemd"
-      ? 'journalctl -u "holdfast-*" -n 100'
+      ? `journalctl -u "${units}" -n 100`
       : `tail -n 100 ${logFileIn(host.stateDir)}`;
   return complaint === "" ? `its log says why (${command})` : `${complaint} (more: ${command})`;
 }
 
 /** Empty: it has no complaint. */
-function lastComplaint({ configDir, stateDir }: HostDirectories): string {
+function lastComplaint({ configDir, stateDir }: HostDirectories, units: string): string {
   // Not what systemd says of them.
-  const journal = ["-u", "holdfast-*", "_TRANSPORT=stdout", "-n", "200", "-o", "cat", "--no-pager"];
+  const journal = ["-u", units, "_TRANSPORT=stdout", "-n", "200", "-o", "cat", "--no-pager"];
   const text =
     serviceManagerOf(configDir) === "systemd"
       ? (spawnSync("journalctl", journal, { encoding: "utf8" }).stdout ?? "")

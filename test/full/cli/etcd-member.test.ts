@@ -10,7 +10,7 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
 import { bindToData } from "../../../src/agent/process/etcd-settings.ts";
-import { joinCluster, writeFirstMember } from "../../../src/cli/setup/etcd-member.ts";
+import { joinCluster, requireRunningMember, writeFirstMember } from "../../../src/cli/setup/etcd-member.ts";
 import { filesIn } from "../../../src/cli/setup/host.ts";
 import { readEnvironment } from "../../../src/host/files/text-file.ts";
 import { hasEtcd, leaveOut, startCluster } from "../../adapters/etcd/cluster.ts";
@@ -75,6 +75,8 @@ test("a host whose member left with its region learns what to move away before i
   await joinCluster(host, topology, own);
   mkdirSync(join(host.stateDir, "etcd", "member", "wal"), { recursive: true });
   await joinCluster(host, topology, own);
+  await assert.rejects(requireRunningMember(host, own, 300), { code: "HOLDFAST_STORE_UNREACHABLE" });
+  await requireRunningMember(host, { ...own, client: etcd.endpoints[0] ?? "" }, 30_000);
   const listed = await etcd.control(["member", "list"]);
   const id = listed
     .split("\n")
