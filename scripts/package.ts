@@ -26,6 +26,7 @@ import { gzipSync } from "node:zlib";
 import { Command } from "commander";
 import { registerIn } from "../src/cli/command-groups.ts";
 import { completionFor } from "../src/cli/help/completion.ts";
+import { packageSettings } from "../src/cli/package-settings.ts";
 import { version } from "../src/core/model/version.ts";
 import { manPages } from "./man-pages.ts";
 import { type AddNode, findNode } from "./packaged-node.ts";
@@ -172,7 +173,8 @@ It brings Node (/usr/lib/holdfast/licenses), and packages of npm, each with its 
 /usr/lib/holdfast/node_modules.
 `,
   );
-  put("etc/needrestart/conf.d/holdfast.conf", readFileSync(join(root, "systemd/needrestart.conf"), "utf8"));
+  for (const [file, source] of Object.entries(packageSettings))
+    put(file.slice(1), readFileSync(join(root, source), "utf8"));
   symlinkSync("../../../lib/holdfast/docs", join(folder, "usr/share/doc/holdfast/docs"));
 }
 

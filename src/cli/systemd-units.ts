@@ -6,7 +6,7 @@
  */
 
 import { createHash } from "node:crypto";
-import { copyFileSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { preparedConfigFile } from "../agent/prepared-edge.ts";
 import { noInspector } from "../host/exec.ts";
@@ -143,14 +143,6 @@ export function findInaccessibleDirectory(): string | null {
     for (let folder = dirname(path); folder !== "/"; folder = dirname(folder))
       if ((statSync(folder).mode & 0o001) === 0) return folder;
   return null;
-}
-
-export const needrestartFile = "/etc/needrestart/conf.d/holdfast.conf";
-
-/** On Ubuntu, needrestart would restart agents and fencers by itself. The Debian package brings the same file. */
-export function excludeFromNeedrestart(): void {
-  if (existsSync(dirname(needrestartFile)) && !existsSync(needrestartFile))
-    copyFileSync(join(packageDirectory, "systemd/needrestart.conf"), needrestartFile);
 }
 
 /** What was changed by hand is kept beside it; systemd reads no file of that name. */

@@ -55,6 +55,11 @@ test("without lists of packages an installation is tried, unless it has already 
   assert.equal(planFor({ program: "postgresql", installed: ["14.19"] }, apt({})), "manual");
 });
 
+test("a package that the updated lists lack is not tried", () => {
+  const packages: Packages = { manager: "dnf", offered: () => null, hasCurrentLists: true };
+  assert.equal(planFor({ program: "etcd", installed: [] }, packages), "manual");
+});
+
 test("the reason names the version that the host has or would get", () => {
   assert.match(remedyFor({ program: "postgresql", installed: ["14.19"] }, apt(jammy)).because, /14\.19/);
   assert.match(remedyFor({ program: "etcd", installed: [] }, apt(jammy)).because, /3\.3\.25/);

@@ -4,7 +4,8 @@ import { dirname, join, resolve } from "node:path";
 import { Argument, type Command } from "commander";
 import { exit, reportError } from "../exit.ts";
 import { requireHost } from "../host-options.ts";
-import { isHardened } from "../setup/host.ts";
+import { installPackageSettings } from "../package-settings.ts";
+import { isHardened, isRoot } from "../setup/host.ts";
 import { processesIn } from "../setup/processes.ts";
 import {
   findInaccessibleDirectory,
@@ -15,6 +16,7 @@ import {
   makeUnits,
   type Unit,
   type UnitName,
+  unitDirectory,
   unitNames,
 } from "../systemd-units.ts";
 import { loadTopology } from "../topology/topology-file.ts";
@@ -132,6 +134,7 @@ function install(units: readonly Unit[], { folder, force, region, user }: Option
     }
     console.log(`${state === "current" ? "unchanged" : "written  "}  ${path}`);
   }
+  if (isRoot() && folder === unitDirectory) installPackageSettings();
   const closed = user === "root" ? null : findInaccessibleDirectory();
   if (closed !== null)
     process.stderr.write(

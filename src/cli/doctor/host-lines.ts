@@ -5,6 +5,7 @@ import { monitorEventLoopDelay } from "node:perf_hooks";
 import { setTimeout as pause } from "node:timers/promises";
 import {
   discover,
+  hasSandbox,
   inspectHostFeatures,
   majorOf,
   nearestDirectory,
@@ -26,6 +27,7 @@ import { hostOf } from "../../core/model/hosts.ts";
 import type { Host, HostLocation, Topology } from "../../core/model/topology.ts";
 import type { LocalRegions } from "../local-regions.ts";
 import { measurement, round, shown, summarize } from "../output/measurement.ts";
+import { noSandboxWarning } from "../setup/postgres-policy.ts";
 
 /** An agent that takes longer is also too slow to extend a lease (LEASE-6). */
 const agentTimeoutMs = 2000;
@@ -189,6 +191,14 @@ export async function featureLines(
   const majors = new Set(members.map(({ dataDir }) => majorOf(dataDir)));
   if (majors.size > 1) majors.delete(undefined);
   const lines: Diagnostic[] = [];
+  if (members.length > 0 && !hasSandbox())
+    lines.push(
+      measurement("postgres-sandbox", "parts: sandbox", "not available", {
+        fit: "warning",
+        fits: "a Landlock sandbox for PostgreSQL",
+        advice: `${noSandboxWarning}; on Ubuntu 22.04, install the HWE kernel`,
+      }),
+    );
   for (const major of majors) {
     const { found, searched, advice, unsupported } = await discover({ account: nobody, major });
     lines.push(

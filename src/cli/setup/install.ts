@@ -21,13 +21,15 @@ export async function surveyAndInstall(
   given: HostArguments,
   existing?: ExistingInstallation,
 ): Promise<HostSurvey> {
+  let hasCurrentLists = false;
   // PostgreSQL's package brings the user who runs everything.
-  const look = () => surveyHost(topology, hostName, member, withUser(given), isHostRunning(given), existing);
+  const look = () =>
+    surveyHost(topology, hostName, member, withUser(given), isHostRunning(given), existing, hasCurrentLists);
   const first = await look();
   const { installer } = first;
   if (installer === null || !(given.install || (await wants(installer.join(" "))))) return first;
   // The image of a new host has no lists of packages, or lists of versions that are gone. With new ones the choice may differ.
-  run(installer[0] === "apt-get" ? ["apt-get", "update"] : ["dnf", "makecache"]);
+  hasCurrentLists = run(installer[0] === "apt-get" ? ["apt-get", "update"] : ["dnf", "makecache"]);
   const { installer: chosen } = await look();
   if (chosen !== null) install(chosen);
   return look();
@@ -59,9 +61,11 @@ function install([program = "", ...args]: readonly string[]): void {
   if (!hadEtcd && hasSystemd()) spawnSync("systemctl", ["disable", "--now", "etcd.service"]);
 }
 
-function run([program = "", ...args]: readonly string[]): void {
-  spawnSync(program, args, {
+/** Returns whether the command succeeded. */
+function run([program = "", ...args]: readonly string[]): boolean {
+  const { status } = spawnSync(program, args, {
     stdio: ["ignore", process.stderr, process.stderr],
     env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
   });
+  return status === 0;
 }

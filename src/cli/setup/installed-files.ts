@@ -10,8 +10,9 @@ import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { HostLocation, Topology } from "../../core/model/topology.ts";
 import { loginFiles } from "../login/login-file.ts";
+import { packageSettings } from "../package-settings.ts";
 import { isInVault, vaultDirectory } from "../secrets-vault.ts";
-import { installedUnits, needrestartFile, unitDirectory } from "../systemd-units.ts";
+import { installedUnits, unitDirectory } from "../systemd-units.ts";
 import { defaultConfigDir, filesIn, type HostDirectories } from "./host.ts";
 import { inactive, policyFilesIn } from "./postgres-policy.ts";
 
@@ -47,7 +48,7 @@ const ofData = /^(PG_VERSION|PG_\d+_\d+|backup_manifest|backup\.json|transaction
 /** So deep lies the mark of a backup in a folder of backups. A folder that stays in any case is searched no further: it may be huge. */
 const levelsOfBackups = 3;
 
-/** It is there while the Debian package is installed, which then owns the file for needrestart. */
+/** It is there while the Debian package is installed, which then owns the files of `packageSettings`. */
 const filesOfPackage = "/var/lib/dpkg/info/holdfast.conffiles";
 
 /** Beside a data folder: passwords and keys, which its next agent writes again. */
@@ -103,7 +104,7 @@ export function installedFilesOf(
   const made = [
     ...unitsOf(host).map((file) => join(unitDirectory, file)),
     ...unitsOf(host).map((file) => `/var/lib/systemd/timers/stamp-${file}`),
-    ...(configDir === defaultConfigDir && !existsSync(filesOfPackage) ? [needrestartFile] : []),
+    ...(configDir === defaultConfigDir && !existsSync(filesOfPackage) ? Object.keys(packageSettings) : []),
     files.topology,
     files.region,
     files.etcd,

@@ -21,6 +21,8 @@ export interface Packages {
   readonly manager: Manager;
   /** The version that it would install; null: none, or it has no lists of packages yet. */
   readonly offered: (name: string) => string | null;
+  /** The lists were just updated, so a package that they lack does not exist. */
+  readonly hasCurrentLists?: boolean;
 }
 
 export type Remedy =
@@ -57,10 +59,11 @@ export function findEtcd(cluster?: string): string | Need {
 export const etcdVersionOf = (path: string) => /^etcd Version: (\S+)/m.exec(outputOf(path, "--version"))?.[1];
 
 /** null: the distribution is not known. */
-export function findPackages(): Packages | null {
+export function findPackages(hasCurrentLists: boolean): Packages | null {
   if (findProgram("apt-get") !== null)
     return {
       manager: "apt-get",
+      hasCurrentLists,
       offered: (name) =>
         /Candidate: (?:\d+:)?(\d[\d.]*)/.exec(outputOf("apt-cache", "policy", name))?.[1] ?? null,
     };
@@ -68,6 +71,7 @@ export function findPackages(): Packages | null {
   const query = ["repoquery", "--quiet", "--cacheonly", "--latest-limit=1", "--queryformat=%{version}\n"];
   return {
     manager: "dnf",
+    hasCurrentLists,
     offered: (name) => /^\d[\d.]*/.exec(outputOf("dnf", ...query, name))?.[0] ?? null,
   };
 }
@@ -83,7 +87,7 @@ export function remedyFor(need: Need, packages: Packages | null): Remedy {
   const usual = usualPackages[packages.manager][program];
   const offered = packages.offered(usual[0]);
   // Without lists of packages, only an attempt tells. It is not repeated once it has brought a wrong version.
-  if (offered === null ? installed.length === 0 : fits(need, offered))
+  if (offered === null ? installed.length === 0 && !packages.hasCurrentLists : fits(need, offered))
     return { kind: "install", packages: usual, because: has };
   // Debian's packages of several versions can be installed side by side.
   const versioned = program === "postgresql" && packages.manager === "apt-get" ? supportedMajors : [];
@@ -94,7 +98,7 @@ export function remedyFor(need: Need, packages: Packages | null): Remedy {
   if (other !== undefined) return { kind: "install", packages: [other], because: has };
   const because =
     installed.length === 0
-      ? `this host's distribution offers ${title} ${offered}, but Holdfast needs ${wantedBy(need)}`
+      ? `this host's distribution offers ${offered ? `${title} ${offered}` : `no ${title}`}, but Holdfast needs ${wantedBy(need)}`
       : has;
   return { kind: "manual", because, steps: stepsFor(need, packages.manager) };
 }

@@ -5,14 +5,8 @@ import { existsSync } from "node:fs";
 import { setTiming } from "../../agent/process/etcd-settings.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import {
-  excludeFromNeedrestart,
-  findInstalled,
-  installUnit,
-  makeUnits,
-  type UnitName,
-  unitDirectory,
-} from "../systemd-units.ts";
+import { installPackageSettings } from "../package-settings.ts";
+import { findInstalled, installUnit, makeUnits, type UnitName, unitDirectory } from "../systemd-units.ts";
 import { runInBackground, runningIn } from "./background.ts";
 import {
   defaultConfigDir,
@@ -44,6 +38,7 @@ export function startHost(topology: Topology, region: string, host: HostOptions)
     ...(existsSync(filesIn(host.configDir).etcd) ? (["etcd"] as const) : []),
     ...processesIn(topology, region),
   ];
+  if (isRoot() && host.configDir === defaultConfigDir) installPackageSettings();
   if (serviceManagerOf(host.configDir) === "holdfast") {
     const pid = runningIn(host.stateDir);
     if (pid !== null) return `${names.join(", ")} run already (process ${pid})`;
@@ -62,7 +57,6 @@ export function startHost(topology: Topology, region: string, host: HostOptions)
   );
   for (const unit of units)
     if (["absent", "outdated"].includes(findInstalled(unit, unitDirectory))) installUnit(unit, unitDirectory);
-  excludeFromNeedrestart();
   const files = units.map(({ file }) => file);
   systemctl("daemon-reload");
   // etcd's unit stays in its start until the member has reached the others. The caller waits for that, and reports it.

@@ -54,6 +54,7 @@ export async function surveyHost(
   { user, stateDir }: HostOptions,
   isRunning: boolean,
   existing: ExistingInstallation = {},
+  hasCurrentLists = false,
 ): Promise<HostSurvey> {
   const hasData = membersIn(topology, hostName).length > 0;
   const data = existing.requirements ?? {};
@@ -65,7 +66,7 @@ export async function surveyHost(
     ...(member === null ? [] : [findEtcd(existing.etcdVersion)]),
   ];
   const found = programs.filter((one) => typeof one === "string");
-  const packages = findPackages();
+  const packages = findPackages(hasCurrentLists);
   const remedies = programs.filter((one) => typeof one !== "string").map((need) => remedyFor(need, packages));
   const obstacles = remedies.flatMap((one) =>
     one.kind === "manual" ? [`${one.because}: ${one.steps}`] : [],

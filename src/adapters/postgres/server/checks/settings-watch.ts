@@ -20,6 +20,7 @@ import { missingExtensions } from "./missing-extensions.ts";
 import { readEffectiveSettings } from "./pending-settings.ts";
 import { psqlInstruction } from "./psql-command.ts";
 import { findSandboxConflicts } from "./sandbox-conflicts.ts";
+import { SandboxDenials } from "./sandbox-denials.ts";
 import { wraparoundWarning } from "./wraparound.ts";
 
 const everyMs: SpanMs = 6000;
@@ -28,6 +29,7 @@ const reloadedAfterMs: SpanMs = 300;
 
 export class SettingsWatch {
   readonly #server: Server;
+  readonly #sandboxDenials = new SandboxDenials();
   #nextAt = 0;
   #nextFileCheckAt = 0;
   #hasAllExtensions = false;
@@ -70,6 +72,7 @@ export class SettingsWatch {
     const warnings = [
       this.#alterSystemWarning(),
       ...this.#sandboxWarnings(),
+      this.#sandboxDenials.check(this.#server.logFile, performance.now()),
       await hbaWarning(this.#server, timeoutMs),
       await collationWarning(this.#server, timeoutMs),
       role === "primary" ? await expiredPasswords(this.#server, timeoutMs) : "",

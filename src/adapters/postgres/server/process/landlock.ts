@@ -33,6 +33,9 @@ const bits = { read: 0b0101n, list: 0b1000n, link: 1n << 12n };
 /** The rights that apply to a single file: execute, write, read, truncate, control a device, connect to a socket. */
 const fileBits = 0b111n | (0b111n << 14n);
 const versionQueryFlag = 1;
+/** The scopes of abstract Unix sockets and of signals. */
+const allScopes = 0b11n;
+const invalidArgument = 22;
 const pathBeneath = 1;
 const noNewPrivileges = 38;
 const openPathOnly = 0o10000000;
@@ -49,9 +52,12 @@ function loadCalls() {
     const call = libc.func(declaration);
     return (...values: readonly unknown[]) => {
       const result = call(...values);
-      if (result < 0)
-        throw new Error(`cannot create the sandbox: call ${values[0]} failed with errno ${koffi.errno()}`);
-      return result;
+      if (result >= 0) return result;
+      const errno = koffi.errno();
+      throw Object.assign(
+        new Error(`cannot create the sandbox: call ${values[0]} failed with errno ${errno}`),
+        { errno },
+      );
     };
   };
   return {
@@ -66,9 +72,22 @@ function loadCalls() {
 function landlockVersion(): number {
   if (process.platform !== "linux" || !execve) return 0;
   try {
-    return loadCalls().create(calls.createRuleset, null, 0, versionQueryFlag);
+    const { create } = loadCalls();
+    const reported = create(calls.createRuleset, null, 0, versionQueryFlag);
+    return since.scopes <= reported && refusesScopes(create) ? since.scopes - 1 : reported;
   } catch {
     return 0;
+  }
+}
+
+/** Some kernels of RHEL 9 report version 6, but lack its scope for signals. */
+function refusesScopes(create: ReturnType<typeof loadCalls>["create"]): boolean {
+  const handled = Buffer.from(new BigUint64Array([0n, 0n, allScopes]).buffer);
+  try {
+    closeSync(create(calls.createRuleset, handled, handled.length, 0));
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).errno === invalidArgument;
   }
 }
 
@@ -94,7 +113,7 @@ export function enterSandbox({ rules, hasNetwork }: Sandbox, account: OsUser): v
   const handled = new BigUint64Array([
     all,
     since.tcp <= version && !hasNetwork ? 0b11n : 0n,
-    since.scopes <= version ? 0b11n : 0n,
+    since.scopes <= version ? allScopes : 0n,
   ]);
   const ruleset = create(calls.createRuleset, Buffer.from(handled.buffer), handled.byteLength, 0);
   const rights = { ...bits, write: all & ~(bits.read | bits.list | bits.link) };

@@ -108,7 +108,7 @@ export class MemberFile {
     if (!isAdoptable && state.unfinished === "" && hasData && marker?.incarnation !== state.incarnation)
       throw new DatabaseError(
         "HOLDFAST_PG_FOREIGN_DATA",
-        `the data directory ${dataDir} of ${member} was not made by this member (${marker === null ? `it has no ${markerFile}` : `incarnation ${marker.incarnation}`}, expected ${state.incarnation ?? "no data"}): it is left as it is; adopt it ("holdfast adopt ${store}", if that data store has no primary yet), set dataDir to an empty or a new directory, or move the data away`,
+        `the data directory ${dataDir} of ${member} was not made by this member (${marker === null ? `it has no ${markerFile}` : `incarnation ${marker.incarnation}`}, expected ${state.incarnation ?? "no data"}): it is left as it is; adopt it ("holdfast adopt ${store}", if that data store has no primary yet), set dataDir to an empty or a new directory, or move the data away. Before either of the last two, stop any PostgreSQL that still runs there: pg_ctl stop -D ${dataDir}`,
       );
     try {
       await mkdir(dirname(dataDir), { recursive: true, mode: 0o755 });

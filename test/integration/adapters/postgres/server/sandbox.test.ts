@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { SandboxDenials } from "../../../../../src/adapters/postgres/server/checks/sandbox-denials.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../../src/adapters/postgres/server/process/binaries.ts";
 import { hasSandbox } from "../../../../../src/adapters/postgres/server/process/landlock.ts";
@@ -54,6 +55,15 @@ for (const { name, binDir } of await installations())
       await admin.query(`copy (select where false) to program 'mkdir ${beside}'`);
       await admin.query(`create tablespace beside location '${beside}'`);
       await admin.query(`copy (select 1) to program 'cat > ${disk}/export'`);
+      const denials = new SandboxDenials();
+      const warningAt = (now: number) => denials.check(`${dataDir}.holdfast/postgresql.log`, now);
+      assert.equal(warningAt(0), "");
+      const newDisk = join(lab.root, "new-disk");
+      mkdirSync(newDisk);
+      chownTree(newDisk, account);
+      await assert.rejects(admin.query(`create tablespace late location '${newDisk}'`), { code: "42501" });
+      assert.ok(warningAt(0).includes(newDisk));
+      assert.equal(warningAt(600_000), "");
       for (const file of [secret, `/proc/${agent.pid}/environ`, `/proc/${agent.pid}/root${secret}`])
         await assert.rejects(admin.query("select pg_read_binary_file($1)", [file]), { code: "42501" }, file);
       for (const file of [sandboxFileIn(config), `${state}/topology.json`, `${dataDir}.holdfast/member.json`])
