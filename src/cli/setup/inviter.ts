@@ -15,6 +15,8 @@ export function pinIn(pem: string): string {
 }
 
 const answersWithinMs = 10_000;
+/** In the step `take`, the inviter issues all certificates of a witness, each in a new thread. That is slow on a busy host. */
+const issuesWithinMs = 60_000;
 
 /** Rejects with HOLDFAST_AGENT_UNREACHABLE or HOLDFAST_INVITER_UNKNOWN. Only the host that made the token gets the question. */
 export function callInviter(token: Token, asked: Omit<JoinRequest, "secret">): Promise<JoinResponse> {
@@ -37,6 +39,7 @@ function ask<T>(
   read: (response: IncomingMessage) => Promise<T>,
 ): Promise<T> {
   const where = formatAddress(address);
+  const withinMs = asked.step === "take" ? issuesWithinMs : answersWithinMs;
   const body = JSON.stringify({ version, ...asked, secret } satisfies JoinRequest);
   return new Promise((resolve, reject) => {
     const fail = (error: Error) =>
@@ -45,7 +48,7 @@ function ask<T>(
           ? error
           : new HoldfastError(
               "HOLDFAST_AGENT_UNREACHABLE",
-              `${where}, where the invitation was made, does not answer: ${whySilent(error)}`,
+              `${where}, where the invitation was made, does not answer: ${whySilent(error, withinMs)}`,
               error,
             ),
       );
@@ -55,7 +58,7 @@ function ask<T>(
       // This host knows no authority yet: the token has the certificate's fingerprint, compared before anything is sent.
       rejectUnauthorized: false,
       agent: false,
-      signal: AbortSignal.timeout(answersWithinMs),
+      signal: AbortSignal.timeout(withinMs),
     });
     sent.on("error", fail);
     sent.on("response", (response) => {
@@ -77,7 +80,7 @@ function ask<T>(
   });
 }
 
-function whySilent(error: Error): string {
+function whySilent(error: Error, withinMs: number): string {
   if (error.name !== "AbortError") return error.message;
-  return `no response within ${answersWithinMs / 1000} s; a firewall may block this port`;
+  return `no response within ${withinMs / 1000} s; a firewall may block this port`;
 }
