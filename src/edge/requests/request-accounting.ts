@@ -23,6 +23,7 @@ export class RequestAccounting implements PendingRequest {
   heldMs = 0;
   stalledMs = 0;
   wasHeld = false;
+  slot = 0;
   /** Null for a synthetic check, and once the request has a response. */
   #pending: PendingRequests | null = null;
   readonly #isCheck: boolean;

@@ -17,6 +17,8 @@ export interface PendingRequest {
   readonly isStreaming: boolean;
   /** The method and the path without its IDs. It is computed on demand. */
   readonly route: string;
+  /** Its index in `PendingRequests`, which sets it. */
+  slot?: number;
 }
 
 interface Limits {
@@ -30,8 +32,8 @@ const overdueAfter: Limits = { stalledMs: 4000, otherwiseMs: longPollMs };
 
 export class PendingRequests {
   readonly #abandoned: Counter;
-  /** In the order of arrival. */
-  readonly #pending = new Set<PendingRequest>();
+  /** An unordered array, because a Set would hash every request, and keep reallocating its table. */
+  readonly #pending: PendingRequest[] = [];
   readonly #longPolls = new LongPolls();
   #readSucceededAt: InstantMs = Number.NEGATIVE_INFINITY;
   #writeSucceededAt: InstantMs = Number.NEGATIVE_INFINITY;
@@ -41,11 +43,11 @@ export class PendingRequests {
   }
 
   arrived(request: PendingRequest): void {
-    this.#pending.add(request);
+    request.slot = this.#pending.push(request) - 1;
   }
 
   responded(request: PendingRequest, isSuccess: boolean, now: InstantMs): void {
-    this.#pending.delete(request);
+    this.#remove(request);
     if (!isSuccess) return;
     if (request.isRead) this.#readSucceededAt = now;
     else this.#writeSucceededAt = now;
@@ -54,7 +56,7 @@ export class PendingRequests {
 
   /** The client has left before the response began. */
   left(request: PendingRequest, now: InstantMs): void {
-    if (!this.#pending.delete(request)) return;
+    if (!this.#remove(request)) return;
     if (this.#exceeds(abandonedAfter, request, now)) this.#abandoned.add();
     // Users leave healthy long polls all the time.
     else if (this.#isStalled(request)) this.#longPolls.givenUp(request);
@@ -65,12 +67,17 @@ export class PendingRequests {
   }
 
   overdue(now: InstantMs): number {
-    let count = 0;
-    for (const request of this.#pending) {
-      if (now - request.arrivedAt < overdueAfter.stalledMs) break;
-      if (this.#exceeds(overdueAfter, request, now)) count++;
-    }
-    return count;
+    return this.#pending.filter((request) => this.#exceeds(overdueAfter, request, now)).length;
+  }
+
+  /** Moves the last request into the free slot. Returns whether the request was pending. */
+  #remove(request: PendingRequest): boolean {
+    const { slot = 0 } = request;
+    if (this.#pending[slot] !== request) return false;
+    const last = this.#pending.pop() as PendingRequest;
+    last.slot = slot;
+    if (last !== request) this.#pending[slot] = last;
+    return true;
   }
 
   #isStalled({ arrivedAt, isRead, wasHeld }: PendingRequest): boolean {

@@ -98,3 +98,14 @@ test("an edge reports the requests of users, without those of synthetic checks",
     [[1, 1]],
   );
 });
+
+test("requests may finish in any order, and each is removed once", () => {
+  const pending = new PendingRequests(new Counter());
+  const [first, second, third] = [{ ...read }, { ...read }, { ...read }] as const;
+  for (const request of [first, second, third]) pending.arrived(request);
+  const overdueAfter = (request: PendingRequest) => {
+    pending.responded(request, false, 1);
+    return pending.overdue(20_000);
+  };
+  assert.deepEqual([first, first, third, second].map(overdueAfter), [2, 2, 1, 0]);
+});
