@@ -25,6 +25,7 @@ export class SqlWorld {
   readonly #state: Folder = folder();
   #generation = 0;
   #epoch = 0;
+  #intactSince = 0;
   postgres!: Postgres;
   edge!: EdgeHere;
   gate!: RepeatingGate;
@@ -119,6 +120,13 @@ export class SqlWorld {
     await this.open();
   }
 
+  /** A planned change that loses writes. */
+  async restore(): Promise<void> {
+    await this.drain();
+    this.#intactSince = this.#epoch + 1;
+    await this.open();
+  }
+
   get #member(): string {
     return members[this.#epoch % 2] as string;
   }
@@ -131,7 +139,9 @@ export class SqlWorld {
   async #tell(changing: boolean): Promise<void> {
     const gate = this.edge.gates[this.#member] ?? anyPort;
     const writer = { member: this.#member, region: "west", gate };
-    const stores = { "orders-db": { epoch: this.#epoch, writer, changing, history: { intactSince: 0 } } };
+    const stores = {
+      "orders-db": { epoch: this.#epoch, writer, changing, history: { intactSince: this.#intactSince } },
+    };
     const services = { orders: service([target("west", 1)]) };
     const next = table(++this.#generation, { epoch: this.#epoch, services, stores });
     assert.equal((await this.edge.apply(signed(next))).kind, "applied");

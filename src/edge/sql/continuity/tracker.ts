@@ -322,9 +322,11 @@ export class Tracker {
   #receiveTriggerCheck(type: string, text: string): void {
     const { deferredTriggers } = this.#policy;
     if (type === "C") deferredTriggers.exist = text.endsWith(" 1\0");
-    // The cancel request was meant for the waiting write.
-    else if (type === "E" && this.#awaitsTriggerCheck && text.includes("\0C57014\0")) this.abort(text);
-    else if (type === "E") deferredTriggers.exist ??= false;
+    else if (type === "E" && this.#awaitsTriggerCheck && text.includes("\0C57014\0")) {
+      // The cancel request was meant for the waiting write. There may be no primary to fail it (SESSIONMOVE-4).
+      this.queue.take();
+      this.#output.toClient(text + encodeMessage("Z", "I"));
+    } else if (type === "E") deferredTriggers.exist ??= false;
     else if (type === "Z") {
       this.#awaitsTriggerCheck = false;
       this.inFlight.shift();

@@ -595,3 +595,12 @@ test("CONTINUITY-13: a write whose commit was late runs again without a timer, e
   assert.ok(exchange("", noFindings).endsWith(pipelines.extended.after));
   assert.equal(session.takeRecoveryOutcome()?.kind, "replayed");
 });
+
+test("CONTINUITY-17: a write that is cancelled during the check fails without another round trip", () => {
+  const { session, exchange } = start();
+  exchange(query("show x"), complete("CREATE TRIGGER") + ready("I"));
+  exchange(insert, "");
+  const response = failure("57014") + ready("I");
+  session.fromServer(response);
+  assert.deepEqual([session.takeForClient(), session.takeForServer()], [response, ""]);
+});

@@ -114,3 +114,13 @@ test("SESSION-11: a session whose driver runs a stale statement again is closed"
   assert.partialDeepStrictEqual(await resultOf(client, statement), { code: "0A000" });
   assert.equal(await resultOf(client, statement), "closed");
 });
+
+test("SESSIONMOVE-3: a restore closes an idle session, and a later session moves again", async () => {
+  const older = await world.connect();
+  await world.restore();
+  const newer = await world.connect();
+  await world.change();
+  assert.equal(await resultOf(older, named("select")), "closed");
+  assert.deepEqual(await resultOf(newer, named("select")), [{}]);
+  await newer.end();
+});
