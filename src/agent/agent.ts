@@ -1,4 +1,6 @@
-/** The agent of one host: connects the machine with its events and commands, from the start to a clean end. */
+/**
+ * The agent of one host: connects the machine to its events and commands, from startup to graceful shutdown.
+ */
 
 import type { Command } from "../core/machine/command.ts";
 import type { AgentEvent, AgentEventBody } from "../core/machine/event.ts";
@@ -63,15 +65,15 @@ import type { AgentCounters } from "./telemetry/metrics.ts";
 
 export interface AgentOptions {
   readonly topology: Topology;
-  /** Its host, which is named like the region unless that lists hosts. */
+  /** The agent's host. It has the region's name unless the region lists hosts. */
   readonly region: HostName;
   readonly boot: string;
   readonly parts: AgentParts;
-  /** Orders with an end that this process has seen with the topology before. */
+  /** Expiring orders that this process saw under the previous topology. */
   readonly seenOrders?: OrderTimes;
-  /** How late this agent was before this start, for a lease that fits its host. */
+  /** The agent's delays measured before this start, used to fit the lease to its host. */
   readonly delays?: StartOptions["delays"];
-  /** What this process has seen in the last hour, with the topology before. */
+  /** The last hour of history that this process recorded under the previous topology. */
   readonly seenBefore?: HistoryState | null;
   readonly savedHistory?: RecentView | null;
   /** Called with the options that the machine starts with. */
@@ -80,18 +82,21 @@ export interface AgentOptions {
   readonly record?: (event: AgentEvent, commands: readonly Command[], state: AgentState) => void;
   /** Called for records of the control store that affect no decision. */
   readonly onOther?: (record: StoredRecord) => void;
-  /** The machine found an impossible state: the process must end. */
+  /** The machine found an impossible state: the process must exit. */
   readonly onBug: (error: unknown) => void;
-  /** All that this process remembers of the control store is of another history: it must end, and read everything again. */
+  /**
+   * Called when the control store's history differs from what this process has cached. The process must exit
+   * and reload everything.
+   */
   readonly onReplacedStore: () => void;
-  /** RIVAL-2, RIVAL-3: this agent must end. */
+  /** RIVAL-2, RIVAL-3: this agent must exit. */
   readonly onRival: () => void;
 }
 
 export interface Agent {
   state(): AgentState;
   view(): StatusView;
-  /** Target (`service/region`) -> what its last health check got, if that failed. */
+  /** Maps each target (`service/region`) whose last health check failed to the error. */
   readonly healthProblems: ReadonlyMap<string, string>;
   readonly secrets: SecretsController;
   readonly trail: RunningHistory;
@@ -105,16 +110,19 @@ export interface Agent {
   readonly majorUpgrades: MajorUpgrades;
   readonly demand: Demand;
   readonly planning: Planning;
-  /** The last day of all that it looks at again and again. */
+  /** Returns the last day's results of all periodic checks. */
   checks(): readonly CheckView[];
-  /** Numbers since the start. */
+  /** Returns the counters since startup. */
   counted(): AgentCounters;
-  /** Answers a question of another region's agent (LEASE-6). */
+  /** Responds to a request from another region's agent (LEASE-6). */
   answerPeer(question: PeerRequest, timeoutMs: number): Promise<PeerResponse>;
   takeSeal(notice: SealNotice): void;
   /** Adds a member that was not in `parts.members` at the start. */
   addMember(name: MemberName, unit: MemberParts): void;
-  /** Ends all decisions, so that another agent of this process can take the lease over. `close` waits for what only observes. */
+  /**
+   * Stops making decisions, so that another agent in this process can take over the lease. `close` waits for
+   * the tasks that only observe.
+   */
   rest(): Promise<void>;
   close(): Promise<void>;
 }
@@ -128,7 +136,7 @@ const planesEveryMs = 5000;
 /** A new password, or a new edge, is known within this time. Until then the edge cannot restore its sessions after a change of primary. */
 const rolesEveryMs = 5000;
 
-/** A standby that lags is left by its readers within this time. */
+/** Readers leave a lagging standby within this time. */
 const readersEveryMs = 500;
 
 const evidenceEveryMs = 5000;
@@ -137,12 +145,12 @@ const evidenceEveryMs = 5000;
 const sharedViewMs = 20;
 
 /**
- * Commands that were aborted end within milliseconds. One that hangs longer must not cost the lease: it is an order to a guard, which refuses
- * it when a later one has come, or a look at a service.
+ * Aborted commands finish within milliseconds. One that hangs longer must not cost the lease: it is either a
+ * health check, or an order to a guard, which rejects it once a later order has arrived.
  */
 const restMs = 250;
 
-/** An order of a person ends at most this long after its time. */
+/** An operator's order is lifted at most this long after it expires. */
 const ordersEveryMs = 500;
 
 export function startAgent(options: AgentOptions): Agent {
@@ -315,7 +323,7 @@ export function startAgent(options: AgentOptions): Agent {
     for (const listener of runtime.listeners) listener(record);
     options.onOther?.(record);
   });
-  // Not by the renewals: those of a fitted lease are as frequent as its host needs.
+  // Not derived from the renewal interval, because a fitted lease renews as often as its host requires.
   const paceMs = topology.profile.leaseMs / 5;
   const calmEveryMs = Math.max(inspectEveryMs, Math.min(500, paceMs / 2));
   const addMember = (name: MemberName, unit: MemberParts) => {

@@ -1,4 +1,4 @@
-/** Answers the requests of the API from the state of the agent and the control store. */
+/** Serves API requests from the state of the agent and the control store. */
 
 import type { AgentState } from "../core/machine/state.ts";
 import { noUsers } from "../core/model/access/users.ts";
@@ -72,7 +72,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
       ]);
       records = { incidents: changes, drills, demand };
     } catch (error) {
-      // A silent control store must lower the grade: what was read last still says what was proven.
+      // An unresponsive control store must lower the grade. The last records read still show what was proven.
       if (records === null) throw error;
     }
     const [{ topology }, view] = [agent.state(), status()];
@@ -113,7 +113,8 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
       ),
     async submit(id, body, signal) {
       const outcome = await agent.planning.ordering.submit(id, body, signal);
-      // Who decides on a failover takes care of the alarm that asks for one, and the others have to know.
+      // An operator who decides on a failover also acknowledges the alert that requested it, so that other
+      // operators know.
       const isDecision = body.kind === "approve" || body.kind === "allow-data-loss";
       if (isDecision && outcome.kind === "accepted" && !outcome.repeated)
         void agent.notifying.acknowledge(body.by, clock.timeout(readTimeoutMs)).catch(() => undefined);
@@ -214,7 +215,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
       return (await (database?.readTail ?? database?.readSealed)?.(from, length, signal)) ?? null;
     },
     metrics: () => {
-      // The next scrape has it: none waits for the control store.
+      // The next scrape gets the result, so that no scrape waits for the control store.
       if (judged === null || judgedForMs < clock.wall() - judged.at) void readiness().catch(() => undefined);
       const counted = { ...agent.counted(), archives: status().archives ?? [], readiness: judged };
       return agentMetrics(agent.state(), clock.now(), counted, parts.certificates);

@@ -35,21 +35,23 @@ export interface AgentParts extends Ports, ArchiveParts, AlertParts, OutcomePart
   readonly prober: Prober;
   /** If this is absent, the members' ports are not probed. */
   readonly openPortProbe?: OpenPortProbe;
-  /** State of the links between regions. Absent: not measured. */
+  /** Returns the state of the links between regions. Omitted if they are not measured. */
   readonly links?: () => readonly LinkView[];
   /** Host -> the shortest recent round trip to it, in milliseconds. */
   readonly distances?: () => ReadonlyMap<string, number>;
-  /** What the status tells of people. Absent: nothing. */
+  /** Returns the access section of the status. If omitted, the status has none. */
   readonly toldOfAccess?: () => AccessStatus;
-  /** Who may do what. Absent: this agent knows nobody. */
+  /** Returns the users and their permissions. If omitted, this agent knows no users. */
   readonly people?: () => UsersRecord;
-  /** Takes spans for a collector. Absent: nobody wants them. */
+  /** Receives spans for a collector. If omitted, spans are not exported. */
   readonly spans?: (span: Span) => void;
-  /** Which topology this region runs, and whether others do. Absent: not known. */
+  /** Returns the topology that this region runs, and whether the others run it too. Omitted if unknown. */
   readonly inForce?: () => ActiveTopologyView;
-  /** Edge of this host -> changed fields of the topology that it reads at its next start. Absent: not known. */
+  /**
+   * Returns, for each edge of this host, the changed topology fields that need a restart. Omitted if unknown.
+   */
   readonly awaiting?: () => Promise<Readonly<Record<EdgeName, readonly string[]>>>;
-  /** Absent: plans are neither kept nor carried out here. */
+  /** If omitted, this agent neither stores nor runs plans. */
   readonly plans?: PlanParts;
   readonly journal: Journal;
   readonly secrets: Secrets;
@@ -57,20 +59,20 @@ export interface AgentParts extends Ports, ArchiveParts, AlertParts, OutcomePart
   readonly sign: (table: RoutingTable) => SignedTable;
   /** Whether the signature is from an accepted key. */
   readonly isSigned: (signed: SignedTable) => boolean;
-  /** Of this agent and what is beside it. Absent: there are none. */
+  /** The certificates of this agent and the other processes on its host. Omitted if there are none. */
   readonly certificates?: Certificates;
-  /** Absent: the host is not checked. */
+  /** If omitted, the host is not checked. */
   readonly checkHost?: CheckHost;
 }
 
 export type PlanParts = RecordParts & Pick<EffectParts, "commands" | "note"> & Pick<PlansOptions, "keep">;
 
 export interface Certificates {
-  /** Empty: this host speaks plain text. */
+  /** Returns an empty list if this host does not use TLS. */
   sights(): readonly CertificateView[];
-  /** Those that end. */
+  /** Returns the revocation lists that have an expiry date. */
   revocationLists(): readonly RevocationListView[];
-  /** What does not believe or show the newest ones yet: one sentence each. */
+  /** Returns one message for each process that does not yet trust or present the newest certificates. */
   lag(): readonly string[];
 }
 

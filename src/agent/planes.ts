@@ -44,9 +44,12 @@ export interface PlanesOptions {
 }
 
 export interface Planes {
-  /** Sends the table to all planes. True: each uses it, or a later one. */
+  /** Sends the table to all planes. Resolves with true if each uses it or a later one. */
   apply(table: SignedTable, signal: AbortSignal): Promise<boolean>;
-  /** The latest table that a plane preferred to the one that it was sent last; 0: none did. */
+  /**
+   * Returns the latest generation that a plane kept instead of the table last sent to it, or 0 if no plane
+   * did.
+   */
   ahead(): Generation;
   /** Checks all planes, and corrects differences. Never rejects. */
   check(signal: AbortSignal): Promise<void>;
@@ -61,19 +64,25 @@ export interface Planes {
   ): Promise<ReadonlyMap<string, readonly ServiceTraffic[]>>;
   /** Sends our edges the tokens and keys to accept. Resolves with a sentence for each edge that failed. Never rejects. */
   trust(notice: SignedTrust, signal: AbortSignal): Promise<readonly string[]>;
-  /** Sends the fault of a drill to the named edges. Resolves with the first failure; empty: all have it. Never rejects. */
+  /**
+   * Sends the fault of a drill to the named edges. Resolves with the first failure, or an empty string on
+   * success. Never rejects.
+   */
   inject(names: readonly string[], fault: EdgeFault): Promise<string>;
   /** Latest reports of our edges about themselves, by name. */
   spoken(): LocalProcessVersions;
-  /** Names of the planes of this region that have answered no check for a while. */
+  /** Names of the planes of this region that have responded to no check for a while. */
   silent(): readonly string[];
   close(): Promise<void>;
 }
 
-/** A plane in the same region answers within milliseconds. */
+/** A plane in the same region responds within milliseconds. */
 const lookTimeoutMs = 1000;
 const mendTimeoutMs = 2000;
-/** Longer than a restart, and than it takes to miss the gate of an edge, which says more. */
+/**
+ * Longer than a restart, and than the detection of an edge's unresponsive gate, which gives a more specific
+ * alert.
+ */
 const silentAfterMs: SpanMs = 90_000;
 
 export function createPlanes({ region, planes, clock, log }: PlanesOptions): Planes {
@@ -104,7 +113,10 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
     plane.said = trouble;
   };
 
-  /** The machine repeats its command with every lease renewal, before a slow plane answers. Equal commands share one attempt. */
+  /**
+   * The machine repeats its command with every lease renewal, before a slow plane responds. Equal commands
+   * share one attempt.
+   */
   const offer = (plane: Watched, table: SignedTable, signal: AbortSignal): Promise<boolean> => {
     const { digest } = table.table;
     if (plane.offering?.digest === digest) return plane.offering.took;
@@ -129,7 +141,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
         return true;
       case "refused":
         if (outcome.generation >= generation) {
-          // Of the same generation, but refused: it is another table, and only one after it will do.
+          // A plane that rejects the same generation has a different table, so it needs a later generation.
           plane.ahead = Math.max(outcome.generation, generation + 1);
           return true;
         }
@@ -144,7 +156,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
         say(
           plane,
           "warning",
-          // Without the generation, since it is the same problem with the next table.
+          // The message omits the generation, because the next table would have the same problem.
           `the data plane ${plane.name} may or may not use the newest routing table: ${outcome.because}`,
         );
         return false;
@@ -163,7 +175,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
     if (sight === null || signal.aborted) return;
     const wrong = whatIsWrong(sight, table);
     if (wrong === "") return say(plane, "warning", "");
-    // A plane refuses the same table again until a person has solved the problem.
+    // A plane refuses the same table again until an operator has solved the problem.
     if (!(await offer(plane, table, clock.timeout(mendTimeoutMs, signal)))) return;
     plane.mended++;
     plane.mendedLast = wrong;
@@ -251,22 +263,22 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
 }
 
 interface Watched extends Plane {
-  /** The last logged problem; empty: none. */
+  /** The last logged problem, or an empty string. */
   said: string;
-  /** Why it refused the newest table; empty: it did not. */
+  /** Why the plane rejected the newest table, or an empty string if it did not. */
   refused: string;
   /** See `Planes.ahead`. */
   ahead: Generation;
   mended: number;
   mendedLast: string;
   speaks: VersionInfo | null;
-  /** Before its first answer: when it began to be watched. */
+  /** The time of the last response. Before the first one, the time at which monitoring began. */
   heardAt: InstantMs;
   offering: { readonly digest: string; readonly took: Promise<boolean> } | null;
 }
 
 interface Look {
-  /** null: the plane did not report it. */
+  /** Null if the plane did not report its state. */
   readonly sight: DataPlaneInspection | null;
   readonly because: string;
 }
@@ -279,7 +291,7 @@ async function look(router: Router, signal: AbortSignal): Promise<Look> {
   }
 }
 
-/** The differences in one sentence; empty: none. */
+/** Describes the differences in one sentence. Returns an empty string if there are none. */
 function whatIsWrong({ table, drift }: DataPlaneInspection, wanted: SignedTable): string {
   if (table === null) return "the data plane has no routing table";
   if (compare(table, wanted.table) < 0) return `it uses table ${table.generation}`;
@@ -306,7 +318,7 @@ function markOf({ epoch, generation, digest }: TableIdentity): TableIdentity {
   return { epoch, generation, digest };
 }
 
-/** Negative: `a` is older (TABLE-1). */
+/** Returns a negative number if `a` is older (TABLE-1). */
 function compare(a: TableIdentity, b: TableIdentity): number {
   return a.epoch - b.epoch || a.generation - b.generation;
 }

@@ -34,15 +34,15 @@ interface Options {
 
 export interface Planning {
   readonly plans: Plans;
-  /** null: this agent carries no plans out. */
+  /** Null if this agent does not run plans. */
   readonly runs: Runs | null;
-  /** How people's orders are taken, and those of plans. */
+  /** Accepts orders from operators and plans. */
   readonly ordering: OperatorOrders;
-  /** What limits of people and guardrails are judged by. */
+  /** The context for evaluating user limits and guardrails. */
   readonly guard: Guard;
-  /** Tries what plans need, and changes nothing. */
+  /** Checks the prerequisites of plans without changing anything. */
   check(): Promise<readonly PlanCheck[]>;
-  /** What the status says of them. */
+  /** Returns the status fields about plans. */
   told(): Pick<StatusView, "runs" | "planTroubles">;
 }
 
@@ -71,7 +71,7 @@ export function startPlanning(runtime: Runtime, options: Options): Planning {
   let underWay: ReturnType<typeof checkPlans> | null = null;
   const check = () => {
     const { prober, plans: { commands } = {} } = parts;
-    // It asks others: however many want to know, they are asked once.
+    // The check calls other systems, so concurrent callers share one run.
     underWay ??= checkPlans({ topology, region, prober, commands, plans, measurements }).finally(() => {
       underWay = null;
     });

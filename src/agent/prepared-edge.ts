@@ -9,7 +9,7 @@ import { replaceFile } from "../host/files/atomic-file.ts";
 
 export const preparedConfigFile = (stateDir: string) => join(stateDir, "edge.d", "config.json");
 
-/** The folder's group passes to new files, so the agent can replace the file without being a member. */
+/** The directory's group passes to new files, so the agent can replace the file without being a member. */
 const setGroup = 0o2000;
 
 /** `gid`: the edge's group, of which this process is a member. */
@@ -24,7 +24,7 @@ export function shareWithEdge(stateDir: string, edgeStateDir: string, gid: numbe
     shareTree(`${edgeStateDir}/.`, gid);
 }
 
-/** The folder itself comes last, so that an interrupted run is repeated. */
+/** The directory itself comes last, so that an interrupted run is repeated. */
 function shareTree(path: string, gid: number): void {
   const found = lstatSync(path);
   if (found.isSymbolicLink() || found.uid !== process.getuid?.()) return;
@@ -36,12 +36,15 @@ function shareTree(path: string, gid: number): void {
 export function writePreparedConfig(stateDir: string, text: string): string {
   const path = preparedConfigFile(stateDir);
   replaceFile(path, text, 0o640);
-  // Whatever the umask is.
+  // Set the mode regardless of the umask.
   chmodSync(path, 0o640);
   return path;
 }
 
-/** Why the edge must not get write access to its state folder; empty: it may. `folders`: of the host. */
+/**
+ * Returns why the edge must not get write access to its state directory, or an empty string if it may.
+ * `folders` are the host's directories.
+ */
 export function sharingRefusal(
   { dataStores, store, routers }: Topology,
   edge: Edge,

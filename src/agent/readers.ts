@@ -1,8 +1,9 @@
 /**
- * Lets clients read from the standbys of this region while they show what is new enough, and ends that before one becomes a primary.
+ * Lets clients read from this region's standbys while their data is recent enough, and stops those reads
+ * before a promotion.
  *
- * READERS-3. A promotion begins only when the gate has confirmed that no reader is left, or when the last permission is over by the clock: a
- *     reader's session could write at a primary, past its lease.
+ * READERS-3. A promotion begins only when the gate has confirmed that no reader is left, or when the last
+ * permission has expired. Otherwise a reader's session could write on a primary beyond its lease.
  */
 
 import type { AgentState, DataStoreState } from "../core/machine/state.ts";
@@ -21,7 +22,7 @@ import { sleep } from "../runtime/waiting.ts";
 import type { AgentParts } from "./parts.ts";
 
 export interface Readers {
-  /** To be called over and over, and at once when a change of primary is announced. Never rejects. */
+  /** Call this periodically, and at once when a change of primary is announced. Never rejects. */
   look(state: AgentState): Promise<void>;
   /** READERS-3. Never rejects. */
   end(member: MemberName, epoch: Epoch): Promise<void>;
@@ -34,15 +35,15 @@ export function createReaders(
   const asked = new Set(topology.edges.flatMap(({ tcpReads = {} }) => Object.keys(tcpReads)));
   const heard = new Map<StoreName, readonly ObservedPosition[]>();
   /**
-   * Until when readers may be at a member, at the latest. An agent that has just started does not know what the one before it allowed,
-   * perhaps by another topology.
+   * The latest time until which each member may have readers. A newly started agent does not know what its
+   * predecessor allowed, possibly under another topology.
    */
   const until = new Map<MemberName, InstantMs>();
   for (const { members: copies, readLagMaxMs: lagMaxMs = readLagMaxMs } of topology.dataStores)
     for (const copy of copies) until.set(copy.name, clock.now() + lagMaxMs);
   const onItsWay = new Map<MemberName, Promise<unknown>>();
   const ending = new Set<MemberName>();
-  /** Members that are about to lead, in a planned change: their readers were told to leave. */
+  /** Members that a switchover is about to promote. Their readers have been told to disconnect. */
   const chosen = new Set<MemberName>();
 
   const order = (member: MemberName, epoch: Epoch, terms: { until: InstantMs; leave: boolean }) => {
@@ -59,7 +60,7 @@ export function createReaders(
     const position = told?.record.members[primary ?? ""]?.position;
     const before = heard.get(dataStore.name) ?? [];
     const { sight } = local;
-    // The first record that this agent sees may be from an agent that ended long ago.
+    // The first record that this agent sees may be from an agent that stopped long ago.
     const isNews = told !== undefined && told.aliveSince < told.seenAt;
     // A standby that does not follow this primary may be ahead of it, and lack all that it has written.
     const follows = sight?.epoch === lease?.record.epoch;

@@ -1,4 +1,4 @@
-/** Begins the plan `rehearse` when its time has come, and files what came of it as a drill. */
+/** Starts the `rehearse` plan on schedule, and records its result as a drill. */
 
 import type { StatusView } from "../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
@@ -27,19 +27,22 @@ interface Options {
   readonly guard: Guard;
 }
 
-/** An agent that has just started still takes a lost region for alive, and one that is just back may go again. */
+/**
+ * A newly started agent still considers a lost region alive, and a region that has just recovered may fail
+ * again.
+ */
 const wellForMs: SpanMs = 60_000;
 
-/** Looks once. */
+/** The returned function checks the schedule once. */
 export function createScheduledDrills({ topology, parts, view, runs, guard }: Options): () => Promise<void> {
   const { clock, log } = parts;
   const rtoMs = Math.min(...topology.services.map(({ objectives }) => objectives.rtoMs));
   const filed = new Set<string>();
   let told = "";
-  /** As the last look found it. */
+  /** Since when a drill has been possible, as of the last check. */
   let wellSince: InstantMs | null = null;
 
-  /** Whichever agent saw it end: the same run is one drill. */
+  /** Any agent that sees the run finish may record it: one run yields one drill. */
   const file = async () => {
     for (const run of runs.all()) {
       if (run.plan !== drillPlanName || run.ended === null || filed.has(run.id)) continue;
@@ -67,7 +70,7 @@ export function createScheduledDrills({ topology, parts, view, runs, guard }: Op
     if (!rehearse || !isQuietHour(rehearse, now)) return;
     if (!isScheduledDrillDue(rehearse, await readIncidents(parts), now)) return;
     const day = new Date(now).toISOString().slice(0, 10);
-    // The same of all agents, and so one run in a night.
+    // All agents use the same request ID, so there is only one run per night.
     const request = `${drillPlanName} ${day}`;
     if (runs.all().some((run) => run.request === request)) return;
     const because = whyNot();

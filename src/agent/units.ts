@@ -32,7 +32,7 @@ export interface UnitContext {
   readonly topology: Topology;
   /** The host: `--host`, or `--region` where a region is one host. */
   readonly region: HostName;
-  /** Folder in which the agent, the edge and the fencers of this region keep their state. */
+  /** The directory in which the agent, the edge and the fencers of this region keep their state. */
   readonly stateDir: string;
 }
 
@@ -83,7 +83,7 @@ export function fencerSocket(place: Pick<UnitContext, "stateDir">, member: strin
   return join(place.stateDir, `fencer-${member}.sock`);
 }
 
-/** Writes the configuration of a fencer for `members` to the state folder, and returns its path. */
+/** Writes the configuration of a fencer for `members` to the state directory, and returns its path. */
 export function writeFencerConfig(place: UnitContext, members: readonly Member[]): string {
   const { leaseMs } = place.topology.profile;
   const [first, ...more] = members;
@@ -98,7 +98,7 @@ export function writeFencerConfig(place: UnitContext, members: readonly Member[]
       socket: fencerSocket(place, name),
       stateFile: join(place.stateDir, `fencer-${name}.state.json`),
       graceMs: Math.min(leaseMs, 600_000),
-      // Of any profile, since a running fencer takes a longer one without a restart.
+      // The maximum over all profiles, since a running fencer accepts a longer lease without a restart.
       aheadMaxMs: longestLeaseMs,
     })),
   });
@@ -113,11 +113,14 @@ export function writeEdgeConfig(
   secrets: {
     readonly token: string;
     readonly publicKeys: Readonly<Record<string, string>>;
-    /** Which the edge shows first; absent: its agent brings it one. */
+    /** The edge's initial certificate. If omitted, its agent sends one. */
     readonly certificate?: TrustTexts | undefined;
-    /** Paths of the same three texts, which people replace; absent: its agent brings the next one. */
+    /**
+     * The paths of the same three PEM texts, which operators replace. If omitted, the agent sends the next
+     * certificate.
+     */
     readonly certificateFiles?: TrustTexts | undefined;
-    /** With which it orders certificates for clients, PEM. */
+    /** The PEM account key with which the edge orders client-facing certificates. */
     readonly acmeAccount?: string | null;
   },
   name: string | null,
@@ -199,8 +202,8 @@ function saveEdgeConfig(place: UnitContext, path: string, config: object): strin
 }
 
 /**
- * Brings the addresses for SQL clients into the configurations of the edges that run on this host, which take them without a restart. All else
- * in them counts from their next start on, and is written then.
+ * Updates the SQL client addresses in the configurations of this host's edges, which apply them without a
+ * restart. All other settings are written, and take effect, at an edge's next start.
  */
 export function renewEdgeConfigs(place: UnitContext): void {
   const { topology, region, stateDir } = place;
@@ -226,7 +229,10 @@ const readAtStart = [
   "dns",
 ] as const;
 
-/** Edge of this host -> those that have changed since it started. Its file says with which it did. Rejects if that is damaged. */
+/**
+ * Returns, for each edge of this host, the `readAtStart` fields that differ from the configuration file with
+ * which it started. Rejects if that file is corrupt.
+ */
 export async function awaitedByEdges({
   topology,
   region,
@@ -251,12 +257,12 @@ export async function awaitedByEdges({
   return found;
 }
 
-/** Without what an edge knows of services, which is there for a moment without routing table. */
+/** Omits the service settings that an edge uses only while it has no routing table. */
 function plain(config: unknown): string | undefined {
   return JSON.stringify(config, (key, value) => (key === "allow" || key === "runsIn" ? undefined : value));
 }
 
-/** What an edge takes without a restart. */
+/** Returns the settings that an edge applies without a restart. */
 function sqlOf(topology: Topology, edge: Edge): object {
   const { name, tcp } = edge;
   const host = hostOf(edge);
@@ -300,7 +306,7 @@ function readsOf({ dataStores }: Topology, edge: Edge): object {
   );
 }
 
-/** Zones that this edge answers for, with the settings of their services that a routing table lacks. */
+/** Zones that this edge serves, with the settings of their services that a routing table lacks. */
 function dnsOf(topology: Topology, { name, region, dns }: Edge): object {
   const { dnsZones = [], services, edges } = topology;
   const zones = dnsZones.filter((zone) => managesZone(zone, name));
@@ -315,7 +321,7 @@ function dnsOf(topology: Topology, { name, region, dns }: Edge): object {
   const entrances = Object.fromEntries(
     [...groupBy(others, (other) => other.region)].flatMap(([where, all]) => {
       const seen = all.flatMap(({ at, isPlain }) => (at ? [{ ...at, isPlain }] : []));
-      // While one of them cannot be looked at, people may still get in there.
+      // If one of a region's entry points cannot be probed, clients may still be able to connect there.
       return seen.length === all.length ? [[where, seen]] : [];
     }),
   );
@@ -341,7 +347,7 @@ function dnsOf(topology: Topology, { name, region, dns }: Edge): object {
   };
 }
 
-/** Names of a zone with what an edge must know of their services. */
+/** Returns a zone's DNS names, with the service settings that an edge needs. */
 export function servedNames(names: DnsZone["names"], services: Topology["services"]) {
   return Object.fromEntries(
     Object.entries(names).map(([label, { service }]) => {

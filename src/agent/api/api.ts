@@ -1,4 +1,4 @@
-/** The agent's HTTP API: health, figures, status, requests, incidents, peers and events. */
+/** The agent's HTTP API: health, metrics, status, requests, incidents, peers and events. */
 
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import type { Server } from "node:http";
@@ -35,52 +35,60 @@ import { openApi, routes } from "./routes.ts";
 export interface ApiOptions {
   readonly handlers: ApiHandlers;
   readonly clock: Clock;
-  /** Bearer token of every route but health, figures and the description; several while it is being changed. */
+  /**
+   * The bearer token for all routes except health, metrics and the API description. Several are valid during
+   * a rotation.
+   */
   readonly token: string | (() => readonly string[]);
   readonly logger: (text: string, details: Readonly<Record<string, unknown>>) => void;
-  /** Who else may do what. Absent: the token may do everything. */
+  /** Authorizes other users. If omitted, the token permits everything. */
   readonly access?: Access & AuthHandlers;
-  /** Brings topologies to all regions. Absent: those routes answer 503. */
+  /** Rolls out topologies to all regions. If omitted, those routes respond with 503. */
   readonly rollout?: Pick<Rollout, "view" | "change">;
-  /** Guardrails of the topology. Absent: there are none. */
+  /** The topology's guardrails, if it has any. */
   readonly guard?: Guard;
-  /** Certificates of the processes that ask. Absent: everybody speaks plain text. */
+  /** Verifies the certificates of calling processes. If omitted, all connections are plain text. */
   readonly trust?: ProcessTrust;
-  /** Absent: all hosts have the same rights, and none is issued anything. */
+  /** If omitted, all hosts have the same permissions, and nothing is issued to them. */
   readonly keys?: HostKeys;
-  /** Answers what no route does: the console. null: 404. */
+  /** Handles requests that match no route, which is how the console is served. Returning null gives a 404. */
   readonly otherwise?: (request: Request) => Response | null | Promise<Response | null>;
 }
 
 export interface Api {
-  /** Resolves with where it listens (port 0: a free one); rejects with HOLDFAST_ADDRESS_UNUSABLE. */
+  /** Resolves with the bound address (port 0 selects a free port). Rejects with HOLDFAST_ADDRESS_UNUSABLE. */
   listen(address: Address): Promise<Address>;
-  /** Lets another API answer from now on, at the same address. Listeners to events are sent away, so that they ask it. */
+  /**
+   * Hands this address over to another API. Event subscribers are disconnected, so that they reconnect to it.
+   */
   answerBy(other: Pick<Api, "fetch">): void;
-  /** Within a second, also with listeners to events. */
+  /** Resolves within a second, even with event subscribers. */
   close(): Promise<void>;
   /** For tests: a request without a socket. */
   readonly fetch: (request: Request, env?: object) => Response | Promise<Response>;
 }
 
-/** A question of a peer has some 150 bytes, a request of a person at most 1.5 KB. */
+/** A peer's request is about 150 bytes, and an operator's at most 1.5 KB. */
 const bodyBytesMax = 16 * 1024;
-/** PagerDuty tells of an acknowledgement in up to 55 KB, and never again if that is refused. The two tokens of a login have up to 120 KB. */
+/**
+ * PagerDuty's acknowledgement webhook is up to 55 KB, and is not retried if rejected. The two tokens of a
+ * login are up to 120 KB.
+ */
 const foreignBytesMax = 128 * 1024;
 /** Each holds a socket and a queue. */
 const listenersMax = 64;
-/** A proxy in between ends what is silent for longer, often after 30 s. */
+/** Proxies close idle connections, often after 30 s. */
 const keepAliveMs = 10_000;
-/** Connections of other agents stay open between what they tell (`agent.ts` says how often they are used). */
+/** Connections from other agents stay open between requests (`agent.ts` sets how often they are used). */
 const keptMs = 75_000;
-/** An election of the control store takes 1 to 2 s; the command line hears the answer within its 3 s. */
+/** A control store election takes 1 to 2 s, and the CLI must get the response within its 3 s timeout. */
 const submitTimeoutMs = 2_500;
-/** What is under way may end by itself. */
+/** The time that in-flight requests get to finish. */
 const closeGraceMs = 500;
 
 export function createApi(options: ApiOptions): Api {
   const { handlers, clock, logger } = options;
-  /** Ends with the request, or before its sender gives up. */
+  /** The signal aborts with the request, or before the client times out. */
   const within = (c: Context) => clock.timeout(submitTimeoutMs, c.req.raw.signal);
   const closing = new AbortController();
   const { token } = options;
@@ -287,10 +295,11 @@ export function createApi(options: ApiOptions): Api {
     async listen(address) {
       const made = createAdaptorServer({
         fetch: (request, env) => answer(request, env),
-        // For who names no host, as balancers that ask for `/readyz` by HTTP/1.0.
+        // The default for requests without a Host header, such as a load balancer's HTTP/1.0 check of
+        // `/readyz`.
         hostname: "localhost",
       }) as Server;
-      // Heads come at once from friends; a slow sender may not keep a socket.
+      // Legitimate clients send their headers at once. A slow client must not hold a socket.
       made.headersTimeout = 5_000;
       made.requestTimeout = 10_000;
       made.keepAliveTimeout = keptMs;
@@ -317,7 +326,7 @@ function reply<K extends string>(c: Context, field: K, outcome: Refused | Record
   return "problem" in outcome ? problemResponse(outcome.problem) : c.json<object>(outcome[field]);
 }
 
-/** The same key is the same request, at whichever agent it arrives: the id is made of the key. */
+/** Derives the ID from the idempotency key, so that a key identifies the same request on every agent. */
 function requestId(key: string | undefined): string {
   if (key === undefined) return randomBytes(8).toString("hex");
   return createHash("sha256").update(key).digest("hex").slice(0, 16);
@@ -343,7 +352,7 @@ function invalid(detail: string): Response {
   return refusal("HOLDFAST_REQUEST_INVALID", detail);
 }
 
-/** `because`: why not; empty: it is done. */
+/** `because` is the reason for a refusal, or an empty string on success. */
 function done(c: Context, because: string, code: RequestErrorCode = "HOLDFAST_REQUEST_CONFLICT"): Response {
   return because === "" ? c.body(null, 204) : refusal(code, because);
 }
@@ -357,7 +366,7 @@ function found(c: Context, what: string, value: unknown): Response {
   return refusal("HOLDFAST_REQUEST_UNKNOWN", `there is no ${what} ${id(c)}`);
 }
 
-/** Takes as long for a near miss as for a far one. */
+/** Compares in constant time. */
 function isOneOf(tokens: readonly string[], given: string): boolean {
   const sum = (text: string) => createHash("sha256").update(text).digest();
   const found = sum(given);

@@ -1,4 +1,4 @@
-/** What the API asks of the agent behind it. */
+/** The operations that the API needs from its agent. */
 
 import type { LostVersion } from "../../core/model/database/active-active.ts";
 import type { PlanChecksView, PlansView } from "../../core/model/plan.ts";
@@ -28,14 +28,14 @@ import type { PeerRequest, PeerResponse, SealNotice, WalRequest } from "../../po
 import type { WalChunk } from "../../ports/wal-tail.ts";
 import type { Refused } from "../../runtime/problem.ts";
 
-/** Standby -> how far it is behind. Open to everybody: it names nobody. */
+/** The replay lag by standby. It needs no authentication, because it names no users. */
 export type ReplayLags = Readonly<
   Record<string, { readonly behindBytes: number; readonly behindMs: number | null }>
 >;
 
 export interface ApiHandlers {
   /** Whether this agent can take part in decisions; `because` says why not. */
-  /** `replay`: of the standbys beside it that have not replayed all that they received. */
+  /** `replay` lists the local standbys that have not replayed all the WAL that they received. */
   ready(): { readonly ready: boolean; readonly because: string; readonly replay?: ReplayLags };
   status(): StatusView;
   recent(): RecentView;
@@ -44,36 +44,35 @@ export interface ApiHandlers {
   outlook(): OutlookView;
   checks(): ChecksView;
   /**
-   * Creates the request record `id`, once: when it is there already, that one is the answer (`repeated`), so that a
-   * request which is sent twice is done once.
+   * Creates the request record `id`. Idempotent: if the record exists, it is returned with `repeated` set.
    */
   submit(id: string, request: RequestBody, signal: AbortSignal): Promise<SubmitOutcome>;
-  /** null: none with this id. */
+  /** Returns null if no request has this ID. */
   request(id: string): RequestRecord | null | Promise<RequestRecord | null>;
-  /** Orders a level for a service: the newest order stands. */
+  /** Sets a service's degradation level. The newest order wins. */
   degrade(service: string, body: LevelBody, signal: AbortSignal): Promise<DegradeOutcome>;
-  /** Orders a drain of a region, or its end: the newest order stands. */
+  /** Starts or stops draining a region. The newest order wins. */
   drain(region: string, body: DrainBody, signal: AbortSignal): Promise<DrainOutcome>;
-  /** null: nothing is known under this id. */
+  /** Resolves with null if the ID is unknown. */
   review(id: string): Promise<ReviewView | null>;
-  /** Resolves with why it was not taken; empty: it was. */
+  /** Resolves with the reason for a refusal, or an empty string on success. */
   changeReview(id: string, body: ReviewBody & { readonly by: string }, signal: AbortSignal): Promise<string>;
-  /** Settles a loss of writes. Resolves with why it was not taken; empty: it was. */
+  /** Settles a loss of writes. Resolves with the reason for a refusal, or an empty string on success. */
   settle(
     id: string,
     body: { readonly by: string; readonly why: string },
     signal: AbortSignal,
   ): Promise<string>;
-  /** Of the members in this region, the newest first. */
+  /** Lists the lost row versions of this region's members, newest first. */
   lostVersions(): Promise<readonly LostVersion[]>;
-  /** Resolves with why it was not done; empty: it was. */
+  /** Resolves with the reason for a failure, or an empty string on success. */
   settleVersion(
     id: string,
     body: { readonly act: "bring-back" | "leave"; readonly by: string },
   ): Promise<string>;
-  /** The newest first. */
+  /** Lists the drills, newest first. */
   drills(): Promise<readonly DrillRecord[]>;
-  /** Resolves with why it was not taken; empty: it was. */
+  /** Resolves with the reason for a refusal, or an empty string on success. */
   fileDrill(body: DrillBody, by: string, signal: AbortSignal): Promise<string>;
   /** Live drills, the newest first. */
   faults(): readonly FaultOrder[];
@@ -86,28 +85,28 @@ export interface ApiHandlers {
   trends(): Promise<TrendsView>;
   readiness(): Promise<ReadinessView>;
   plans(): PlansView;
-  /** Tries what the steps of all plans need of this host, and changes nothing. */
+  /** Checks this host against the prerequisites of all plan steps, without changing anything. */
   checkPlans(): Promise<PlanChecksView>;
-  /** The newest first. */
+  /** Lists the runs, newest first. */
   runs(): readonly RunView[];
   startRun: RunRequests["start"];
   answerRun: RunRequests["answer"];
   acknowledge: Alerting["acknowledge"];
   requestBackup: Archiving["requestBackup"];
   tryNotifier: Alerting["try"];
-  /** The newest first. */
+  /** Lists the incidents, newest first. */
   incidents(): readonly IncidentSummary[] | Promise<readonly IncidentSummary[]>;
-  /** As the review wrote it; null: none with this id. */
+  /** Resolves with the incident as the review wrote it, or null if the ID is unknown. */
   incident(id: string): Promise<unknown>;
   peer(question: PeerRequest): Promise<PeerResponse>;
   seal(notice: SealNotice): void;
-  /** null: there is no such copy here. */
+  /** Resolves with null if this host has no such WAL copy. */
   wal(question: WalRequest, signal: AbortSignal): Promise<WalChunk | null>;
-  /** Looks at the data planes of this region now. */
+  /** Inspects the data planes of this region now. */
   routers(): Promise<RoutersView>;
-  /** Who is connected to the members of this region now. */
+  /** Lists the current sessions of this region's members. */
   sessions(): Promise<readonly MemberSessions[]>;
-  /** What this region has of the secrets that all share, without a word of them. */
+  /** Describes this region's shared secrets without revealing their values. */
   secrets(): Promise<SecretsView>;
   changeSecrets(body: SecretsBody, signal: AbortSignal): Promise<SecretsOutcome>;
   /** Prometheus text format 0.0.4. */

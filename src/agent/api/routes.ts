@@ -37,7 +37,7 @@ import {
 } from "./schema.ts";
 import { statusResponse } from "./status-response.ts";
 
-/** A field of the query or of the header that a route reads, besides what all of them do. */
+/** A query or header parameter that a route reads in addition to the common ones. */
 interface Parameter {
   readonly in: "query" | "header";
   readonly name: string;
@@ -50,12 +50,15 @@ export interface Route {
   /** As Hono writes it: `/v1/requests/:id`. */
   readonly path: string;
   readonly summary: string;
-  /** Acts of `core/auth/rules.ts` that a request may be (DOOR-1); empty: open to everybody, without a token. */
+  /**
+   * The actions of `core/auth/rules.ts` that a request may perform (DOOR-1). If empty, the route is public
+   * and needs no token.
+   */
   readonly needs: readonly Action[];
   readonly takes: z.ZodType | null;
   readonly reads?: readonly Parameter[];
   readonly answers: Readonly<Record<number, string>>;
-  /** Body of what succeeded; null: none, or none that is JSON. */
+  /** The schema of a successful response, or null if it has no JSON body. */
   readonly gives: z.ZodType | null;
   readonly contentType: string;
 }
@@ -248,7 +251,7 @@ export type BodyOf<N extends RouteName> = (typeof routes)[N]["takes"] extends in
   ? z.output<S>
   : null;
 
-/** Answers may have more fields than are described. */
+/** Responses may have more fields than are described. */
 const described = (answer: z.ZodType) => z.toJSONSchema(answer, { io: "output" });
 const problemSchema = described(problemDetails);
 

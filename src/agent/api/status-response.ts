@@ -1,4 +1,4 @@
-/** What `/v1/status` answers: the whole system, as one agent sees it. */
+/** The response of `/v1/status`: the whole system, as one agent sees it. */
 
 import { z } from "zod";
 import { accessResponse } from "../../features/auth/routes.ts";

@@ -37,7 +37,8 @@ export interface BeaconsOptions {
 }
 
 /**
- * How long no beacon has come from a region. null: none ever came (a firewall), or its agent has said that it stops.
+ * Returns the time since a region's last beacon. Returns null if none ever arrived (a firewall), or if its
+ * agent announced a shutdown.
  */
 export type Silence = (region: RegionName) => SpanMs | null;
 
@@ -67,7 +68,7 @@ export class Beacons {
   readonly #sentAt = new Map<number, InstantMs>();
   #socket: Socket | null = null;
   #stopSending = () => {};
-  /** Region -> start of its agent that has said that it stops. */
+  /** For each region, the boot ID of the agent that announced its shutdown. */
   readonly #stopped = new Map<RegionName, string>();
   #number = 0;
   #bad: ReadonlySet<string> = new Set();
@@ -121,7 +122,7 @@ export class Beacons {
     this.#stopSending();
     const socket = this.#socket;
     if (socket === null) return;
-    // A host name that nobody resolves must not keep the port.
+    // An unresolvable host name must not keep the port open.
     await Promise.race([this.#send({ stops: true }), sleep(this.#options.clock, goodbyeWithinMs)]);
     this.#socket = null;
     await socket[Symbol.asyncDispose]();
@@ -131,7 +132,7 @@ export class Beacons {
     return Object.fromEntries([...this.#traces].map(([region, trace]) => [region, measureLink(trace, now)]));
   }
 
-  /** Resolves when all are on their way. */
+  /** Resolves when all datagrams have been sent. */
   #send(more: Pick<Beacon, "stops"> = {}): Promise<unknown> {
     const { region, boot, agents, clock, tokens } = this.#options;
     const now = clock.now();

@@ -1,4 +1,7 @@
-/** Looks at what services need of others: whether its name is known, its certificate is valid, and it answers. */
+/**
+ * Checks the external dependencies of services: that each one's DNS name resolves, its certificate is valid,
+ * and it responds.
+ */
 
 import type { Topology } from "../../core/model/topology.ts";
 import type { Prober } from "../../ports/prober.ts";
@@ -12,7 +15,7 @@ export function startDependencies(runtime: Runtime, topology: Topology, prober: 
   );
   return onSchedule(runtime, "dependency", planned, async (check) => {
     const result = await prober.dependency(check.url, check.timeoutMs);
-    // One that does not answer has its certificate still.
+    // Keep the last known certificate expiry of a dependency that does not respond.
     if (result.certificateEndsAt !== null) certificateEnds.set(check, result.certificateEndsAt);
     return { ...result, details: { url: check.url, certificateEndsAt: certificateEnds.get(check) ?? null } };
   });

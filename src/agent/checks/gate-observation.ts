@@ -1,4 +1,7 @@
-/** Adds to what is found of a member what its gate tells: how many sessions let their own commits wait for no standby, or nothing at all. */
+/**
+ * Adds the gate's report to a member's inspection: how many sessions commit without waiting for a standby, or
+ * that the gate does not respond.
+ */
 
 import type { MemberName } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
@@ -9,9 +12,9 @@ import type { Gate } from "../../ports/router.ts";
 
 const everyMs = 5000;
 const answerWithinMs = 2000;
-/** Questions in a row that were not answered in time, so a minute: an edge that is only busy has answered one by then. */
+/** Consecutive timeouts that add up to a minute. An edge that is merely busy has responded by then. */
 const missedAfter = 12;
-/** Where nobody listens, each counts so often, so 15 s: an edge that is restarted is back by then. */
+/** A refused connection counts as this many timeouts, which gives 15 s. A restarted edge is back by then. */
 const refusedCounts = 3;
 
 export function withGateObservation(
@@ -37,7 +40,8 @@ export function withGateObservation(
       };
       if (code === "ECONNREFUSED") unanswered += refusedCounts;
       else if (name === "TimeoutError" || code === "UND_ERR_CONNECT_TIMEOUT") unanswered++;
-      // It serves: an edge of an older version refuses the question, or the agent its certificate.
+      // The edge is running: either it is an older version that rejects the request, or the agent rejects its
+      // certificate.
       else unanswered = 0;
     }
   };

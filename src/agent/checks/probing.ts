@@ -19,7 +19,10 @@ import type { Prober } from "../../ports/prober.ts";
 
 export interface ProbingOptions {
   readonly services: readonly Service[];
-  /** Pause between two probes of a place whose health is changing, and of any other if there are few. Absent: the same. */
+  /**
+   * The probe interval of a `Place` whose health is changing. `calmEveryMs` applies to the others if there
+   * are few, and defaults to this.
+   */
   readonly everyMs: SpanMs;
   readonly calmEveryMs?: SpanMs;
   /** Whether the lease profile is `cautious`. */
@@ -35,8 +38,8 @@ export interface ProbingOptions {
 /** Most probes per second in normal operation: each takes some 0.2 ms of CPU time, so a fiftieth of a core. */
 const looksPerSecond = 100;
 /**
- * Most first probes, and probes after a change, per second: a twentieth of a core. More would disturb a failover, and a busy host would
- * answer too late, which looks like a change and leads to even more probes.
+ * Most first probes, and probes after a change, per second: a twentieth of a core. More would disturb a
+ * failover, and a busy host would respond too late, which looks like a change and leads to even more probes.
  */
 const burstPerSecond = 200;
 /** If a timeout fires later than this, the agent itself had no CPU time, so the probe says nothing about the place. */
@@ -53,9 +56,9 @@ const relayedFactor = 3;
 
 interface Place {
   readonly url: string;
-  /** Absent: `url` is its only instance. */
+  /** Undefined if `url` is the only instance. */
   readonly group: Endpoint | undefined;
-  /** Of `checks`. Absent: the health path of each instance. */
+  /** The path from `checks`. If undefined, each instance's health path is used. */
   readonly path: string | undefined;
   readonly timeoutMs: SpanMs;
   readonly isTimeoutDeclared: boolean;

@@ -94,7 +94,7 @@ export function createChangeFilter(): (event: AgentEventBody) => boolean {
   };
 }
 
-/** Of a new cluster the roles are still being made. */
+/** A new cluster's roles are still being created. */
 const rolesSoonMs = 1000;
 
 /** Sends the region's data planes the roles with which they can log in for SQL clients. A standby has them too. */
@@ -115,7 +115,7 @@ export function rolesRound(
         const keys = await unit?.database.roleKeys(1000).catch(() => undefined);
         if (unit !== undefined && Object.keys(keys?.storedKeys ?? {}).length === 0) areKnown = false;
         if (keys === undefined || runtime.signal.aborted) continue;
-        // Another region may not have the last rows of data that every region writes.
+        // With active-active replication, another region may not have the latest rows.
         const isSynchronous = store.replication === "synchronous" && !store.shared;
         await planes.tellRoles(store.name, { ...keys, isSynchronous }, runtime.signal);
       }
@@ -135,7 +135,7 @@ export function neighboursRound(
   let told = JSON.stringify([{}, [], undefined]);
   let awaits: Readonly<Record<string, readonly string[]>> = {};
   let isReading = false;
-  /** Nobody waits for it: the disk of the host may hang, or have lost the file. */
+  /** This is not awaited, because the disk of the host may hang, or have lost the file. */
   const readAwaits = async () => {
     if (isReading || !awaiting) return;
     isReading = true;
@@ -145,7 +145,7 @@ export function neighboursRound(
   return runtime.every("the check of the data planes", everyMs, async () => {
     void readAwaits();
     await planes.check(runtime.signal);
-    // A plane of a region without an agent answers after the others, for which the machine waits.
+    // A plane of a region without an agent responds after the others, for which the machine waits.
     if (planes.ahead() > 0) tell({ kind: "table-applied", generation: planes.ahead() });
     for (const [name, { fencer }] of members) {
       const state = await fencer.state(250).catch(() => null);

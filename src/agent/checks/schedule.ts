@@ -1,4 +1,4 @@
-/** Runs checks again and again, each at its own pace, and never all at once. */
+/** Runs checks periodically, each at its own interval, and never all at once. */
 
 import type { CheckView } from "../../core/model/review/checks.ts";
 import type { SyntheticCheckView } from "../../core/model/status.ts";
@@ -6,7 +6,7 @@ import type { SpanMs } from "../../core/model/time.ts";
 import { withRun } from "../../core/review/check-history.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
-/** With more checks each runs less often: they are a look, not a load. */
+/** With more checks, each runs less often, so that they add no significant load. */
 const perSecondMax = 20;
 
 type Check = Pick<CheckView, "service" | "name"> & { readonly everyMs: SpanMs };

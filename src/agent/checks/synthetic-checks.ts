@@ -1,7 +1,9 @@
 /**
- * Runs the journeys of all services again and again, through the edge of this region, as its customers would.
+ * Runs the synthetic checks of all services periodically, through the edge of this region, as its customers
+ * would.
  *
- * JOURNEY-1. A journey that writes runs on schedule only if its `every` is written: the default alone never creates orders.
+ * JOURNEY-1. A check that writes runs on schedule only if its `every` is set: the default alone never creates
+ * orders.
  */
 
 import type { RegionName } from "../../core/model/id.ts";

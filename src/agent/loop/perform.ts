@@ -15,7 +15,7 @@ const listSessionsWithinMs = 2000;
 
 export interface Performer {
   perform(command: Command): void;
-  /** Resolves with the machine's answer to the question of a peer. */
+  /** Calls `take` with the machine's response to a peer's request. */
   onPeerAnswer(
     id: number,
     take: (answer: { readonly promised: boolean; readonly because: string }) => void,
@@ -113,7 +113,7 @@ export function createPerformer(options: PerformerOptions): Performer {
       // The orderly stop need not wait for the gate: after the drain nothing is under way, and a gate on hold forwards nothing.
       if (op.kind === "drain") await guards.get(`gate ${name}`);
       try {
-        // ADOPT-3: throws if the fencer does not answer.
+        // ADOPT-3: throws if the fencer does not respond.
         const adopts = op.kind === "initialize" && op.adopts === true;
         if (adopts) await unit.fencer.state(fencerAnswersWithinMs);
         if (leads && !adopts && armed.get(name) !== op.epoch)

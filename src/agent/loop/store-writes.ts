@@ -11,8 +11,8 @@ import { encodeTable, tableSizeProblem } from "../store/table-text.ts";
 type StoreWrite = Extract<Command, { kind: "write" | "publish" }>;
 
 /**
- * `stopping`: aborts when the agent stops. `onReplaced`: the control store has another history
- * than the one that this agent knows, because somebody restored a backup while it ran.
+ * `stopping` aborts when the agent stops. `onReplaced` is called if the control store's history differs from
+ * the one that this agent knows, because a backup was restored while it ran.
  */
 export function createStoreWrites(
   parts: AgentParts,
@@ -20,7 +20,7 @@ export function createStoreWrites(
   stopping: AbortSignal,
   onReplaced: () => void,
 ) {
-  /** Why the newest table is not in the control store; empty: it is. */
+  /** Why the newest table is not in the control store, or an empty string if it is. */
   let unpublished = "";
 
   /** The latest revision that a write of this agent has expected. */
@@ -33,7 +33,7 @@ export function createStoreWrites(
 
   const swap = async ({ expect, timeoutMs }: StoreWrite, key: string, value: string, orValue?: string) => {
     latest = Math.max(latest, expect);
-    // Others may be expected before the answer.
+    // Other writes may raise `latest` before the response arrives.
     const before = latest;
     // Not `clock.timeout`, whose timer cannot be cancelled, and would wake the agent once more for each write.
     const call = new AbortController();

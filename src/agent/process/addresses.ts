@@ -1,4 +1,4 @@
-/** The addresses of this host, and names that lead nobody else to it. */
+/** Finds this host's addresses, and the host names that other hosts cannot use to reach it. */
 
 import { lookup } from "node:dns/promises";
 import { networkInterfaces } from "node:os";
@@ -7,7 +7,7 @@ import { hostsOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { localHost } from "../../host/network/nat.ts";
 
-/** IPv4 first; without loopback. */
+/** Lists IPv4 addresses first, and omits loopback addresses. */
 export function ownAddresses(): readonly string[] {
   const all = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
   const outside = all.filter(({ internal, address }) => !internal && !address.startsWith("fe80:"));
@@ -16,11 +16,14 @@ export function ownAddresses(): readonly string[] {
 
 export interface UnreachableName {
   readonly host: string;
-  /** What the name means here, such as 127.0.1.1. */
+  /** The address to which the name resolves here, such as 127.0.1.1. */
   readonly address: string;
 }
 
-/** Names of hosts that mean the loopback interface here. Debian writes a host's own name with 127.0.1.1 into /etc/hosts. */
+/**
+ * Returns the host names that resolve to the loopback interface here. Debian writes a host's own name with
+ * 127.0.1.1 into /etc/hosts.
+ */
 export async function unreachableNames(
   hosts: Iterable<string>,
   resolve: typeof addressesOf = addressesOf,
@@ -32,7 +35,7 @@ export async function unreachableNames(
   return found.flatMap((each) => each.slice(0, 1));
 }
 
-/** Hosts at which agents and databases wait for those of other regions. */
+/** Returns the hosts on which agents and databases listen for their peers in other regions. */
 export function peerFacingHosts({ regions, dataStores }: Topology): readonly string[] {
   const members = dataStores.flatMap((store) => store.members);
   return [

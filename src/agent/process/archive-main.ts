@@ -1,4 +1,7 @@
-/** The process of one task of an archive: reads its order from stdin, prints its outcome, and ends with the agent that started it. */
+/**
+ * The process for one archive task. It reads its order from stdin, prints its outcome, and exits with the
+ * agent that started it.
+ */
 
 import { once } from "node:events";
 import { setPriority } from "node:os";
@@ -34,7 +37,7 @@ import type {
 import type { TaskInput, TaskOutput } from "./archive-task.ts";
 import { backupTls } from "./backup-tls.ts";
 
-/** Behind everything that serves somebody. */
+/** A lower priority than all processes that serve clients. */
 const lowPriority = 5;
 
 const ending = new AbortController();
@@ -58,12 +61,12 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
     pruneArchive(place, order.keepMs, systemClock.wall(), signal, store.archive?.keepMonths);
   if (await place.isWriteOnly?.(signal)) {
     const last = sightOf(await take());
-    // The bucket removes old ones by a rule of its own.
+    // The bucket's own lifecycle rule deletes old backups.
     const known = [order.before?.first, order.before?.last];
     const first = known.find((one) => one && last.takenAt - order.keepMs < one.takenAt) ?? last;
     return { backups: { first, last }, damaged };
   }
-  // First too, since a full disk would never come to it.
+  // Prune before the backup too: with a full disk, the later pruning would never be reached.
   if (!(await prune()).some(({ takenAt }) => dueAfter <= takenAt)) await take();
   const left = await prune();
   const [first, last] = [left[0], left.at(-1)];
@@ -98,7 +101,7 @@ async function prove(order: RestoreTestOrder, { pgBin, pgUser }: TaskInput): Pro
     return { proof: { at: systemClock.wall(), to, tables, rows, problem, copyRate, replayRate } };
   } catch (error) {
     const { code, message } = error as HoldfastError;
-    // Its fault, and not that of this host.
+    // These codes indicate a problem with the archive, not with this host.
     if (!["HOLDFAST_ARCHIVE_DAMAGED", "HOLDFAST_ARCHIVE_KEY", "HOLDFAST_RESTORE_FAILED"].includes(code))
       throw error;
     return { proof: { ...known, at: systemClock.wall(), problem: message } };
@@ -138,7 +141,7 @@ const tell = (answer: TaskOutput, then?: () => void) =>
 
 async function main(): Promise<void> {
   setPriority(lowPriority);
-  // One with hundreds of roles comes in several pieces.
+  // An order with hundreds of roles arrives in several chunks.
   const lines = createInterface({ input: process.stdin });
   const [line] = (await once(lines, "line")) as [string];
   lines.once("close", () => ending.abort(new Error("the agent has exited")));

@@ -1,4 +1,4 @@
-/** Starts a process for one task of an archive, and ends it with the agent. */
+/** Starts a process for one archive task, and stops it with the agent. */
 
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
@@ -8,7 +8,7 @@ import { jsonIfAny } from "../../host/files/json.ts";
 import { programFile } from "../../host/program-file.ts";
 import type { ArchiveOutcome, RunArchiveTask } from "../../ports/archive-tasks.ts";
 
-/** What the process prints, a line each: how far it is, and at the end what came of it. */
+/** One line of the process's output: its progress or, finally, its result. */
 export type TaskOutput =
   | { readonly progress: string }
   | { readonly outcome: ArchiveOutcome }
@@ -35,7 +35,7 @@ export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "ord
         killSignal: "SIGTERM",
       },
     );
-    // Its end is the end of the process, whatever has ended this one.
+    // The child exits when its stdin closes, however this process terminates.
     child.stdin.on("error", () => undefined);
     child.stdin.write(`${JSON.stringify(input)}\n`);
     let last: TaskOutput | null = null;

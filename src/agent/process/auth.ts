@@ -1,4 +1,4 @@
-/** Assembles what an agent knows of people and of the audit, from the files of its host. */
+/** Sets up an agent's users and audit log from the files on its host. */
 
 import { join } from "node:path";
 import { AgentClient, adminSignerOf, FileAuditCopy, systemClock } from "../../adapters/adapters.ts";
@@ -31,7 +31,7 @@ export interface RunningAuth {
 }
 
 const lookEveryMs = 3000;
-/** Of a region that is asked for entries that this one missed. */
+/** The timeout for fetching missed audit entries from another region. */
 const askMs = 2000;
 
 export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): Promise<RunningAuth> {
@@ -109,7 +109,9 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
   };
 }
 
-/** null: the control store tells who may do what, as soon as it answers. */
+/**
+ * Returns null if there is no readable cache. Permissions then come from the control store once it responds.
+ */
 function loadCopy(file: string, log: Log): string | null {
   try {
     return readFileIfAny(file);
@@ -119,7 +121,10 @@ function loadCopy(file: string, log: Log): string | null {
   }
 }
 
-/** An agent decides over its region also while its own disk is dead: the other regions have the audit. */
+/**
+ * An agent must keep making decisions when its own disk has failed. The other regions still have the audit
+ * log.
+ */
 function openCopy(path: string, log: Log): AuditParts["copy"] {
   try {
     return new FileAuditCopy(path);

@@ -1,4 +1,4 @@
-/** Compiles one large topology, in a thread that then ends (`compileInThread`). */
+/** Compiles one large topology, in a thread that then exits (`compileInThread`). */
 import { parentPort, workerData } from "node:worker_threads";
 import { compileFor } from "./stored-topology.ts";
 

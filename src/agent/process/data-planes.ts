@@ -1,4 +1,4 @@
-/** The data planes that the agent of a region tends: edges of Holdfast, and routers of others. */
+/** The data planes that a region's agent manages: Holdfast's edges and third-party routers. */
 
 import { EdgeRouter, openForeignRouter, prepareForeignRouter, systemClock } from "../../adapters/adapters.ts";
 import { hostOf } from "../../core/model/hosts.ts";

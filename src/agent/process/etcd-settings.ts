@@ -13,12 +13,13 @@ import type { LocalEtcdMember } from "./local-etcd-member.ts";
 
 export const stateSetting = "ETCD_INITIAL_CLUSTER_STATE=";
 
-/** etcd makes the folder above before it knows whether it can start. */
+/** etcd creates the parent directory before it knows whether it can start. */
 export const hasData = (stateDir: string) => existsSync(join(stateDir, "etcd", "member", "wal"));
 
 /**
- * Once it has data, etcd must never start without: the first member would be an empty control store of its own, any other one a voter that
- * has forgotten its votes. With these settings it refuses, until the host joins again. `file`: its settings. False: it has no data yet.
+ * Once etcd has data, it must never start without it: the first member would form a separate, empty control
+ * store, and any other would be a voter that has forgotten its votes. With these settings, etcd refuses to do
+ * so until the host rejoins. `file` is its settings file. Returns false if etcd has no data yet.
  */
 export function bindToData(file: string, stateDir: string, own: LocalEtcdMember): boolean {
   if (!existsSync(file) || !hasData(stateDir)) return false;
@@ -36,7 +37,7 @@ export function firstStart(all: InitialMembers, state: InitialState): string {
   return `# Read at its first start only:\nETCD_INITIAL_CLUSTER=${members}\n${stateSetting}${state}`;
 }
 
-/** What `firstStart` writes, and nothing that a person wrote. */
+/** Matches what `firstStart` writes, but nothing that an operator wrote. */
 const ofFirstStart =
   /^# Read at its first start only:\nETCD_INITIAL_CLUSTER=.*\nETCD_INITIAL_CLUSTER_STATE=.*$/m;
 

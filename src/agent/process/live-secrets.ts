@@ -1,4 +1,7 @@
-/** Secrets as they lie in the folder now, whenever an adapter asks for them: they change while everything runs. */
+/**
+ * Gives adapters the current contents of the secrets directory on every access, because secrets change at
+ * runtime.
+ */
 import { passwordsDigest, type SecretsDirectory } from "../../adapters/adapters.ts";
 
 export type LivePasswords = ReturnType<typeof livePasswords>;

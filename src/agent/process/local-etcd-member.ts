@@ -13,13 +13,13 @@ export interface LocalEtcdMember {
 }
 
 /**
- * Whether `holdfast init` has set up the etcd of this installation: it has an authority of its own. A cluster of somebody else may run on the
- * hosts of the regions too.
+ * Whether `holdfast init` set up this installation's etcd, which then has its own CA. An external cluster may
+ * also run on the regions' hosts.
  */
 export const hasManagedEtcd = (secretsDir: string) =>
   ["etcd-ca.key", managedEtcdFile].some((name) => existsSync(join(secretsDir, name)));
 
-/** null: no endpoint is on this host. The port for peers follows that for clients. */
+/** Returns null if no endpoint is on this host. The peer port is the one after the client port. */
 export function localEtcdMember({ store, regions }: Topology, hostName: string): LocalEtcdMember | null {
   const host = hostNamed({ regions }, hostName)?.agent.host;
   if (store.kind !== "etcd" || host === undefined) return null;

@@ -1,4 +1,4 @@
-/** The process of an agent: runs it with one topology after the other, from the start to a clean end. */
+/** The agent process: runs an agent for each successive topology, from startup to graceful shutdown. */
 
 import { mkdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -172,7 +172,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     }
   }
 
-  /** A full disk must not end an agent. */
+  /** A full disk must not stop an agent. */
   function remember(): void {
     try {
       storeAppliedTopology(stateDir, file, inForce);
@@ -208,7 +208,8 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     } catch (error) {
       trust.follow(inForce.topology);
       if (former.isWhole()) former.agent.planning.runs?.pause(false);
-      // It has let go of a member or a file, which is opened again as it was. A service manager does it where this fails.
+      // The former agent has released a member or a file, so reopen it as it was. If that fails, the service
+      // manager restarts the process.
       if (!former.isWhole())
         await goOver(inForce).catch((again: Error) => {
           log("alarm", `this agent is stopping: ${again.message}`);
@@ -231,7 +232,8 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     process.once("SIGTERM", resolve).once("SIGINT", resolve);
   });
   const hostShutdown = new Promise((resolve) => process.on("SIGUSR2", resolve));
-  // Other servers read their files again then. Without this, the agent would end, and a copy that it makes would begin anew.
+  // Other servers reload their files on SIGHUP. Without this handler the agent would exit, and a clone in
+  // progress would start over.
   process.on("SIGHUP", () =>
     log(
       "info",
@@ -239,7 +241,8 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     ),
   );
   life = await start(inForce, null);
-  // A file that cannot be read may reach all hosts at once: each one starts with what it has run.
+  // An unreadable file may be deployed to all hosts at once. Each host then starts with the topology that it
+  // last ran.
   remember();
   tellEdges();
   const listening = life.api;
@@ -296,8 +299,9 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
 }
 
 /**
- * The HTTP parser of undici is WebAssembly. To optimize it, V8 needs 22 MB for a moment, of which the process keeps 6; an agent reads too
- * few answers to gain by it. Not before the modules are loaded: with other flags, Node compiles its own modules again.
+ * The HTTP parser of undici is WebAssembly. To optimize it, V8 needs 22 MB for a moment, of which the process
+ * keeps 6; an agent reads too few responses to gain by it. Call this only after the modules are loaded: with
+ * other flags, Node compiles its own modules again.
  */
 function leaveParserUnoptimized(): void {
   for (const flag of ["--no-wasm-tier-up", "--no-wasm-dynamic-tiering"]) setFlagsFromString(flag);

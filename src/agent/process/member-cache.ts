@@ -1,4 +1,4 @@
-/** Keeps the members of a host open while its agent goes over to another topology. */
+/** Keeps the members of a host open while its agent switches to another topology. */
 
 import type { MemberName } from "../../core/model/id.ts";
 import type { MemberParts } from "../parts.ts";
@@ -12,8 +12,8 @@ export class MemberCache {
   readonly #members = new Map<MemberName, KeptMember>();
 
   /**
-   * The open member, if all that it was opened with is the same (`key`). Otherwise `open` opens it again, after `release` has ended what
-   * still uses it.
+   * Returns the open member if its options (`key`) are unchanged. Otherwise calls `release` to stop its
+   * users, and reopens it with `open`.
    */
   async take(
     name: MemberName,

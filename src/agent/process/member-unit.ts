@@ -1,4 +1,4 @@
-/** Opens a member of this host with its fencer and its gate, or keeps it as the agent with the topology before had it. */
+/** Opens a member of this host with its fencer and gate, or reuses it from the previous topology's agent. */
 import {
   EdgeGate,
   FencerClient,
@@ -20,11 +20,14 @@ interface Options extends AgentSetup {
   readonly passwords: LivePasswords;
   /** The edge with the gates of this region. */
   readonly gateEdge: Edge | undefined;
-  /** Ends what still uses a member that is to be opened again. */
+  /** Stops everything that still uses a member that must be reopened. */
   readonly release: () => Promise<void>;
 }
 
-/** Nobody renews a lease from the first `release` until all members are open again, so their programs are asked before. */
+/**
+ * No lease is renewed from the first `release` until all members are open again, so their binaries are
+ * queried beforehand.
+ */
 export async function openerOf(
   options: Options,
   members: readonly Member[],
@@ -37,7 +40,7 @@ export async function openerOf(
     for (const member of members) asked.set(member, await inspectPrograms(installed(options, member)));
   return (member) => {
     const programs = asked.get(member);
-    // A later try, perhaps after hours, needs a fresh answer.
+    // A retry, possibly hours later, needs a fresh result.
     asked.delete(member);
     return kept.take(member.name, keyOf(member), () => open(options, member, programs), release);
   };

@@ -1,7 +1,7 @@
 /**
- * Opens the members of a region for its agent. A member whose disk fails, or whose data somebody has replaced, is opened as soon as
- * that is mended. Until then the agent monitors and votes without it; nobody renews the member's lease, so its fencer kills it when the
- * lease ends.
+ * Opens the members of a region for its agent. A member whose disk fails, or whose data was replaced, is
+ * opened as soon as that is fixed. Until then the agent monitors and votes without it; the member's lease is
+ * not renewed, so its fencer kills it when the lease expires.
  */
 
 import { existsSync } from "node:fs";
@@ -13,7 +13,9 @@ import type { Log } from "../../runtime/log.ts";
 import { sleep } from "../../runtime/waiting.ts";
 import type { MemberParts } from "../parts.ts";
 
-/** How often a member with a failed disk is tried again; a try reads one file and creates one folder. */
+/**
+ * The retry interval for a member with a failed disk. Each attempt reads one file and creates one directory.
+ */
 const lateEveryMs = 5000;
 
 export interface OpenedMembers {
@@ -24,8 +26,8 @@ export interface OpenedMembers {
 }
 
 /**
- * A region must not lose its vote when a person copies a data folder by hand, or releases it. At the first start of a member nothing depends on it yet,
- * and the agent ends with the reason.
+ * A region must not lose its vote when an operator copies a data directory by hand, or releases it. At the
+ * first start of a member nothing depends on it yet, and the agent exits with the reason.
  */
 function isReplaced(member: Member, error: unknown): boolean {
   const { code } = error as { readonly code?: unknown };
@@ -35,7 +37,7 @@ function isReplaced(member: Member, error: unknown): boolean {
 const hasRun = ({ dataDir }: Member) => existsSync(`${dataDir}.holdfast/member.json`);
 const isReleased = ({ dataDir }: Member) => readAdoption(`${dataDir}.holdfast`)?.phase === "released";
 
-/** Rejects if `open` does, except where a person or the disk can mend it meanwhile. */
+/** Rejects if `open` does, unless an operator or a recovering disk can fix the error while the agent runs. */
 export async function openMembers(
   wanted: readonly Member[],
   open: (member: Member) => Promise<MemberParts>,
@@ -76,7 +78,7 @@ export async function openMembers(
         return take(parts);
       } catch (error) {
         if (isDiskFailure(error) || isReplaced(member, error)) continue;
-        // Other errors do not pass on their own: a person must act.
+        // Other errors are not transient, so an operator must act.
         log("alarm", `cannot open ${member.name}; the agent runs without this member until it is restarted`, {
           error: String(error),
         });

@@ -1,4 +1,7 @@
-/** Opens the copies of WAL that this region keeps. They are tended like members; no fencer has to guard what never leads. */
+/**
+ * Opens this region's WAL copies. They are managed like members, but need no fencer because they never become
+ * primary.
+ */
 
 import { openWalCopy } from "../../adapters/adapters.ts";
 import type { AgentState } from "../../core/machine/state.ts";
@@ -18,10 +21,10 @@ const noFencer: Fencer = {
 };
 
 interface Options extends AgentSetup {
-  /** Of the agent that runs by then; null: the first one is still starting. */
+  /** Returns the current agent's state, or null while the first agent is starting. */
   readonly state: () => AgentState | null;
   readonly passwords: { readonly replicator: string; readonly digest: string | undefined };
-  /** Ends what still uses a copy that is to be opened again. */
+  /** Stops everything that still uses a WAL copy that must be reopened. */
   readonly release: () => Promise<void>;
 }
 
@@ -55,7 +58,7 @@ export async function openWalCopies(options: Options, members: Map<MemberName, M
   }
 }
 
-/** Where the WAL ends of the member that has the least; null: one has not said it. */
+/** Returns the lowest WAL position of all members, or null if a member has not reported one. */
 export function lowestWalEnd(
   dataStore: string,
   state: Pick<AgentState, "topology" | "agents"> | null,

@@ -1,6 +1,7 @@
 /**
- * Lists of revoked certificates, on this host and on those of other regions. Where somebody else's authority makes them, a timer brings them to each host, and
- * may have stopped on one: its processes then refuse everybody, and cannot say so themselves.
+ * Certificate revocation lists on this host and in other regions. With an external CA, a timer delivers them
+ * to each host. If it stops on one host, that host's processes reject all peers, and cannot report this
+ * themselves.
  */
 import { AgentClient } from "../../adapters/adapters.ts";
 import type { RevocationListView } from "../../core/model/status.ts";
@@ -10,12 +11,12 @@ import type { Connector } from "../../host/trust/connector.ts";
 import { lateMs } from "../../host/trust/credentials.ts";
 import { readLists } from "../../host/trust/revocations.ts";
 
-/** Region -> the lists of its host, as its agent said last. */
+/** The revocation lists of each region's host, as last reported by its agent. */
 export type RemoteRevocationLists = Map<string, readonly RevocationListView[]>;
 
 const answersWithinMs = 3000;
 
-/** Keeps what was known of a region that does not answer. */
+/** Keeps the previous lists of a region that does not respond. */
 export async function fetchRemoteLists(
   known: RemoteRevocationLists,
   regions: readonly { readonly name: string; readonly agent: Address }[],
@@ -25,17 +26,17 @@ export async function fetchRemoteLists(
   const ask = async ({ name, agent: address }: (typeof regions)[number]) => {
     const way = { address, token, timeoutMs: answersWithinMs, connector };
     const { revocationLists = [] } = await AgentClient.ask(way, (client) => client.status());
-    // It knows those of others too.
+    // The response also contains the lists of other regions.
     known.set(
       name,
       revocationLists.filter(({ region }) => region === undefined),
     );
   };
-  // Another line names regions that are silent.
+  // Unresponsive regions are reported separately.
   await Promise.allSettled(regions.map(ask));
 }
 
-/** Those that are late, or have ended since. */
+/** Returns the lists that are overdue, or have expired since they were fetched. */
 export function overdueRemoteLists(known: RemoteRevocationLists, now: WallMs): readonly RevocationListView[] {
   return [...known].flatMap(([region, lists]) =>
     lists.flatMap(({ authority, endsAt, lateMs }) =>
@@ -44,7 +45,10 @@ export function overdueRemoteLists(known: RemoteRevocationLists, now: WallMs): r
   );
 }
 
-/** The lists of `revoked.pem` that end. Authorities make them for a day, or for months: the next one is due after two thirds. */
+/**
+ * Returns the lists in `revoked.pem` that have an expiry date. CAs issue them for a day or for months, so the
+ * next one is due after two thirds of the lifetime.
+ */
 export function revocationListsIn(revoked: string, now: WallMs): readonly RevocationListView[] {
   return readLists(revoked).flatMap(({ authority, madeAt, endsAt }) => {
     if (endsAt === null) return [];

@@ -62,9 +62,12 @@ export interface RunAgentOptions extends AgentSetup {
   readonly journal: FileJournal;
   readonly rollout: Rollout;
   readonly seenOrders: OrderTimes;
-  /** Of the agent that runs by then. */
+  /** Returns the current agent's state. */
   readonly state: () => AgentState | null;
-  /** The agent with the topology before. It decides until this one is ready to. Null: the process has just started. */
+  /**
+   * The previous topology's agent, which makes decisions until this one is ready. Null if the process has
+   * just started.
+   */
   readonly former: RunningAgent | null;
 }
 
@@ -72,17 +75,20 @@ export interface RunningAgent {
   readonly agent: Agent;
   readonly api: Api;
   readonly store: AgentParts["store"];
-  /** Ends all decisions. The members go on, and the lease must be renewed by another agent before it ends. */
+  /**
+   * Stops making decisions. The members keep running, and another agent must renew the lease before it
+   * expires.
+   */
   rest(): Promise<void>;
-  /** Lets go of the files with people and the audit. */
+  /** Releases the user and audit log files. */
   releasePeople(): Promise<void>;
-  /** Whether it has let go of nothing yet. */
+  /** Whether the agent still holds all of its resources. */
   isWhole(): boolean;
   /** Closes everything but the members. */
   close(): Promise<void>;
 }
 
-/** A crash forgets this much of the delays. */
+/** A crash loses the delays measured in at most this interval. */
 const delaysEveryMs = 60_000;
 
 /** Rejects if it cannot start. The former agent goes on then, unless it had to release a member. */
@@ -104,7 +110,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   // Both write the same files.
   await former?.releasePeople();
   const people = await startAuth(options, store);
-  // Last, since the former agent may have to stop for it, and its lease runs on.
+  // Open the members last, since the former agent may have to stop for that while its lease runs down.
   const { members, openLate } = await openMembers(wanted, open, log).catch(async (error: unknown) => {
     await people.close();
     await store.close();
@@ -194,7 +200,8 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   };
   const recorder = createRecorder(journal, digest);
   const address = hostsOf(topology).find((one) => one.name === region)?.agent;
-  // Listens first: an agent whose address is taken must fail before it starts a PostgreSQL that nobody would monitor.
+  // Listens first: an agent whose address is taken must fail before it starts a PostgreSQL that no agent
+  // would monitor.
   const running = (): Agent => {
     if (agent) return agent;
     throw new HoldfastError("HOLDFAST_REQUEST_UNAVAILABLE", `the agent of ${region} is still starting`);

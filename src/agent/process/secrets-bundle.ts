@@ -30,14 +30,14 @@ import { walCopiesIn } from "../units.ts";
 
 /** `trust/agent-eu-west.pem`: each host makes its own. */
 const ownOnly = /^trust\/(agent|edge|member|operator)-/;
-/** The same, if the authority that issues them is ours. */
+/** Each host also creates its own etcd certificate, if Holdfast manages the CA. */
 const ownOfEtcd = /^etcd-(cert|key)\.pem$/;
 /** A bundle has the certificate and its key only for an external etcd. */
 const etcdClientFiles = ["etcd-ca.pem", "etcd-cert.pem", "etcd-key.pem", "etcd-user.json"];
 /** Files for which a mode other than 0600 is usual. */
 const isPublic = (name: string) => /\.pub$|(authority|-ca|^etcd-cert)\.pem$/.test(name);
 
-/** Name in the secrets folder -> text. */
+/** Returns the contents of the secrets directory by file name. */
 export function readSecretsBundle(secretsDir: string): Readonly<Record<string, string>> {
   const names = readdirSync(secretsDir, { recursive: true, encoding: "utf8" });
   const isOwn = (name: string) =>

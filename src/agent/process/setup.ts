@@ -1,4 +1,4 @@
-/** What the parts of an agent are opened with. */
+/** The options with which an agent's components are opened. */
 import type { SecretsDirectory } from "../../adapters/adapters.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { Log } from "../../runtime/log.ts";

@@ -16,7 +16,10 @@ import { hasManagedEtcd, type LocalEtcdMember, localEtcdMember, membersOnlyIn } 
 
 const answerWithinMs = 2000;
 
-/** Empty: agents can use it, as far as it can be seen from this host. The member of a host that has yet to join does not answer. */
+/**
+ * Resolves with an empty string if agents can use the store, as far as this host can tell. The member of a
+ * host that has yet to join does not respond.
+ */
 export async function unusableStoreReason(
   before: Topology,
   next: Topology,
@@ -43,17 +46,20 @@ export async function unusableStoreReason(
     : `no endpoint of the new control store answers: ${endpoints.join(", ")}`;
 }
 
-/** etcd refuses while too few of the others are up to decide without this one, and for some seconds after another has come or gone. */
+/**
+ * etcd refuses a removal while the remaining members would lack a quorum, and for a few seconds after another
+ * member has joined or left.
+ */
 const releaseEveryMs = { first: 500, longest: 10_000 };
 const triesBeforeAlarm = 4;
 
-/** Address for other members -> a member that is still to be let go of. A later change must not make this agent forget one. */
+/** The members still to be removed, by peer address. A later change must not make this agent forget one. */
 const owed = new Map<string, LocalEtcdMember>();
 
 /**
- * Lets go of the members that "holdfast join" added and that the topology no longer has. Each of them would count as one
- * that has failed, so this goes on until it is done, or until `now` is no longer in force. An etcd of somebody else stays as it is. Never
- * rejects.
+ * Removes the members that "holdfast join" added and that the topology no longer has. Each would count as
+ * failed, so this retries until it succeeds or `now` is no longer in force. An external etcd is left
+ * unchanged. Never rejects.
  */
 export async function releaseMembers(
   before: Topology,
@@ -85,7 +91,9 @@ export async function releaseMembers(
   }
 }
 
-/** Returns why members are left. One that cannot be removed yet may only wait for the next one to go. */
+/**
+ * Returns the reasons why members remain. A member may become removable only after the next one is removed.
+ */
 async function release(
   now: Topology,
   endpoints: readonly string[],
@@ -117,7 +125,7 @@ async function release(
   return failures;
 }
 
-/** Ids of the members that answer there, hexadecimal. */
+/** Returns the hexadecimal IDs of the members that respond at these endpoints. */
 async function membersAt(endpoints: readonly string[], secretsDir: string): Promise<ReadonlySet<string>> {
   const answers = await queryEtcdEndpoints(endpoints, secretsDir, answerWithinMs);
   return new Set(

@@ -1,4 +1,4 @@
-/** The folder with the plans of a host: one page for each, and all of them as data for the command line. */
+/** A host's plans directory: one page per plan, and one data file with all plans for the CLI. */
 import { mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { type PlansView, runbookFileName } from "../../core/model/plan.ts";
@@ -9,7 +9,9 @@ import type { PlanParts } from "../parts.ts";
 export const plansDirectory = "plans";
 const dataFile = "plans.json";
 
-/** Everybody on the host may read them: there is no secret in them, and a login may be what is missing. */
+/**
+ * The files are world-readable, because they contain no secrets and may be needed when login is unavailable.
+ */
 const readable = 0o644;
 
 export async function storePlans(
@@ -23,11 +25,11 @@ export async function storePlans(
   for (const [name, text] of Object.entries(pages))
     await replaceFileAsync(join(folder, name), text, readable);
   await replaceFileAsync(join(folder, dataFile), `${JSON.stringify(view, null, 1)}\n`, readable);
-  // Of regions that have left the topology. Files of others stay.
+  // Delete the pages of regions that have left the topology. Keep unrelated files.
   for (const name of before) if (!Object.hasOwn(pages, name)) await rm(join(folder, name), { force: true });
 }
 
-/** null: there are none. */
+/** Returns null if there are no stored plans. */
 export function readStoredPlans(folder: string): PlansView | null {
   try {
     const read = JSON.parse(readBounded(join(folder, dataFile)).toString()) as PlansView;
@@ -37,7 +39,7 @@ export function readStoredPlans(folder: string): PlansView | null {
   }
 }
 
-/** Beside the plans: how far this host has seen runs of them to be. */
+/** Opens the file next to the plans that records the progress of runs, as seen by this host. */
 export function openRunMarks(stateDir: string): PlanParts["marks"] {
   const file = join(stateDir, "runs.json");
   return {

@@ -1,8 +1,9 @@
 /**
  * The topology that this host runs, for the next start of its processes.
  *
- * An agent keeps it in `topology.json` of its state folder, with the digest of the host's file at that time. As long as the file is the
- * same, the kept topology counts. A file that was changed since counts instead: somebody prefers files.
+ * An agent keeps it in `topology.json` of its state directory, with the digest of the host's file at that
+ * time. As long as the file is the same, the stored topology applies. A file that was changed since takes
+ * precedence, for operators who prefer to manage files.
  */
 import { once } from "node:events";
 import { existsSync, readFileSync, statSync } from "node:fs";
@@ -18,10 +19,10 @@ import { programFile } from "../../host/program-file.ts";
 
 interface KeptTopology {
   readonly schema: 1;
-  /** Of the rollout that it came with; 0: it was the file. */
+  /** The number of the rollout that delivered the topology, or 0 if it came from the file. */
   readonly number: number;
   readonly text: string;
-  /** SHA-256 of the host's file when this was written; empty: it could not be read. */
+  /** SHA-256 of the host's file when this was written, or an empty string if it could not be read. */
   readonly file: string;
   /** The host's file, if it was changed since and ran instead (ROLLOUT-4). */
   readonly changed?: string;
@@ -38,14 +39,14 @@ export function storeAppliedTopology(
   const before = readStoredTopology(stateDir);
   const now = digestOf(file);
   const isKept = before?.number === number && before.text === text;
-  // Once a file that cannot be used is as it was, nobody has changed it.
+  // Keep the old digest, so that an unusable file counts as unchanged once it is restored.
   if (isKept && before.file !== now && !isUsable(file)) return;
   const next: KeptTopology =
     before && overrides ? { ...before, changed: text } : { schema: 1, number, text, file: now };
   const value = `${JSON.stringify(next)}\n`;
   const path = join(stateDir, storedTopologyName);
   if (existsSync(path) && readFileSync(path, "utf8") === value) return;
-  // Who may read the host's file may read this one.
+  // Use the same permissions as the host's file.
   replaceFile(path, value, (statSync(file, { throwIfNoEntry: false })?.mode ?? 0o600) & 0o777);
 }
 
@@ -58,7 +59,7 @@ function isUsable(file: string): boolean {
   }
 }
 
-/** The topology of a text that stands in for the host's file; a sentence: why it cannot be used. */
+/** Compiles a text in place of the host's file. Returns the topology, or an error message. */
 export function compileFor(file: string, text: string): Topology | string {
   const compiled = compileInPlace(file, text);
   if (compiled.kind === "valid") return compiled.topology;
@@ -70,8 +71,9 @@ export function compileFor(file: string, text: string): Topology | string {
 const asideFrom = 50_000;
 
 /**
- * The same without holding this process up: a thousand services take 1 s of a core, and 4 s on a busy host. The agent of a primary could
- * not renew its lease meanwhile. Rejects if the thread fails, as without memory: that says nothing of the text.
+ * Like `compileFor`, but does not block this process: a thousand services take 1 s of a core, and 4 s on a
+ * busy host. The agent of a primary could not renew its lease meanwhile. Rejects if the thread fails, for
+ * example for lack of memory, which does not mean that the text is invalid.
  */
 export async function compileInThread(file: string, text: string): Promise<Topology | string> {
   if (text.length < asideFrom) return compileFor(file, text);
@@ -82,7 +84,7 @@ export async function compileInThread(file: string, text: string): Promise<Topol
   return compiled as Topology | string;
 }
 
-/** Relative paths in the text begin at the folder of `file`. */
+/** Relative paths in the text are resolved against the directory of `file`. */
 export function compileInPlace(file: string, text: string) {
   return compileTopology({ text, file, baseDir: dirname(resolve(file)) }, digest);
 }
@@ -98,7 +100,7 @@ export function readStoredTopology(stateDir: string): KeptTopology | null {
   }
 }
 
-/** Not by a schema: each command that asks an agent would load the library. */
+/** A schema would make every command that calls an agent load the schema library. */
 const isText = (value: unknown) => typeof value === "string";
 
 export function digestOf(file: string): string {

@@ -1,6 +1,6 @@
 /**
- * The certificates of an agent's process: its own, those of the members beside it, and those that it brings its edges. They stay when the
- * agent goes over to another topology.
+ * The certificates that an agent process manages: its own, those of its local members, and those that it
+ * sends to its edges. They are kept across topology changes.
  */
 
 import {
@@ -45,10 +45,10 @@ const toEdgeWithinMs = 1000;
 const lookEveryMs = 3000;
 /** A handshake with each takes two milliseconds of a core. */
 const lookAtOthersEveryMs = 15_000;
-/** Lists are made for hours at least. */
+/** Revocation lists are valid for hours at least. */
 const askForListsEveryMs = 600_000;
 
-/** Some rounds in which edges are looked after. */
+/** Covers several rounds of edge checks. */
 const overlapMs = 15_000;
 
 const believedIn = ({ authorities, revoked }: Omit<TrustTexts, "leaf">) => `${authorities}\n${revoked}`;
@@ -56,11 +56,11 @@ const believedIn = ({ authorities, revoked }: Omit<TrustTexts, "leaf">) => `${au
 interface TendedEdge {
   readonly edge: Edge;
   readonly certifier: EdgeCertifier;
-  /** Told once. */
+  /** The last problem, kept so that it is logged only once. */
   trouble: string;
-  /** The authorities and revocations that it has. */
+  /** The CAs and revocations that the edge has. */
   believes: string;
-  /** Of its certificate; null: not known yet. */
+  /** When the edge's certificate expires, or null if not yet known. */
   endsAt: number | null;
 }
 
@@ -70,13 +70,16 @@ export class AgentTrust implements Certificates {
   readonly #secrets: SecretsDirectory;
   readonly #log: Log;
   readonly #members = new Map<string, HostTrust>();
-  /** A revoked edge gets its next certificate, and until then its orders, over connections that still believe the old one. */
+  /**
+   * A revoked edge gets its next certificate, and until then its orders, over connections that still trust
+   * the old one.
+   */
   readonly #overlap: ClientTrust;
   #topology: Topology;
   #edges: readonly TendedEdge[] = [];
-  /** Agents of other regions -> when their certificates end, as they show them. */
+  /** The expiry time of the certificate that each other region's agent presents. */
   readonly #others = new Map<string, WallMs>();
-  /** The same, of those that were told to have ended. */
+  /** The expiry times of the certificates that were already reported as expired. */
   readonly #endedAt = new Map<string, WallMs>();
   #othersAt = Number.NEGATIVE_INFINITY;
   readonly #lists: RemoteRevocationLists = new Map();
@@ -156,7 +159,7 @@ export class AgentTrust implements Certificates {
     return connectorTo(this.#overlap, toEdgeWithinMs, () => ({ topology, roles: ["edge"], name }));
   }
 
-  /** Of a PostgreSQL beside the agent. */
+  /** Returns the TLS credentials of a local PostgreSQL member. */
   async ofMember({ name, address }: Pick<Member, "name" | "address">): Promise<LiveTrust> {
     const identity = { topology: this.#topology.name, region: this.#region, role: "member", name } as const;
     const wish = { identity, hosts: [address.host] };
@@ -206,7 +209,7 @@ export class AgentTrust implements Certificates {
     );
   }
 
-  /** Follows the trust folder, and what agents say of themselves, until the runtime stops. */
+  /** Watches the trust directory and the agents' reports until the runtime stops. */
   keep(state: () => Readers, runtime: Runtime): void {
     runtime.every("renewing the certificates of this host", lookEveryMs, () => this.#look(state));
     const close = () => {
@@ -228,12 +231,12 @@ export class AgentTrust implements Certificates {
     ]);
   }
 
-  /** An agent whose certificate has ended is refused, and cannot report it itself. */
+  /** An agent whose certificate has expired is refused, and cannot report it itself. */
   async #lookAtOthers(): Promise<void> {
     this.#othersAt = performance.now();
     if (this.live.credentials === null) return;
     const others = hostsOf(this.#topology).filter(({ name }) => name !== this.#region);
-    // Lists of our own authority reach every region by themselves.
+    // The revocation lists of Holdfast's own CA reach every region automatically.
     const isOurs = readAuthority(this.#host.folder) !== null || requestsCertificates(this.#host.folder);
     if (!isOurs && this.#listsAt + askForListsEveryMs < performance.now()) {
       this.#listsAt = performance.now();

@@ -1,4 +1,4 @@
-/** What is drained in a region as `holdfast status` shows it, and how far the table with it has come. */
+/** A region's drains as `holdfast status` shows them, and how far their routing table has propagated. */
 import type { AgentState } from "../../core/machine/state.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { isHostScope, type Scope } from "../../core/model/scope.ts";

@@ -33,7 +33,7 @@ export function createLiveView(
   let last = "";
   let toldAt = 0;
 
-  /** null: there is nothing new. */
+  /** Resolves with null if there is nothing new. */
   const lookSoon = async () => {
     await sleep(clock, lookEveryMs);
     round = null;
@@ -46,7 +46,7 @@ export function createLiveView(
   };
 
   return {
-    /** The first at once. Ends when the signal aborts. */
+    /** Yields the first status immediately. Ends when the signal aborts. */
     async *watch(signal: AbortSignal): AsyncIterable<StatusView> {
       if (!signal.aborted) yield complete(look());
       while (!signal.aborted) {

@@ -1,4 +1,4 @@
-/** Writes that a failover has lost or could lose, as the status tells them. */
+/** Writes that a failover has lost or could lose, as the status reports them. */
 
 import type { AgentState } from "../../core/machine/state.ts";
 import type { DivergedWrites, LossView } from "../../core/model/database/loss.ts";
@@ -10,7 +10,10 @@ import type { DataStoreView } from "../../core/model/status.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
 import { wasSeenAlive } from "./served-by.ts";
 
-/** Without those that nobody was told were done: commits waited for standbys, and the next primary provably had all that were acknowledged. */
+/**
+ * Omits writes that were never acknowledged to a client: commits waited for standbys, and the next primary
+ * provably had all acknowledged writes.
+ */
 export function lossesOf(
   state: AgentState,
   { name: dataStore, replication, members }: DataStore,
@@ -22,7 +25,7 @@ export function lossesOf(
       .filter(({ early, epoch }) => replication === "asynchronous" || early || epoch < (lease?.lossAt ?? 0))
       .map((aside) => ({ ...aside, member: name, region, text: lossText(dataStore, name, aside) })),
   );
-  // What lives and follows has no history of its own, and a claim may still be given up.
+  // A live standby has no divergent history, and a claim may still be abandoned.
   const gone = members.filter(
     ({ name, ...place }) =>
       name !== lease?.holder &&
@@ -33,7 +36,7 @@ export function lossesOf(
   return losses.length + away.length === 0 ? {} : { losses: [...losses, ...away] };
 }
 
-/** What members alone may have that were gone when the epoch began, and still are. */
+/** Returns the writes that may exist only on members that have been unavailable since the epoch began. */
 function lossesAway(
   dataStore: StoreName,
   members: readonly Member[],

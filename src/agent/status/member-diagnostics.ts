@@ -1,4 +1,4 @@
-/** What people should know of each member, from what its agent reports. */
+/** Derives diagnostics for operators from the agents' reports on each member. */
 
 import type { Lsn } from "../../core/model/database/lsn.ts";
 import { hostOf } from "../../core/model/hosts.ts";
@@ -18,16 +18,16 @@ import { slotsText } from "./slots-text.ts";
 export interface MemberFacts {
   readonly dataStore: DataStore;
   readonly member: Member;
-  /** Absent: its agent has no report of it. */
+  /** Undefined if the member's agent has not reported on it. */
   readonly report: MemberReport | undefined;
-  /** Whether its agent has ever been heard. */
+  /** Whether its agent has ever reported. */
   readonly isHeard: boolean;
   /** Whether its agent has stopped reporting, so that `report` may be outdated. */
   readonly isSilent: boolean;
   readonly reports: ReadonlyMap<MemberName, MemberReport | undefined>;
-  /** Of the primary. */
+  /** The primary's report. */
   readonly leader: MemberReport | undefined;
-  /** The furthest position of all copies. */
+  /** The furthest position of all members. */
   readonly head: Lsn;
   readonly lease: LeaseRecord | undefined;
 }
@@ -109,7 +109,7 @@ function becauseText({ member, report, isHeard }: MemberFacts): string {
 /** More is kept for every standby in any case (`wal_keep_size`). */
 const farBytes = 256 * 2 ** 20;
 
-/** Until when a standby that is far behind can go on. */
+/** Explains how long a standby that is far behind can continue to stream. */
 function keptText({ dataStore: { settings }, report, head }: MemberFacts): string {
   if (!report?.streaming || head - report.position < farBytes) return "";
   return `its primary keeps WAL for it, up to ${settings?.max_slot_wal_keep_size ?? "half of the free disk space"}: if it needs more, it catches up from the archive or is cloned again`;

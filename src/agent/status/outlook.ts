@@ -61,7 +61,7 @@ export function outlookWithout(
   const region = describeNames(lost);
   const isGone = lost.every((name) => isLost(view, name));
   const effects = [
-    // Without a primary a silent copy helps nobody.
+    // Without a primary, an unresponsive member is of no use.
     ...view.dataStores.flatMap((store) =>
       isGone && store.primary === null
         ? []
@@ -87,7 +87,7 @@ export function outlookWithout(
   };
 }
 
-/** Its agent was heard once, and is silent. */
+/** Whether the region's agent has reported before, and is now silent. */
 function isLost({ regions }: StatusView, region: RegionName): boolean {
   return regions.some((one) => one.name === region && livenessOf(one) === "silent");
 }
@@ -135,7 +135,8 @@ function ofStore(
           needsApproval: takeover.needs === "approval" && lost.length === 1,
         },
       ];
-    // `takeover` knows of the loss of one region. Any so many of the others have every acknowledged write.
+    // `takeover` covers the loss of only one region. Any `needed` of the other standbys together have every
+    // acknowledged write.
     const needed = wanted.survive ? 1 : Math.max(1, sealsNeeded(durable));
     if (lost.length > 1 && (left.length < needed || ofVotes(topology, view, lost).length > 0))
       return [{ severity: "down", text: `writes to ${name} stop until one of these regions is back` }];
@@ -150,7 +151,7 @@ function ofStore(
   const had = copies.some((copy) => lost.includes(copy.region) && protects(copy));
   const isAsynchronous = wanted.replication === "asynchronous";
   if (!had || left.length >= (isAsynchronous || wanted.survive ? 1 : wanted.acknowledgements)) return [];
-  // It does not go on without the control store.
+  // The primary cannot continue without the control store.
   const atBest = ofVotes(topology, view, lost).some(({ severity }) => severity === "down") ? "at best " : "";
   if (atBest && losesStore(topology, view, lost)) return [];
   return wanted.strict || isAsynchronous
@@ -170,11 +171,11 @@ function ofServices(
 ): readonly Effect[] {
   const isDownIn = ({ down = [] }: ServiceView, region: RegionName) =>
     down.some((place) => place.region === region);
-  // What is down there already moves nowhere.
+  // A service that is already down there has no traffic to move.
   const here = services.filter((service) =>
     lost.some((region) => service.targets.includes(region) && !isDownIn(service, region)),
   );
-  // DRAIN-1: they serve again when no other region can.
+  // DRAIN-1: drained regions serve again when no other region can.
   const isDrained = (region: RegionName, service: string) =>
     regions.some(
       ({ name, state, agentAlive, drains = [] }) =>
@@ -227,7 +228,7 @@ export function missingCapacity(
   return `${short.regions.join(" and ")} can carry ${short.capacityRps} of ${short.demandRps} requests a second: ${describeNames(short.services)} would be degraded or refused in part`;
 }
 
-/** After the loss of a second region nobody decides any more; so the first loss is worth a word. */
+/** Losing a second region would leave no quorum for decisions, so the first loss deserves a warning. */
 function ofVotes(topology: Topology, view: StatusView, lost: readonly RegionName[]): readonly Effect[] {
   const voters = votingRegions(topology).map(({ name }) => name);
   const alive = view.regions.filter(
@@ -243,7 +244,7 @@ function ofVotes(topology: Topology, view: StatusView, lost: readonly RegionName
   return [{ severity: "down", text }];
 }
 
-/** Whether the members of the control store that are left, by the addresses of their hosts, are too few. */
+/** Whether too few control store members would remain. Members are matched to hosts by address. */
 function losesStore({ store }: Topology, view: StatusView, lost: readonly RegionName[]): boolean {
   if (store.kind !== "etcd") return false;
   const isLeft = (url: string) => {

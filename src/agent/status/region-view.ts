@@ -18,7 +18,7 @@ function besideOf({ neighbours = {} }: AgentState): Readonly<Record<string, stri
   return versionsOf(neighbours);
 }
 
-/** null: the agent never wrote its record. */
+/** Returns null if the agent never wrote its record. */
 function versionOf(said: { readonly version?: string | undefined } | undefined): string | null {
   return said ? (said.version ?? firstVersion) : null;
 }

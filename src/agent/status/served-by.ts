@@ -36,7 +36,10 @@ export function servedBy(state: AgentState, store: DataStoreView, now: InstantMs
   return `writes to ${store.name} ${flow} ${region} (${member}, epoch ${store.epoch})${why}; if ${store.survival ? "the region" : "it"} fails now, ${store.takeover.text}`;
 }
 
-/** How long this agent has had no sign of a quorum of the control store; null: it has. A member that is cut off goes on answering. */
+/**
+ * Returns how long this agent has seen no control store quorum, or null if it sees one. A partitioned member
+ * still responds.
+ */
 export function storeLostFor({ storeSeenAt, timing }: AgentState, now: InstantMs): SpanMs | null {
   const unseenMs = now - storeSeenAt;
   return timing.storeLostMs < unseenMs ? unseenMs : null;
@@ -81,7 +84,10 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
   return `writes to ${store.name} are NOT served: ${silent}; ${store.holding || "its lease has expired, and another member may take over"}`;
 }
 
-/** What happens if the hosts `lost`, which include that of the primary, fail now. `gone`: hosts to count on no longer. */
+/**
+ * What happens if the hosts `lost`, which include that of the primary, fail now. `gone` lists the hosts that
+ * are already unavailable.
+ */
 export function takeoverOf(
   state: AgentState,
   store: DataStoreView,
@@ -159,21 +165,22 @@ function standbyTakeoverOf(
     (one) =>
       isLeft(one.name) &&
       standbys.includes(one.name) &&
-      // While commits wait for them, they miss none that was acknowledged. One that says that it streams, and does not, may be dead.
+      // While commits wait for the standbys, they miss no acknowledged commit. A standby that reports
+      // streaming but does not stream may be dead.
       (one.streaming ||
         (store.stalled !== undefined &&
           one.state === "standby" &&
           one.epoch === store.epoch &&
           reportOf(state, dataStore, one.name)?.streaming === false)),
   );
-  // A copy goes on streaming while its agent is stopped, but is neither sealed nor promoted.
+  // A standby keeps streaming while its agent is stopped, but is neither sealed nor promoted.
   const tended = streaming.filter((one) => isHeard(hostOf(one)));
   const needed = isAsynchronous ? 1 : sealsNeeded(store.durable);
   const isFull = ({ name }: MemberView) => reportOf(state, dataStore, name)?.full === true;
   const whole = [...tended, ...following].filter(
     (one) => !one.damaged && !isFull(one) && !hasUnresponsiveGate(one),
   );
-  // No person can order a failover for which votes are missing, nor one to the copy of the WAL.
+  // An operator cannot order a failover without enough votes, or to the WAL copy.
   const isAlone =
     walCopy !== undefined &&
     store.members.every((one) => !isLeft(one.name) || !isHeard(hostOf(one)) || one.state === "stopped");
@@ -267,8 +274,8 @@ function replayText(heir: MemberView): string {
 const lateMinMs: SpanMs = 1000;
 
 /**
- * When another host's agent was last heard, if it should have been since: a sentence. Empty: what it said is of now. `isFollowed`: copies
- * still hear its primary.
+ * Describes when another host's agent last reported, if it is overdue. Returns an empty string if its report
+ * is current. `isFollowed` says whether standbys still stream from its primary.
  */
 export function lastSeen(
   { agents, self, timing: { beatMs } }: AgentState,
@@ -282,24 +289,27 @@ export function lastSeen(
   return `last heard ${atLeast(agents[host])}${describeSpan(Math.ceil(unheardMs / 1000) * 1000)} ago`;
 }
 
-/** An agent that has just started does not know how old the last word of another one is. */
+/** A newly started agent does not know the age of another agent's last report. */
 function atLeast(seen: ObservedAgent | undefined): string {
   return seen && !isKnownAlive(seen) ? "at least " : "";
 }
 
-/** Whether the host's agent was alive when the control store last answered. */
+/** Whether the host's agent was alive when the control store last responded. */
 export function wasSeenAlive({ agents, storeSeenAt, timing }: AgentState, host: HostName): boolean {
   const seen = agents[host];
   return seen !== undefined && storeSeenAt - seen.seenAt <= silentAfterMs(seen, timing);
 }
 
-/** Whether this agent has run too briefly to call that of a region silent. */
+/** Whether this agent started too recently to consider the host's agent silent. */
 function isAwaited({ agents, startedAt, timing }: AgentState, host: HostName, now: InstantMs): boolean {
   const seen = agents[host];
   return seen !== undefined && !isKnownAlive(seen) && now - startedAt < timing.silentMs;
 }
 
-/** Whoever has just started reads the last words of the dead too. Those of the living are followed by others within a beat. */
+/**
+ * A newly started agent also reads the last records of dead agents. A live agent writes another within one
+ * heartbeat.
+ */
 export function silentAfterMs(seen: ObservedAgent, { silentMs, beatMs }: Timing): SpanMs {
   return isKnownAlive(seen) ? silentMs : 2 * beatMs;
 }

@@ -1,4 +1,7 @@
-/** A service as `holdfast status` shows it: the regions that get its requests, and those where it does not answer. */
+/**
+ * A service as `holdfast status` shows it: the regions that get its requests, and those where it does not
+ * respond.
+ */
 
 import type { AgentState } from "../../core/machine/state.ts";
 import {
@@ -32,7 +35,8 @@ export function viewServices(
       const seenBy = watchers
         .filter(({ sees }) => sees[`${service.name}/${region}`] === "down")
         .map(({ name }) => name);
-      // It answers its own region, and most others: the few do not reach that region (`unreachedOf`).
+      // If the service responds to its own region and most others, the minority cannot reach that region
+      // (`unreachedOf`).
       const others = watchers.filter(({ name }) => name !== region);
       const isReached = others.length < watchers.length && !seenBy.includes(region);
       return seenBy.length < (isReached ? majorityOf(others) : 1) ? [] : [{ region, seenBy }];

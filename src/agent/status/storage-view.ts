@@ -15,7 +15,7 @@ import type { DataStore } from "../../core/model/topology.ts";
 
 type Reports = ReadonlyMap<MemberName, MemberReport | undefined>;
 
-/** Null: the commits of the primary complete, or its agent does not measure them. */
+/** Returns null if the commits of the primary complete, or its agent does not measure them. */
 export function waitingCommits(
   lease: LeaseRecord,
   reports: Reports,

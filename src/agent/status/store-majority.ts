@@ -7,7 +7,7 @@ import type { TakeoverView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { majorityOf } from "../../core/model/voters.ts";
 
-/** `takeover`, unless the members of the store that answer are too few without those on the hosts `lost`. */
+/** Returns `takeover`, unless too few responsive store members would remain without the hosts in `lost`. */
 export function withStoreLeft(
   takeover: TakeoverView,
   { store, regions }: Pick<Topology, "store" | "regions">,

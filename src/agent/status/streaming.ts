@@ -1,4 +1,7 @@
-/** Who streams from whom. A standby and its primary both tell it, and one of them may have died since its last word. */
+/**
+ * Determines which standbys stream from the primary. Both sides report this, and either may have died since
+ * its last report.
+ */
 
 import type { AgentState } from "../../core/machine/state.ts";
 import { hostOfMember } from "../../core/model/hosts.ts";
@@ -6,7 +9,7 @@ import type { MemberName } from "../../core/model/id.ts";
 import type { MemberReport } from "../../core/model/record.ts";
 import type { DataStore } from "../../core/model/topology.ts";
 
-/** True: both say so. */
+/** Returns true if both sides report streaming. */
 export function isStreaming(
   state: Pick<AgentState, "agents">,
   dataStore: DataStore,

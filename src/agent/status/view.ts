@@ -1,4 +1,4 @@
-/** The status of an agent, for people and scripts. */
+/** The status of an agent, for operators and scripts. */
 
 import { effectiveProfile, expiresAt, isExpired } from "../../core/lease/lease.ts";
 import { isInPlannedPause } from "../../core/machine/cutover.ts";
@@ -39,7 +39,7 @@ import { spareMembers } from "./store-majority.ts";
 import { isStreaming, reportOf } from "./streaming.ts";
 import { viewSurvival } from "./survival-view.ts";
 
-/** With the links between regions, which the machine does not know of. */
+/** Returns the status including the links between regions, which the machine does not track. */
 export function shownStatus(
   state: AgentState,
   {
@@ -60,7 +60,8 @@ export function shownStatus(
     goneMs < now - (state.agents[name]?.seenAt ?? now) &&
     goneMs < (silence?.(name) ?? Number.POSITIVE_INFINITY);
   const unheard = votersOf(state.topology).filter(isUnheard);
-  // An agent that stops cleanly may be back soon, so it wakes nobody yet. But no promise counts on it.
+  // An agent that stops cleanly may be back soon, so it triggers no page yet. But no predicted takeover
+  // relies on it.
   const gone = unheard.filter((name) => typeof silence?.(name) === "number");
   const silentStoreMembers = store.silentMembers?.() ?? [];
   const view = viewStatus(state, now, unheard, silentStoreMembers, isSettled, gone);
@@ -84,8 +85,9 @@ export function shownStatus(
 }
 
 /**
- * People hear of a lost region after two missed heartbeats and four missed beacons. The lease waits longer, because a wrong verdict there
- * costs a failover. Shorter: a page for each short pause of a machine.
+ * Operators are notified of a lost region after two missed heartbeats and four missed beacons. The lease
+ * waits longer, because a wrong verdict there costs a failover. A shorter time would page for each short
+ * pause of a machine.
  */
 function goneAfterMs({ timing: { beatMs } }: AgentState): SpanMs {
   return Math.max(2500, 2.5 * beatMs);
@@ -169,7 +171,10 @@ function listed(names: readonly string[]): string {
 
 const namedMax = 3;
 
-/** As its agent wrote it down. Without the store an agent writes nothing, and knows of its own member all the same. */
+/**
+ * Returns the member's report from its agent's record. Without the store, an agent writes no record but still
+ * knows its own member's state.
+ */
 function reportFrom(
   state: AgentState,
   known: DataStoreState,
@@ -301,7 +306,10 @@ function viewWalCopy(
   };
 }
 
-/** A primary that is gone is in the lease for a while. That its copies hear nothing from it shows sooner. */
+/**
+ * A failed primary stays in the lease for a while. Its standbys show sooner that they receive nothing from
+ * it.
+ */
 function stalledText(
   state: AgentState,
   dataStore: DataStore,
@@ -321,7 +329,7 @@ function stalledText(
   const seen = state.agents[leader ? hostOf(leader) : state.self];
   if (seen && seen.record.region !== state.self && !isKnownAlive(seen))
     return { stalled: `the agent of ${state.self} has just started, and has no report from ${holder} yet` };
-  // Without the store nobody is heard, and the primary goes on by the promises of the others (LEASE-6).
+  // Without the store no reports arrive, and the primary continues on the other agents' promises (LEASE-6).
   const isStoreLost = storeLostFor(state, now) !== null;
   const isFollowed = members.some(
     (member) => member !== leader && reportOf(state, dataStore, member.name)?.streaming,
@@ -346,7 +354,10 @@ function stalledText(
   };
 }
 
-/** An agent without a copy that runs decides nothing while there is no primary: then those that have one say why they wait. */
+/**
+ * While there is no primary, an agent without a running member makes no decisions, so it shows why the agents
+ * that have one are waiting.
+ */
 function heldBy(
   state: AgentState,
   { dataStore, lease, holding, local, asked, member }: DataStoreState,

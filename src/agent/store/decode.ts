@@ -27,7 +27,7 @@ import type { StoredRecord } from "../../ports/store.ts";
 import { unpackTable } from "./table-text.ts";
 
 const whole = z.number().int().nonnegative();
-/** Negative: FOLLOWER-6. */
+/** May be negative (FOLLOWER-6). */
 const basis = z.number().int();
 
 /** One of `known`, or `unknown` for a word that a newer version has added. */
@@ -235,7 +235,7 @@ const agentRecord = z.object({
   silentPlanes: z.array(z.string()).optional(),
   topology: z.string().default(""),
   holding: z.record(z.string(), z.string()).default({}),
-  // One of another kind is for a later version.
+  // Other kinds belong to later versions, and are ignored.
   asks: z
     .record(z.string(), z.object({ kind: z.enum(["approval", "loss"]), awaits: z.array(z.string()) }))
     .optional()
@@ -342,7 +342,7 @@ export function decodeRecord(key: string, text: string): Decoded {
   };
 }
 
-/** null: there is none, or it cannot be read. `R` must be the type of its key. */
+/** Returns null if the record is missing or cannot be read. `R` must be the type of its key. */
 export function recordIn<R>(stored: StoredRecord | null): R | null {
   const decoded = stored && decodeRecord(stored.key, stored.value);
   return decoded?.kind === "decoded" ? (decoded.record as R) : null;

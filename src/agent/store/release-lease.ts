@@ -36,7 +36,8 @@ export async function releaseLease(
       return `a newer version wrote the lease of ${name}: use "holdfast release" of that version`;
     if (record.holder !== member)
       return `${record.holder} is the primary of ${name}, and has the latest writes: first move the primary to the region of ${member} with "holdfast switchover ${name}"`;
-    // A claim that has not led to a primary yet may still fail, and the copy of this member be put aside for another one.
+    // A claim that has not produced a primary yet may still fail, and this member's data may then be set
+    // aside and replaced.
     if (record.primary !== null && record.primary.member !== member)
       return `${member} is taking ${name} over from ${record.primary.member}, and is not primary yet: try again when "holdfast status" shows it as the primary`;
     const because = `its cluster was given back by ${by}`;

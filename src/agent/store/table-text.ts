@@ -35,7 +35,10 @@ export function unpackTable(record: SignedTable & { readonly packed?: unknown })
   return { ...signed, table: { ...signed.table, services } };
 }
 
-/** Why the control store refuses a table of this size, and what helps; empty: it accepts it. */
+/**
+ * Returns why the control store would reject a table of this size and how to fix that, or an empty string if
+ * it fits.
+ */
 export function tableSizeProblem(text: string): string {
   const bytes = Buffer.byteLength(text);
   if (bytes <= tableBytesMax) return "";

@@ -25,7 +25,7 @@ export async function watchStore(
       tell({ kind: "record-changed", key: record.key, revision: record.revision, record: decoded.record });
     if (decoded.kind === "poisoned")
       log("alarm", `ignored an invalid record in the control store: ${decoded.because}`);
-    // What is over affects no decision either.
+    // Past incidents affect no decision either.
     else if (decoded.kind !== "decoded" || record.key.startsWith(recordKeys.incident(""))) onOther(record);
   };
   const gone = (key: string, revision: number) => {
@@ -45,7 +45,7 @@ export async function watchStore(
       case "snapshot": {
         const present = new Set(event.records.map((record) => record.key));
         for (const key of [...known.keys()]) if (!present.has(key)) gone(key, event.revision);
-        // The lease comes last, so that votes and claims are decided with all reports about the copies.
+        // The lease comes last, so that votes and claims are decided with all reports about the members.
         const rank = (record: StoredRecord) => (record.key.startsWith(recordKeys.lease("")) ? 1 : 0);
         for (const record of [...event.records].sort((a, b) => rank(a) - rank(b))) put(record);
         break;
