@@ -42,7 +42,7 @@ const keepEveryMs: SpanMs = 5000;
 
 export interface ArchiveParts {
   readonly members: ReadonlyMap<string, { readonly database: { readonly wal?: MemberWal } }>;
-  /** Opens an archive destination. Absent: this agent archives nothing. */
+  /** Opens an archive destination. If omitted, this agent archives nothing. */
   readonly openPlace?: (place: ArchiveDestination, store: string, keyFile?: string) => Objects;
   readonly runArchiveTask?: RunArchiveTask;
 }
@@ -137,7 +137,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
       if (openPlace && (place.to.kind === "s3" || hostOf(place.to) === region))
         startPlace(dataStore, place, openPlace(place, dataStore.name, dataStore.archive?.keyFile));
 
-  /** ARCHIVESLOT-1. What no place needs any more, or ever did, is let go once. */
+  /** ARCHIVESLOT-1. WAL that no destination needs, or ever needed, is released once. */
   const keep = async () => {
     for (const dataStore of dataStores) {
       const { name, archive } = dataStore;
@@ -154,7 +154,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
       // Its records may not have been read yet, and nothing is needed of an archive that has not begun.
       if (needed === null && (archive !== undefined || kept.has(name))) continue;
       const bytes = await wal.retainWalFrom(needed);
-      // Said once, also where the disk stays full.
+      // Log this once, even if the disk stays full.
       if (bytes === null && kept.get(name) !== 0)
         log("alarm", `${own.name} no longer keeps WAL for the archive of ${name}, which would fill its disk`);
       kept.set(name, bytes ?? 0);

@@ -25,7 +25,10 @@ import { describeKeyless } from "./diagnostics.ts";
 import { createKeyCheck } from "./key-check.ts";
 
 const taskAgainMs: SpanMs = 300_000;
-/** After a first failure: a change of primary or a restart cuts short what is under way, and is over by then. */
+/**
+ * The delay after a first failure. A change of primary or a restart interrupts a task, and has finished by
+ * then.
+ */
 const taskSoonMs: SpanMs = 10_000;
 /** It lists the objects since the last base backup: some requests to a bucket. */
 const findLossEveryMs: SpanMs = 300_000;
@@ -43,7 +46,10 @@ interface Destination {
   readonly place: ArchiveDestination;
   readonly objects: Objects;
   readonly state: () => AgentState;
-  /** Merges a change into its record, whichever agent has written that last. false: writes nothing. */
+  /**
+   * Merges a change into its record, whichever agent has written that last. Writes nothing if `change`
+   * returns false.
+   */
   readonly update: (change: (record: ArchiveRecord) => Partial<ArchiveRecord> | false) => Promise<unknown>;
 }
 
@@ -51,12 +57,12 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
   const { region, dataStore, place, objects, state, update } = destination;
   const title = `the archive of ${dataStore.name} in ${objects.title}`;
   const keysNow = createKeyCheck(objects, clock);
-  /** null: this agent has not looked yet. */
+  /** Null until this agent has checked. */
   let replaces: boolean | null = null;
   let failingSince: InstantMs | null = null;
   let gaveAt: InstantMs | null = null;
   let logged = "";
-  /** Of the primary `of`, and not archived yet. */
+  /** A position of the primary `of` that is not archived yet. */
   let awaited: (Source["known"] & { readonly of: string }) | null = null;
 
   const ship = async (wal: MemberWal, source: Source, before: ArchiveRecord) => {

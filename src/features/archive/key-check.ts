@@ -31,7 +31,10 @@ export function createKeyCheck(objects: Objects, clock: Clock) {
   };
 }
 
-/** The value of `KeyHistory.unopenedUntil`. `since`: when the history began. Rejects if the place cannot be read. */
+/**
+ * The value of `KeyHistory.unopenedUntil`. `since`: when the history began. Rejects if the destination cannot
+ * be read.
+ */
 async function findUnopened(
   place: Objects,
   { first, last }: NonNullable<ArchiveRecord["backups"]>,

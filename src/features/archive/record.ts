@@ -63,5 +63,5 @@ const archiveRecord = z.looseObject({
   backingUp: z.looseObject({ by: z.string(), since: z.number() }).optional(),
 });
 
-/** null: it is no such record. */
+/** Returns null if the text is not an archive record. */
 export const parseArchiveRecord = (text: string) => readAs<ArchiveRecord>(archiveRecord, text);

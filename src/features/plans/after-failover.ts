@@ -1,4 +1,7 @@
-/** Plans that begin by themselves after a failover. Every agent sees it in the lease, so the one that led it may die with its region. */
+/**
+ * Plans that start automatically after a failover. Every agent sees the failover in the lease, so they start
+ * even if the agent that performed it is lost with its region.
+ */
 
 import type { AgentState } from "../../core/machine/state.ts";
 import type { Epoch, RegionName, StoreName } from "../../core/model/id.ts";
@@ -13,21 +16,24 @@ import type { RunRequests } from "./requests.ts";
 
 export interface DuePlan {
   readonly plan: string;
-  /** That lost the primary. */
+  /** The region that lost the primary. */
   readonly region: string;
   readonly incident: string;
-  /** One that has begun since then is for this loss. */
+  /** A run that started at or after this time covers this loss. */
   readonly since: WallMs;
-  /** Absent: the failover `incident`. */
+  /** The reason for the run. Defaults to naming the failover `incident`. */
   readonly why?: string;
 }
 
-/** An agent that has heard nothing for so long may have missed a planned change among several, and leaves it to the others. */
+/**
+ * An agent without updates for this long may have missed a switchover among several changes, so it leaves the
+ * start to the other agents.
+ */
 const deafAfterMs: SpanMs = 60_000;
-/** The newest losses. */
+/** The number of recent losses to remember. */
 const keptMax = 20;
 
-/** To be called often: it compares what leads with what led before. */
+/** Call the returned function frequently. It compares the current primaries with the previous ones. */
 export function createLossWatch(
   topology: Topology,
   clock: ClockReadings,
@@ -73,7 +79,10 @@ interface DueOptions extends Pick<RunRequests, "start"> {
   readonly all: () => readonly Run[];
 }
 
-/** To be called often. Begins a plan once for each loss, also if several data stores were there. */
+/**
+ * Call the returned function frequently. It starts a plan once per loss, even if the region had several data
+ * stores.
+ */
 export function createDueStarts({ clock, log }: Ports, { due, all, start }: DueOptions): () => Promise<void> {
   /** Losses after which a plan has begun. An incident may stay known for longer than the runs are kept. */
   const settled = new Set<string>();
@@ -82,7 +91,7 @@ export function createDueStarts({ clock, log }: Ports, { due, all, start }: DueO
       const loss = `${plan} ${incident}`;
       if (settled.has(loss)) continue;
       const runs = all().filter((run) => run.plan === plan);
-      // What is open belongs to this loss as well: begun after it, the plan would surprise everybody.
+      // An open run also covers this loss: starting the plan again after it would surprise operators.
       if (runs.some(({ at, ended }) => since <= at || ended === null)) {
         settled.add(loss);
         continue;

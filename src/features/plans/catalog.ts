@@ -27,27 +27,30 @@ import { pastKey, viewPlan, whyStuck } from "./decisions/view.ts";
 export interface PlansOptions {
   readonly topology: Topology;
   readonly region: string;
-  /** Saves all plans on the disk of this host, and their pages by name. undefined: they are not saved. */
+  /** Saves all plans on the disk of this host, and their pages by name. If undefined, they are not saved. */
   readonly keep: ((view: PlansView, pages: Readonly<Record<string, string>>) => Promise<void>) | undefined;
   readonly incidents: () => Promise<readonly IncidentRecord[]>;
   readonly shortWithout: (status: StatusView) => NonNullable<PlanFacts["shortWithout"]>;
   readonly view: () => StatusView;
   readonly whyNoDrain: (region: string) => string;
-  /** Carried out before. */
+  /** Returns the earlier runs. */
   readonly runs: () => readonly Run[];
 }
 
 export interface Plans {
   view(): PlansView;
-  /** What plans are computed from now. */
+  /** Returns the current inputs for computing plans. */
   facts(): PlanFacts;
   readonly expand: Expand;
 }
 
 const pastEveryMs = 300_000;
-/** So long after a change of primary its record may still be written, and the times are read at each look. */
+/**
+ * The record of a change of primary may still be written for this long, so the durations are reread on every
+ * check meanwhile.
+ */
 const recordedWithinMs = 30_000;
-/** People see by the time on the page that somebody still looks after it. */
+/** The timestamp on a page shows operators that it is still being updated. */
 const writtenEveryMs = 3_600_000;
 
 export function startCatalog({ clock, every }: Runtime, options: PlansOptions): Plans {
@@ -95,7 +98,7 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
   };
 
   every("saving the plans on this host's disk", 10_000, async () => {
-    // What an agent computes that hears nobody would replace the plan that is needed now.
+    // An isolated agent must not overwrite the stored plan, which is needed most now.
     const status = options.view();
     if (keep === undefined || status.isStoreLost || status.storeSeenMsAgo === null) return;
     await readPast(status);
@@ -116,7 +119,7 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
   return { view, facts, expand };
 }
 
-/** Until customers were served again, not until the last step. */
+/** Measures the time until clients were served again, not until the last step. */
 export function pastTimes(incidents: readonly IncidentRecord[]): Readonly<Record<string, PastDuration>> {
   const spans: Record<string, SpanMs[]> = {};
   for (const { kind, dataStore, chronicle } of incidents) {
@@ -128,14 +131,14 @@ export function pastTimes(incidents: readonly IncidentRecord[]): Readonly<Record
   return Object.fromEntries(Object.entries(spans).map(([name, all]) => [name, pastTimeOf(all)]));
 }
 
-/** Of steps that were done, by whoever. */
+/** Returns the durations of completed steps, regardless of who performed them. */
 export function stepTimes(runs: readonly Run[]): Readonly<Record<string, PastDuration>> {
   const spans: Record<string, SpanMs[]> = {};
   for (const { steps, progress } of runs)
     for (const { id, act } of steps) {
       const step = progress[id];
       if (step?.state !== "done" || step.endedAt === undefined) continue;
-      // How long something took that was so before would be believed once.
+      // The duration of a step that had nothing to do would give a misleading estimate.
       if (wasAlreadyDone(step) || (act.kind === "wait" && act.for.kind !== "served")) continue;
       const key = pastKey(act);
       spans[key] = [...(spans[key] ?? []), Math.max(0, step.endedAt - step.at)];

@@ -1,4 +1,7 @@
-/** Tries what the steps of all plans need of this host, and changes nothing: commands, files, and whether others answer. */
+/**
+ * Checks this host against the prerequisites of all plan steps, without changing anything: commands, files,
+ * and whether external systems respond.
+ */
 
 import { regionOfHost } from "../../core/model/hosts.ts";
 import type { PlanCheck } from "../../core/model/plan.ts";
@@ -30,7 +33,7 @@ export async function checkPlans(options: Options): Promise<readonly PlanCheck[]
     const plan = plans.expand(name);
     return (plan?.steps ?? []).map((step) => ({ plan: name, about: plan?.region ?? null, step }));
   });
-  /** Many plans say the same. */
+  /** Many plans have the same prerequisites. */
   const known = new Map<string, Promise<string>>();
   const once = (key: string, look: () => Promise<string>) => {
     const before = known.get(key) ?? look().catch((error: Error) => error.message);
@@ -57,12 +60,12 @@ export async function checkPlans(options: Options): Promise<readonly PlanCheck[]
           because: await once(`${act.url} ${act.tokenFile}`, async () => {
             if (act.tokenFile !== null && readToken(act.tokenFile) === null)
               return `there is no file ${act.tokenFile}`;
-            // Not only in an outage, when the disk of this host may hang.
+            // Load the module now rather than in an outage, when this host's disk may hang.
             await import("../../host/network/external-fetch.ts");
             return (await prober.dependency(new URL(act.url).origin, answerWithinMs)).problem;
           }),
         };
-      // Whether it is true now says nothing; whether it can be asked does.
+      // What matters is whether the condition can be evaluated, not whether it is true now.
       const condition = act.kind === "wait" ? act.for : step.until;
       if (condition?.kind === "prometheus" || condition?.kind === "rows") {
         if (!isMeasuredIn(host, condition, topology, facts.view)) return { ...told, by: "all", because: "" };

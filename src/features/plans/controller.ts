@@ -23,9 +23,9 @@ export interface RunsOptions extends RecordParts, Omit<EffectParts, "clock">, Re
 }
 
 export interface Runs extends RunRequests {
-  /** The newest first. */
+  /** Lists the runs, newest first. */
   all(): readonly Run[];
-  /** The steps that this agent performs now; empty: none. */
+  /** Names the steps that this agent is performing, or returns an empty string. */
   runningSteps(): string;
   /** While paused, this agent starts no step. */
   pause(isPaused: boolean): void;
@@ -43,7 +43,7 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
   const effects = { ...options, clock };
   /** `RUN/STEP` -> its state, and when this agent first saw that. */
   const steps = new Map<string, { readonly as: string; readonly since: InstantMs }>();
-  /** Until then this agent could not have heard any other. */
+  /** Before this time, this agent could not have received other agents' heartbeats. */
   let deafUntil = clock.now();
   let isPaused = false;
 

@@ -1,6 +1,7 @@
 /**
- * Tries the steps of people's own plans once a day. Each agent writes what its host lacks into the control store and reads that of the
- * others: one agent sends the messages for all, and a command is missing only if no host allows it.
+ * Checks the steps of user-defined plans once a day. Each agent writes what its host lacks into the control
+ * store and reads that of the others: one agent sends the notifications for all, and a command is missing
+ * only if no host allows it.
  */
 
 import { z } from "zod";
@@ -21,7 +22,7 @@ interface Options {
   readonly topology: Topology;
   readonly region: string;
   readonly view: () => StatusView;
-  /** Tries the steps on this host. */
+  /** Checks the steps on this host. */
   readonly check: () => Promise<readonly PlanCheck[]>;
 }
 
@@ -31,7 +32,7 @@ const dayMs: SpanMs = 86_400_000;
 
 const record = z.looseObject({
   schema: z.literal(1),
-  /** Of the topology whose steps were tried. */
+  /** The digest of the topology whose steps were checked. */
   digest: z.string(),
   region: z.string(),
   steps: z.array(z.looseObject({ plan: z.string(), step: z.string(), by: z.string(), because: z.string() })),
@@ -51,7 +52,7 @@ export function startDailyChecks(
 
   const publish = async () => {
     const steps = (await check()).filter(({ plan, by, because }) => {
-      // What Holdfast computes is always as good as it can be.
+      // Operators have nothing to fix in the built-in plans.
       const isOwn = !["leave", "return"].includes(nameOf(plan));
       return (
         isOwn && (by === "any" || (because !== "" && (by === "all" || by === regionOfHost(topology, region))))
@@ -73,7 +74,7 @@ export function startDailyChecks(
     const heard = records
       .flatMap(({ value }) => readAs<PlanChecksView & { readonly digest: string }>(record, value) ?? [])
       .filter((one) => one.digest === digest && alive.includes(one.region));
-    // A host that has said nothing yet may allow the command.
+    // A host that has not reported yet may allow the command.
     const isWhole = alive.length <= heard.length;
     const known = heard.map((one) => ({
       ...one,
@@ -92,7 +93,7 @@ export function startDailyChecks(
   return () => found;
 }
 
-/** Without the region that it would be run for. */
+/** Returns the plan's name without its region. */
 function nameOf(plan: string): string {
   return plan.split(" ", 1)[0] ?? "";
 }

@@ -1,4 +1,7 @@
-/** Does what a step says: an order of Holdfast as people give it, a command that this host allows, or a request. */
+/**
+ * Performs a step: a Holdfast order such as an operator would give, a command that this host allows, or an
+ * HTTP request.
+ */
 
 import { once } from "node:events";
 import type { AgentState } from "../../core/machine/state.ts";
@@ -45,16 +48,19 @@ export interface EffectParts {
   readonly digest: (text: string) => string;
 }
 
-/** What is refused or unanswered may go a moment later: a copy catches up, a receiver comes back. */
+/**
+ * A call that is refused or gets no response may succeed a moment later, when a standby catches up or a
+ * receiver recovers.
+ */
 const tryForMs = 60_000;
 const againAfterMs = 1000;
 const stepMs = 2500;
-/** RUN-2: others take a silent agent for gone only after more than twice as long. */
+/** RUN-2: other agents wait more than twice this long before they consider a silent agent lost. */
 const beginWithinMs = 2000;
 const noteWithinMs = 1000;
 const followEveryMs = 200;
 
-/** Why this agent cannot do it; empty: it can. */
+/** Returns why this agent cannot perform the action, or an empty string if it can. */
 export function localRefusal(
   { region: host, state, commands }: EffectParts,
   run: Run,
@@ -69,7 +75,10 @@ export function localRefusal(
   return commands.whyNotAllowed(act.run);
 }
 
-/** Performs a step and audits it. An agent that stops does not interrupt the step, nor wait for it: others find out what came of it. */
+/**
+ * Performs a step and audits it. An agent that stops does not interrupt the step, nor wait for it: other
+ * agents determine its outcome.
+ */
 export function performTask(
   parts: EffectParts,
   { run, step, decidedAt }: StepTask,
@@ -99,19 +108,19 @@ export function performTask(
       why: `${run.plan}, begun by ${run.by}`,
       evidence: { run: run.id, ...(because !== "" && { because }) },
     });
-    // A disk that hangs would keep the step from the others, who see that this agent lives.
+    // A hung disk must not block the step: other agents would not take it over while this agent is alive.
     await Promise.race([noted, sleep(parts.clock, noteWithinMs)]);
     return effect;
   };
   return Promise.race([audited(), once(stopping, "abort").then(() => Promise.reject(stopping.reason))]);
 }
 
-/** `key`: the same in each repetition. Never rejects. */
+/** `key` is the same in each retry. Never rejects. */
 export async function perform(parts: EffectParts, run: Run, step: PlanStep, key: string): Promise<Effect> {
   const { act } = step;
   const { clock, ordering } = parts;
   const signal = clock.timeout(step.withinMs ?? 600_000);
-  // Who approves a failover is seldom the person who has started the plan.
+  // The operator who approves a failover is seldom the one who started the plan.
   const approval = run.answers.findLast((given) => given.step === step.id && given.answer === "approve");
   const isMaintenance = run.steps.some((one) => "maintenance" in one.act);
   const by = isMaintenance ? run.by : `${approval?.by ?? run.by} (plan ${run.plan})`;
@@ -149,7 +158,7 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
   }
 }
 
-/** Repeats `attempt` while it returns a string: the reason of a failure that may pass. */
+/** Retries `attempt` while it returns a string, which is the reason for a possibly transient failure. */
 async function persist(
   clock: Clock,
   attempt: (lastFailure: string) => Promise<Effect | string>,
@@ -165,7 +174,7 @@ async function persist(
   return effect ?? { kind: "failed", because: because || "the step timed out" };
 }
 
-/** Tries again while the control store is silent: an order that arrives twice is the same order. */
+/** Retries while the control store is unresponsive. Orders are idempotent. */
 function ordered(clock: Clock, order: () => Promise<Ordered>): Promise<Effect> {
   return persist(clock, async () => {
     const outcome = await order();
@@ -204,7 +213,7 @@ function change(
     });
     if (!finished) return "no agent accepted the request in time";
     const { status, detail: because } = finished;
-    // What came of it is measured next.
+    // The outcome is measured next.
     if (status === "succeeded" || status === "unknown") return { kind: "done", because };
     if (isRefusalFinal && epoch() === ifEpoch)
       return { kind: "failed", because: `the ${act.kind} of ${dataStore} is ${status}: ${because}` };

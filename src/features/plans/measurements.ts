@@ -1,4 +1,7 @@
-/** Measures what the status does not tell: journeys, a Prometheus, rows, and whether customers are really served. */
+/**
+ * Measures what the status does not show: synthetic checks, Prometheus queries, SQL queries, and whether
+ * clients are actually served.
+ */
 
 import { withoutCredentials } from "../../core/model/address.ts";
 import { hostOf, listsHosts, regionOfHost } from "../../core/model/hosts.ts";
@@ -23,11 +26,14 @@ import { isDeclared, undeclaredReason } from "./decisions/declared.ts";
 import { isDrained, primaryHostsOf, unmetReason } from "./decisions/measure.ts";
 
 export interface Measurements {
-  /** Empty: it is true. null: it was not measured yet in the last `withinMs`, or another agent measures it. */
+  /**
+   * Returns an empty string if the condition holds. Returns null if it was not measured in the last
+   * `withinMs`, or if another agent measures it.
+   */
   whyNot(condition: Condition, withinMs?: SpanMs): string | null;
-  /** Whether a look in the last `withinMs` has shown that it does not come true. */
+  /** Whether a check in the last `withinMs` has shown that the condition will not be met. */
   isHopeless(condition: Condition, withinMs: SpanMs): boolean;
-  /** Empty: the question gets an answer, right or wrong. */
+  /** Resolves with an empty string if the query returns a result, expected or not. */
   whyNoAnswer(question: Question): Promise<string>;
 }
 
@@ -46,22 +52,22 @@ interface Options {
 }
 
 const againAfterMs = 1000;
-/** A bad version is to fail few people. */
+/** Short, so that a bad version affects few users. */
 const compareEveryMs = 250;
 const oldAfterMs = 15_000;
 const askWithinMs = 5000;
 /** Long enough for requests that fail at once, short enough to wait for. */
 const countForMs = 3000;
-/** Of the answers, late by the target of their class. */
+/** The share of responses that may miss the latency target of their class. */
 const lateShareMax = 0.01;
 
 interface Measured {
   readonly why: string | null;
-  /** When it was begun. */
+  /** When the measurement started. */
   readonly at: InstantMs;
 }
 
-/** Counts from when a comparison began, and what came of it. */
+/** The counts at the start of a comparison, and its result. */
 interface Compared {
   readonly here: ResponseStats;
   readonly others: ResponseStats;
@@ -87,7 +93,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
     for (const journey of service.journeys) {
       if (name !== undefined && journey.name !== name) continue;
       const key = `${service.name}/${journey.name}`;
-      // One order proves it: the other looks of this step must not fill the shop with more (JOURNEY-1).
+      // One successful write is enough. Later checks in this step must not create more data (JOURNEY-1).
       if (!isReadOnlyCheck(journey) && sinceAt <= (passedAt.get(key) ?? Number.NEGATIVE_INFINITY)) continue;
       const { ok, problem } = await prober.journey(entrance.url, journey.steps, journey.timeoutMs);
       if (!ok)
@@ -147,7 +153,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
       : "";
   };
 
-  /** Rejects if there is no answer. */
+  /** Rejects if there is no response. */
   const ask = async (question: Question): Promise<string> => {
     if (question.kind === "prometheus") return await askPrometheus(clock, question);
     const member = topology.dataStores
@@ -247,7 +253,7 @@ export function isMeasuredIn(
       // A standby may be behind, or be a former primary.
       return primaryHostsOf(view, condition.dataStore).includes(region);
     case "served": {
-      // Where no customer enters, no request fails.
+      // A region that receives no client traffic sees no failed requests.
       const entered = votersOf(topology).filter(
         (name) =>
           httpEndpointOf(topology, name) !== null &&
@@ -261,13 +267,16 @@ export function isMeasuredIn(
   }
 }
 
-/** The version that gets a part of a region's requests; undefined: none does. */
+/** The version that gets a part of a region's requests, or undefined if none does. */
 function trialOf({ regions }: StatusView, service: string, region: string): string | undefined {
   const drains = regions.find(({ name }) => name === region)?.drains ?? [];
   return drains.find((drain) => drain.service === service && drain.percent < 100)?.version;
 }
 
-/** Of two versions that share the requests of a region, or of the region and the others. */
+/**
+ * Returns the response counts of two versions that share a region's requests, or of the region and the other
+ * regions.
+ */
 function answersOf(
   planes: readonly PlaneView[],
   { service, region }: Pick<Extract<Condition, { kind: "sound" }>, "service" | "region">,

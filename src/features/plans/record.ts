@@ -1,6 +1,6 @@
 /**
- * Runs in the control store. They are signed, since they say where agents send requests, what commands are told, and what people
- * have approved: who can only write to the store cannot make one, or change it.
+ * Runs in the control store. They are signed, since they contain request targets, command inputs and
+ * operators' approvals. Write access to the store is therefore not enough to create or change a run.
  */
 
 import { z } from "zod";
@@ -13,7 +13,7 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
 import type { StoredRun } from "./decisions/controller.ts";
 
-/** A word of a later version: nobody who reads it so acts on the run. */
+/** A value from a later version decodes as `unknown`. An agent that reads one does not act on the run. */
 const word = <const Known extends string>(...known: readonly Known[]) =>
   z.union([z.enum(known), z.string().transform((): "unknown" => "unknown")]);
 
@@ -29,7 +29,7 @@ const progress = z.looseObject({
   question: z.string().optional(),
 });
 
-/** Fields of later versions are carried on. */
+/** Fields of later versions are preserved. */
 const record = z.looseObject({
   schema: z.literal(1),
   id: z.string().min(1),
@@ -65,7 +65,7 @@ const acts: Readonly<Record<Run["steps"][number]["act"]["kind"], true>> = {
 
 export interface RecordParts {
   readonly seal: RecordSigner;
-  /** On the disk of this host: run, and when it started -> how often its record was written (RUN-5). */
+  /** Stores on this host's disk how often each run's record was written, by run ID and start time (RUN-5). */
   readonly marks: {
     read(): Readonly<Record<string, number>>;
     keep(marks: Readonly<Record<string, number>>): Promise<void>;
@@ -113,7 +113,7 @@ export function watchRuns(runtime: Runtime, { seal, marks }: RecordParts) {
       .filter(({ record: { run } }) => run.ended !== null && seen.delete(recordKeys.run(run.id)));
   return {
     refresh,
-    /** The newest first. */
+    /** Lists the runs, newest first. */
     each,
     all: () => each().map(({ record }) => record.run),
     get: (id: string) => seen.get(recordKeys.run(id)),

@@ -19,9 +19,12 @@ import { type RunRecords, storedRunsMax } from "./record.ts";
 export type RunOutcome = { readonly kind: "taken"; readonly view: RunView } | Refused;
 
 export interface RunRequests {
-  /** The same request begins one run. */
+  /** Idempotent: the same request starts only one run. */
   start(request: string, body: RunBody, signal: AbortSignal): Promise<RunOutcome>;
-  /** `whyNotOther`: why the person who answers may not give the approval of the run, which takes somebody else; empty: they may. */
+  /**
+   * `whyNotOther` returns why the responding operator may not approve the run, which needs a second operator,
+   * or an empty string if they may.
+   */
   answer(
     id: string,
     body: RunResponseBody,
@@ -34,7 +37,7 @@ export interface RequestParts {
   readonly digest: (text: string) => string;
   readonly view: () => StatusView;
   readonly expand: Expand;
-  /** null: the drain may be ordered. */
+  /** Returns null if the drain may be ordered. */
   readonly whyNoDrain: (region: string, order: DrainBody) => Problem | null;
 }
 
@@ -51,8 +54,8 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
       .sort((a, b) => b.revision - a.revision)[0]?.record.run.id ?? "none";
 
   /**
-   * Passes over earlier runs that this agent has not heard of yet, and those that nobody carries on, since they were signed with a key that
-   * is gone.
+   * Skips earlier runs that this agent has not seen yet, and those that no agent continues because their
+   * signing key is gone.
    */
   const writeFirst = async (run: Omit<Run, "id">, signal: AbortSignal) => {
     const { plan, region: about } = run;
@@ -102,7 +105,7 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
     const outcome = await writeFirst(run, signal);
     await records.deleteOldest();
     if (outcome) return outcome;
-    // Another agent has heard the same request, or another person was faster.
+    // Another agent received the same request, or another operator was faster.
     const other = begunBy();
     if (other) return { kind: "taken", view: viewRun(other) };
     return refuse("HOLDFAST_REQUEST_CONFLICT", whyNot() || `${plan} was started at the same time: try again`);
@@ -133,7 +136,8 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
               ? "no step is waiting for an operator; to skip a step that is still running, name it"
               : `name one of the steps that wait for an operator: ${asking.join(", ")}`,
           );
-        // To pass it over is to give it. A failover may be approved by everybody who may run "holdfast approve".
+        // Skipping an approval is equivalent to giving it. Any user who may run "holdfast approve" may
+        // approve a failover.
         const isApproval = run.steps.some(({ id: one, act }) => one === meant && act.kind === "approval");
         const forbidden = isApproval && (answer === "approve" || answer === "skip") ? whyNotOther(run) : "";
         if (forbidden !== "") return refuse("HOLDFAST_REQUEST_FORBIDDEN", forbidden);
@@ -147,7 +151,7 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
   };
 }
 
-/** null: somebody else was faster. */
+/** Returns null if a concurrent write won. */
 function outcomeOf(outcome: CasOutcome, run: Run): RunOutcome | null {
   if (outcome.kind === "succeeded") return { kind: "taken", view: viewRun(run) };
   return outcome.kind === "conflict" ? null : refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", failureOf(outcome));
@@ -163,7 +167,7 @@ function createStartLock(runtime: Runtime) {
   const { clock } = runtime;
   // Watched, because no request lasts long enough to see a lock become stale.
   const locks = watchRecords<object>(runtime, lockKey, () => ({}));
-  /** null: the lock was not free before the signal aborted. */
+  /** Resolves with null if the lock was not free before the signal aborted. */
   return async <T>(request: string, signal: AbortSignal, start: () => Promise<T>): Promise<T | null> => {
     const lock = await retry(clock, pollMs, signal, async () => {
       const held = locks.seen.get(lockKey);

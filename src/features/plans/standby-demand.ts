@@ -43,7 +43,7 @@ interface Watch {
   due: DuePlan | null;
 }
 
-/** The result is to be called often. */
+/** Call the returned function frequently. */
 export function createStandbyWatch(
   topology: Topology,
   clock: ClockReadings,

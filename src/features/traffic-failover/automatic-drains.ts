@@ -61,7 +61,7 @@ export async function writeDrain(
   });
 }
 
-/** Why the other regions cannot take the traffic of a service; empty: they can. */
+/** Why the other regions cannot take the traffic of a service, or an empty string if they can. */
 export function whyNoEvacuation(
   state: DrainState,
   name: ServiceName,

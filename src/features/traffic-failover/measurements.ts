@@ -48,7 +48,7 @@ export class Measurements {
     this.#region = regionOfHost(topology, host);
     this.#parts = parts;
     this.#services = new Map(topology.services.map((service) => [service.name, service]));
-    // Every agent tends the edges of regions without one; the first region judges them.
+    // Every agent manages the edges of regions without one; the first region judges them.
     const isFirst = hostsOf(topology)[0]?.name === host;
     this.#edges = edgesManagedBy(topology, host).filter((edge) => isFirst || hostOf(edge) === host);
     this.#readAt = parts.clock.now();
@@ -99,7 +99,7 @@ export class Measurements {
     return this.#byEdges.get(region)?.get(service) ?? this.#all.get(service) ?? null;
   }
 
-  /** At all edges that this agent reads. */
+  /** Returns the traffic at all edges that this agent reads. */
   atAllEdges(service: ServiceName): ServiceTraffic | null {
     return this.#all.get(service) ?? null;
   }

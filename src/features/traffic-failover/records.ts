@@ -27,9 +27,9 @@ const reportShape = z.object({
   ),
   /** `service/dependency`, or `/store` for a primary -> `failing`, or `passing` while another region reports it as failing. */
   dependencies: z.record(z.string(), z.string()),
-  /** See `ServiceTraffic.isFasterLocally`. Absent: none. */
+  /** See `ServiceTraffic.isFasterLocally`. Omitted if there are none. */
   fasterLocally: z.array(z.object(about)).optional(),
-  /** See `ShiftResults`. Absent: no traffic is shifted. */
+  /** See `ShiftResults`. Omitted if no traffic is shifted. */
   results: z
     .array(
       z.object({
@@ -43,7 +43,7 @@ const reportShape = z.object({
 
 const movesShape = z.looseObject({
   schema: z.literal(1),
-  /** The newest last. */
+  /** Sorted oldest first. */
   moves: z.array(z.looseObject({ ...about, at: z.number() })),
 });
 
@@ -58,9 +58,12 @@ export interface TrafficRecords {
   reportOf(region: RegionName): TrafficReport;
   /** Writes this agent's report if more than its numbers has changed, or those are old. */
   publish(report: TrafficReport): Promise<void>;
-  /** `heardAt`: when this agent heard of the newest. */
+  /** `heardAt` is when this agent learned of the newest move. */
   moves(): { readonly all: readonly Move[]; readonly heardAt: InstantMs };
-  /** False: another agent has added one that this agent has not heard of, or the outcome is unknown. */
+  /**
+   * Resolves with false if another agent has added a move that this agent has not seen, or if the outcome is
+   * unknown.
+   */
   addMove(move: Move): Promise<boolean>;
 }
 

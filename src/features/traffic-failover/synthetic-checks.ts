@@ -1,8 +1,9 @@
 /**
- * Runs the read-only journeys of a service directly against its endpoint in this region and in the next one, and compares the results.
+ * Runs the read-only synthetic checks of a service directly against its endpoint in this region and in the
+ * next one, and compares the results.
  *
- * It does so after a journey has failed, and while the service is evacuated from this region. So it also covers a service whose users do
- * not pass an edge, and one without users at the moment.
+ * It does so after a check has failed, and while the service is evacuated from this region. So it also covers
+ * a service whose users do not pass an edge, and one without users at the moment.
  */
 
 import type { RegionName, ServiceName } from "../../core/model/id.ts";
@@ -15,7 +16,7 @@ import type { Finding } from "../../core/traffic/failover/evacuation.ts";
 import type { TrafficParts } from "./parts.ts";
 
 export interface CheckResult {
-  /** null: nothing speaks against the region. */
+  /** Null if there is no evidence against the region. */
   readonly finding: Finding | null;
   readonly doPass: boolean;
 }
@@ -30,9 +31,11 @@ export function combineResults(results: readonly CheckResult[]): CheckResult {
 
 export interface SyntheticFacts {
   readonly rules: TrafficFailoverRules;
-  /** The endpoint that would get this region's requests; undefined: there is none. */
+  /** The endpoint that would get this region's requests, if there is one. */
   readonly other: Place | undefined;
-  /** Whether its last journey through the edge failed; null: the region has no edge that runs journeys. */
+  /**
+   * Whether the last synthetic check through the edge failed. Null if the region has no edge that runs them.
+   */
   readonly hasFailed: boolean | null;
   readonly isEvacuated: boolean;
   /** Older runs do not count. */
@@ -44,7 +47,7 @@ const comparesForMs: SpanMs = 15_000;
 const pauseMs: SpanMs = 60_000;
 const keptMs: SpanMs = 30_000;
 const runsMin = 3;
-/** Of all services together. */
+/** The limit for all services together. */
 const underWayMax = 40;
 
 type Place = Pick<Endpoint, "region" | "url" | "instances" | "relays">;
@@ -52,7 +55,7 @@ type Place = Pick<Endpoint, "region" | "url" | "instances" | "relays">;
 interface Watch {
   runs: { readonly at: InstantMs; readonly sample: Omit<RequestSample, "ageMs"> }[];
   comparesUntil: InstantMs;
-  /** Without an edge: when the journeys run next, and whether one has failed. */
+  /** Without an edge: when the checks run next, and whether one has failed. */
   dueAt: InstantMs;
   hasFailed: boolean;
   problem: string;
@@ -79,7 +82,7 @@ export function createSyntheticChecks(
     underWay--;
     if (!ok && endpoint.region === region) Object.assign(watch, { problem: `${journey.name}, ${problem}` });
     if (!isPaired) watch.hasFailed ||= !ok;
-    // A journey is declared to matter, so all count as one route and one client (COMPARE-4).
+    // A declared synthetic check always matters, so all runs count as one route and one client (COMPARE-4).
     const origin = { region: endpoint.region, route: 0, client: 0, isRandomized: true };
     if (isPaired) watch.runs.push({ at, sample: { ...origin, outcome: ok ? "ok" : "failed", tookMs } });
   };
@@ -87,7 +90,7 @@ export function createSyntheticChecks(
   return (service, { rules, other, hasFailed, isEvacuated, withinMs }) => {
     const journeys = service.journeys.filter(isReadOnlyCheck);
     const own = service.endpoints.find((endpoint) => endpoint.region === region);
-    // Journeys speak HTTP/1.1, so they reach an HTTP/2 service only through an edge.
+    // Synthetic checks use HTTP/1.1, so they reach an HTTP/2 service only through an edge.
     if (!own || own.protocol || !other || journeys.length === 0) return passing;
     const now = clock.now();
     const never = Number.NEGATIVE_INFINITY;

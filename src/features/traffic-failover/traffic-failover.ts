@@ -46,7 +46,7 @@ export interface TrafficFailover {
 }
 
 export const trafficEveryMs = 1000;
-/** Of each kind in a report. */
+/** The maximum number of entries of each kind in a report. */
 const reportedMax = 100;
 /** Fewer failures in a partly evacuated region raise no alert. */
 const strandedMin = 5;
@@ -60,12 +60,12 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
   const checkJourneys = createSyntheticChecks(self, parts);
   const dependencies = createDependencyChecks(self, parts);
   const hasEntrance = httpEndpointOf(topology, host) !== null;
-  /** Of the services whose traffic is shifted. */
+  /** Has an entry for each service whose traffic is shifted. */
   const shifted = new Map<ServiceName, ServiceShifts>();
   const regionsUsing = regionsUsingStores(topology);
   let held: readonly BlockedEvacuation[] = [];
 
-  /** The report of the host of a region that was heard last. */
+  /** Returns the report of the region's most recently seen host. */
   const reportFrom = (region: RegionName) => {
     const heardAt = (name: HostName) => state().agents[name]?.seenAt ?? 0;
     const hosts = topology.edges
@@ -98,7 +98,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     return Math.max(0, ...links.map(({ roundTripMs }) => roundTripMs ?? 0));
   };
 
-  /** In the order in which this region's edges try them. */
+  /** Returns the targets in the order in which this region's edges try them. */
   const targetsOf = ({ name, allow }: Service, among?: Service["endpoints"]) => {
     const table = state().routing.signed?.table;
     const targets = among ?? table?.services[name]?.targets ?? [];

@@ -11,8 +11,8 @@ const retiredMax = 32;
 const marginMs: SpanMs = 24 * 3_600_000;
 
 /**
- * The history after WAL was archived with `keys` (null: unencrypted) up to `now`. Absent: nothing was ever encrypted.
- * `oldestAt`: when the oldest base backup was taken.
+ * The history after WAL was archived with `keys` (null if unencrypted) up to `now`. Undefined if nothing was
+ * ever encrypted. `oldestAt` is when the oldest base backup was taken.
  */
 export function withKeys(
   before: KeyHistory | undefined,
@@ -32,7 +32,7 @@ export function withKeys(
   return { ...before, since: before?.since ?? now, recipients, listed, retired: retired.slice(-retiredMax) };
 }
 
-/** The newest time up to which objects were encrypted to no key that is listed now; 0: there is none. */
+/** The newest time up to which objects were encrypted to no key that is listed now, or 0 if there is none. */
 export function keylessUntil(history: KeyHistory | undefined): WallMs {
   return Math.max(history?.unopenedUntil ?? 0, ...missingKeys(history).map(({ until }) => until));
 }

@@ -70,7 +70,7 @@ const backupWaitMs: SpanMs = 12 * 3_600_000;
 
 export type DueTask = NonNullable<ReturnType<typeof nextTask>>;
 
-/** The most urgent task that is due; null: none. */
+/** Returns the most urgent task that is due, or null. */
 export function nextTask(record: ArchiveRecord, policy: ArchivePolicy, facts: UpkeepFacts) {
   const { backups, backingUp, undone, walFrom = 0 } = record;
   const { self, now, paused } = facts;
@@ -119,7 +119,10 @@ export function afterBackup(
   };
 }
 
-/** ARCHIVESLOT-1: the position from which a member on `timeline` keeps WAL; null: no destination has begun. */
+/**
+ * ARCHIVESLOT-1: the position from which a member on `timeline` keeps WAL, or null if no destination has
+ * begun.
+ */
 export function walNeededFrom(
   records: readonly (ArchiveRecord | undefined)[],
   timeline: number,

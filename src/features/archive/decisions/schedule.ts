@@ -7,7 +7,10 @@ import type { ArchivePolicy } from "../../../core/model/topology.ts";
 import { keylessUntil } from "./keys.ts";
 
 const hourMs = 3_600_000;
-/** Of the time that the restore objective leaves for replay. The rest is for the WAL that is written while the next backup runs. */
+/**
+ * A share of the time that the restore objective leaves for replay. The rest is for the WAL that is written
+ * while the next backup runs.
+ */
 const replayShareMax = 0.8;
 
 /** 1970-01-04: weekly backups fall on Sundays. */
@@ -24,7 +27,7 @@ function brokenAt(record: ArchiveRecord | null): WallMs {
   return Math.max(record?.gap?.at ?? 0, keylessUntil(record?.keys));
 }
 
-/** Since when any moment can be restored; null: nothing can. */
+/** Returns the start of the PITR window, or null if nothing can be restored. */
 export function restorableFrom(record: ArchiveRecord | null): WallMs | null {
   return oldestUsableBackup(record)?.endedAt ?? null;
 }
@@ -51,7 +54,10 @@ export function earlierRanges(record: ArchiveRecord, keptSince: WallMs): readonl
     .filter(({ from, until }) => from < until);
 }
 
-/** What a restore of everything would take; null: nothing can be restored yet. `wal`: absent: what there is since the last backup. */
+/**
+ * Estimates the duration of a full restore, or returns null if nothing can be restored yet. `wal` defaults to
+ * the WAL since the last backup.
+ */
 export function restoreMsOf(record: ArchiveRecord | null, wal?: number): SpanMs | null {
   const last = record?.backups?.last;
   if (!last || !record.upTo) return null;
@@ -71,7 +77,8 @@ export function backupDueAfter(
   now: WallMs,
   { backupHour, backupEveryMs, restoreWithinMs = Number.POSITIVE_INFINITY }: ArchivePolicy,
 ): WallMs {
-  // Less WAL is all that a new one changes. Where the backup alone takes too long, one an hour would only fill the place.
+  // A new backup only reduces the WAL to replay. If restoring the backup alone takes too long, hourly backups
+  // would only fill the destination.
   const copyMs = restoreMsOf(record, 0) ?? 0;
   const replayMs = (restoreMsOf(record) ?? 0) - copyMs;
   const isTooLong = copyMs <= restoreWithinMs && replayShareMax * (restoreWithinMs - copyMs) < replayMs;
@@ -86,7 +93,7 @@ export function backupDueAfter(
 }
 
 const marksMax = 48;
-/** Until there are two of them. */
+/** The interval between marks until there are two. */
 const markSoonMs: SpanMs = 20_000;
 
 export function withMark(
@@ -105,7 +112,7 @@ export function isMarkDue(record: ArchiveRecord, now: WallMs): boolean {
 
 const retryMinMs: SpanMs = 600_000;
 
-/** `chance`: 0 to 1. null: none is due, or there are no marks yet. */
+/** `chance` is from 0 to 1. Returns null if no test is due, or there are no marks yet. */
 export function nextRestoreTest(
   record: ArchiveRecord,
   now: WallMs,

@@ -1,6 +1,6 @@
 /**
- * Which agent writes to a place of an archive. Two at a time do no harm, since both store the same under the same names: so these rules
- * spare work, and keep nothing safe.
+ * Decides which agent writes to an archive destination. Two concurrent writers are harmless, since both store
+ * the same content under the same names. These rules only save work, and safety does not depend on them.
  */
 
 import { timelineOf } from "../../../core/archive/layout.ts";
@@ -27,12 +27,15 @@ export interface Source {
 }
 
 /**
- * From an acknowledgement to the word of a position beyond it: until PostgreSQL's background writer has flushed, until the next look, and on
- * the way through the control store.
+ * The delay from an acknowledgement until a later position is reported: the flush by PostgreSQL's background
+ * writer, the next inspection, and propagation through the control store.
  */
 const unsureMs: SpanMs = 3000;
 
-/** What the member beside an agent has of the primary's timeline; null: nothing that an archive should go on from now. */
+/**
+ * Returns what the local member has of the primary's timeline, or null if the archive should not continue
+ * from it now.
+ */
 export function sourceOf(
   lease: LeaseRecord | undefined,
   { sight, sightAt }: { readonly sight: MemberInspection | null; readonly sightAt: InstantMs },
@@ -52,7 +55,10 @@ export function sourceOf(
   return { writer, end, timeline, isPrimary: false, known: { end: report.position, at: seenAt - unsureMs } };
 }
 
-/** Up to which instant a place has everything that was acknowledged. `before`: what was known, and not archived, the last time. */
+/**
+ * Returns the instant up to which a destination has every acknowledged write. `before` is the position that
+ * was known but not yet archived last time.
+ */
 export function completeUntil(
   archived: Lsn,
   known: Source["known"],
@@ -62,25 +68,25 @@ export function completeUntil(
   return before !== null && before.end <= archived ? before.at : null;
 }
 
-/** The record stands still, although its agent lives. */
+/** How long the record may stay unchanged while its agent is alive. */
 const silentMs: SpanMs = 60_000;
 /** Copying from a standby spares the primary, so standbys come first. */
 const primaryWaitsMs: SpanMs = 10_000;
-/** Where the place does not answer this long, it may answer another region. */
+/** A destination that does not respond for this long may still respond to another region. */
 const failsMs: SpanMs = 30_000;
 /** After that, others have had their turn. */
 const restsMs: SpanMs = 60_000;
 
 export interface Turn {
   readonly self: RegionName;
-  /** null: nobody has written there. */
+  /** Null if no agent has written to the destination. */
   readonly record: ArchiveRecord | null;
-  /** Since the record last changed, by the clock of this agent. */
+  /** The time since the record last changed, by the clock of this agent. */
   readonly unchangedMs: SpanMs;
   /** Whether the agent that it names is alive. */
   readonly isAlive: boolean;
   readonly isPrimary: boolean;
-  /** Since this agent gave its turn away; null: it never did. */
+  /** The time since this agent yielded its turn, or null if it never did. */
   readonly gaveMs: SpanMs | null;
 }
 
@@ -131,7 +137,10 @@ export function reportOn(
   return member && agents[host]?.record.members[member.name];
 }
 
-/** Whether the agent that writes there should let another one try. `failingMs`: how long the place has refused it. */
+/**
+ * Whether the archiving agent should let another one try. `failingMs` is how long its writes to the
+ * destination have failed.
+ */
 export function shouldYieldTurn(failingMs: SpanMs, others: number): boolean {
   return others > 0 && failsMs <= failingMs;
 }
@@ -173,7 +182,7 @@ export function claimOf(
 ): ArchiveRecord {
   const of = to.kind === "s3" ? `${to.endpoint}/${to.bucket}/${to.prefix}` : `${hostOf(to)}:${to.path}`;
   if (record?.by === by && record.of === of) return record;
-  // What was moved to a new address is found again, as after the loss of the control store.
+  // An archive that moved to a new address is rediscovered, as after the loss of the control store.
   const known = (record?.of ?? of) === of && record;
   const beat = (record?.beat ?? 0) + 1;
   return { upTo: null, completeAt: null, ...known, schema: 1, by, of, beat, problem: "" };

@@ -1,13 +1,16 @@
-/** What a person may say to a run, and the run afterwards (RUN-3). */
+/** The responses that an operator may give to a run, and their effects (RUN-3). */
 import type { OperatorResponse, Run, RunResponse, StepProgress } from "../../../core/model/run.ts";
 import { rolledBack, withProgress } from "./run.ts";
 
-/** No agent is doing it, and it asks nothing. A person may skip it before its time is over: what it measures may be lost with a region. */
+/**
+ * Whether no agent is performing the step and it asks no question. An operator may skip it before its
+ * timeout, because what it measures may have been lost with a region.
+ */
 export function isWaiting(progress: { readonly state: string } | undefined): boolean {
   return progress?.state === "ordered" || progress?.state === "ready";
 }
 
-/** What a person may say to a step that asks. `undo` and `stop` are about the whole run. */
+/** Returns the valid responses to a step's question. `undo` and `stop` apply to the whole run. */
 export function answersTo(run: Run, id: string): readonly RunResponse[] {
   const now = run.progress[id];
   if (run.ended !== null || now?.state !== "asks") return [];
@@ -20,7 +23,7 @@ export function answersTo(run: Run, id: string): readonly RunResponse[] {
   return [...own[now.question ?? "failed"], "skip", ...(run.isBack ? [] : ["undo" as const]), "stop"];
 }
 
-/** The run after the answer of a person; a sentence: why it is not taken. */
+/** Returns the run after an operator's response, or the reason for rejecting the response. */
 export function answered(run: Run, given: OperatorResponse): Run | string {
   const { step: id, answer, by, why, at } = given;
   if (run.ended !== null) return `the run has finished: ${run.ended.because}`;

@@ -1,38 +1,50 @@
-/** Whether something new answers as well as what was there before, from what edges have counted of both in the same time. */
+/**
+ * Decides whether a new version or region responds as well as the baseline, from the edges' counts for both
+ * over the same period.
+ */
 import { logLikelihoodRatio } from "../../../core/model/traffic/significance.ts";
 
 export interface ResponseStats {
   readonly answered: number;
-  /** Of them, with a status of 500 or more, or none. */
+  /** The requests that got a status of 500 or more, or no status. */
   readonly failed: number;
-  /** Of them, with a status 4xx, and 3xx other than 304. Absent: none, or not counted. */
+  /**
+   * The requests that got a 4xx status and, in `redirected`, a 3xx status other than 304. Omitted if zero or
+   * not counted.
+   */
   readonly rejected?: number;
   readonly redirected?: number;
-  /** How many took at most so many seconds, from the shortest time on. Absent: not counted. */
+  /** A cumulative latency histogram in ascending order. Omitted if not measured. */
   readonly within?: readonly (readonly [seconds: number, count: number])[];
 }
 
 export type Comparison =
   | { readonly kind: "as-good" }
-  /** Certainly, not by bad luck. */
+  /** The difference is statistically significant. */
   | { readonly kind: "worse"; readonly because: string }
   | { readonly kind: "undecided"; readonly because: string };
 
 /**
- * Bad luck goes so far once in 3,000 looks (e^8). Many looks follow one another while a version is compared: of 50 sound ones in a row, each
- * passes (`test/features/plans/decisions/compare.test.ts`). A lower value finds a bad version some failures earlier, and takes sound ones back.
+ * Chance reaches this threshold once in 3,000 checks (e^8). A comparison takes many checks, and 50 healthy
+ * versions in a row all pass (`test/features/plans/decisions/compare.test.ts`). A lower value detects a bad
+ * version a few failures earlier, but rolls back healthy ones.
  */
 const certain = 8;
-/** Where nothing has failed yet, the next failure is no surprise. */
+/** The minimum assumed failure rate, so that a first failure is not significant. */
 const leastShare = 0.001;
-/** Of the usual answers, the slowest 5 % say what is slow, and 5 % more of such answers do not matter. */
+/**
+ * The slowest 5 % of baseline responses define what is slow, and another 5 % of slow responses are tolerated.
+ */
 const slowShare = 0.05;
 /** One user can cause many redirects and statuses 4xx, so this many more of them do not matter. */
 const otherStatusShare = 0.05;
 /** A version that fails this share of its requests does not pass, even if the old one does the same. */
 const unhealthyShare = 0.5;
 
-/** `here`: what is new. `least`: answers of it before it can be as good. `worseBy`: share of failures that does not matter. */
+/**
+ * `here` is the candidate, `least` the number of its responses needed to pass, and `worseBy` the tolerated
+ * increase in the failure rate.
+ */
 export function compareResponses(
   here: ResponseStats,
   others: ResponseStats,
@@ -81,7 +93,7 @@ function judgeStatuses(
   );
 }
 
-/** Nothing where no time is usual yet. */
+/** Returns no comparison while there is no baseline latency. */
 function judgeTimes(here: ResponseStats, others: ResponseStats): readonly Comparison[] {
   const usual = others.within?.find(([, count]) => others.answered * (1 - slowShare) <= count);
   if (usual === undefined || others.answered === 0) return [];

@@ -8,9 +8,9 @@ import { type Effect, nextMove, type RunFacts, withEffect } from "./run.ts";
 
 export interface StoredRun {
   readonly run: Run;
-  /** false: a newer version wrote values that this one would lose by writing the run. */
+  /** False if a newer version wrote values that this one would lose by writing the run. */
   readonly isKnown: boolean;
-  /** The store has an older record of it by now (RUN-5). */
+  /** Set if the store now has an older record of this run (RUN-5). */
   readonly isReplaced?: true;
 }
 
@@ -24,7 +24,7 @@ export interface ControllerFacts extends Omit<RunFacts, "isRunningHere" | "view"
   /** Lazy: a run may wait for an operator for days, and needs no status meanwhile. */
   readonly view: () => RunFacts["view"];
   readonly id: string;
-  /** undefined: the run has left the store. */
+  /** Undefined if the run is no longer in the store. */
   readonly seen: ObservedRecord<StoredRun> | undefined;
   readonly tasks: ReadonlyMap<string, Task<StepTask, Effect>>;
   readonly region: string;

@@ -1,6 +1,6 @@
 /**
- * Every plan as a list of steps that only name what is done: plans within plans are opened, and a region that a plan leaves out is the
- * one that it is run for.
+ * Expands each plan into a flat list of steps. Nested plans are inlined, and an omitted region defaults to
+ * the one for which the plan runs.
  */
 
 import type {
@@ -33,26 +33,32 @@ import {
 export interface ExpandedPlan {
   /** `leave eu-west`, `lose-region eu-west`, `freeze` */
   readonly name: string;
-  /** That it is run for; null: it is about none. */
+  /** The region for which the plan runs, or null if it takes none. */
   readonly region: string | null;
   readonly effects: readonly string[];
-  /** Of both cases. */
+  /** The steps of both the planned and the unplanned case. */
   readonly steps: readonly PlanStep[];
-  /** Plans that must not run beside it: one includes the other, or both include the same plan. Absent: none. */
+  /**
+   * Plans that must not run concurrently with it: one includes the other, or both include the same plan.
+   * Omitted if there are none.
+   */
   readonly excludes?: readonly string[];
-  /** Why it must not start now. Empty or absent: it may. */
+  /** Why the plan must not start now. Empty or omitted if it may start. */
   readonly refusal?: string;
 }
 
-/** null: there is no such plan. */
+/** Returns null if there is no such plan. */
 export type Expand = (name: string, maintenance?: MaintenanceOptions) => ExpandedPlan | null;
 
-/** The plan that Holdfast begins by itself (`Topology.rehearse`). */
+/** The plan that Holdfast starts automatically (`Topology.rehearse`). */
 export const drillPlanName = "rehearse";
-/** The plan that only judges. It follows a failover, unless a plan of the topology does, which ends with the same steps. */
+/**
+ * The plan that only verifies. It follows a failover, unless a plan of the topology does, which ends with the
+ * same steps.
+ */
 export const verificationPlanName = "verify";
 
-/** Of all plans: those of Holdfast first. */
+/** Returns the names of all plans, built-in plans first. */
 export function planNames(topology: Topology): readonly string[] {
   const regions = topology.regions.flatMap(({ name }) => (serves(topology, name) ? [name] : []));
   return [
@@ -65,7 +71,7 @@ export function planNames(topology: Topology): readonly string[] {
   ];
 }
 
-/** null: there is none of this name. */
+/** Returns null if no plan has this name. */
 export function expandPlan(facts: PlanFacts, name: string): ExpandedPlan | null {
   if (!planNames(facts.topology).includes(name)) return null;
   const [first = "", region = null] = name.split(" ");
@@ -102,7 +108,7 @@ export function expandPlan(facts: PlanFacts, name: string): ExpandedPlan | null 
   };
 }
 
-/** `plan`: `leave REGION` or `return REGION`; null for any other. */
+/** Returns null unless `plan` is `leave REGION` or `return REGION`. */
 export function expandMaintenance(
   { view }: PlanFacts,
   plan: string,
@@ -119,7 +125,7 @@ export function expandMaintenance(
   return { name: names[direction], region, effects: [], steps, excludes: Object.values(names), refusal };
 }
 
-/** The steps of one case, each after those that are left before it. */
+/** Returns the steps of one case, each ordered after its remaining predecessors. */
 export function inCase(steps: readonly PlanStep[], now: PlanCase): readonly PlanStep[] {
   return steps
     .filter((step) => isIn(step, now))
@@ -128,11 +134,11 @@ export function inCase(steps: readonly PlanStep[], now: PlanCase): readonly Plan
 
 const isIn = ({ only }: PlanStep, now: PlanCase) => only === undefined || only === now;
 
-/** `ids`, with what is before them in the place of those that the case leaves out. */
+/** Returns `ids`, with each step that the case omits replaced by its predecessors. */
 function leftOf(steps: readonly PlanStep[], now: PlanCase, ids: readonly string[]): readonly string[] {
   const left = ids.flatMap((id) => {
     const step = steps.find((one) => one.id === id);
-    // What stands before all of them.
+    // An ID that is not in `steps` precedes all of them.
     return step === undefined || isIn(step, now) ? [id] : leftOf(steps, now, step.after);
   });
   return [...new Set(left)];
@@ -142,7 +148,7 @@ function writtenPlan({ plans = [] }: Topology, name: string): UserPlan | undefin
   return plans.find((plan) => plan.name === name);
 }
 
-/** The names under which a written plan, and all that it includes, would run by themselves. */
+/** The names under which a user-defined plan, and all that it includes, would run by themselves. */
 function writtenIn(topology: Topology, name: string): readonly string[] {
   const [first = "", region] = name.split(" ");
   const plan = writtenPlan(topology, first);
@@ -158,7 +164,7 @@ function writtenIn(topology: Topology, name: string): readonly string[] {
   return [name, ...included];
 }
 
-/** Whether a step leaves out a region that it needs. Validation has refused circles. */
+/** Whether a step leaves out a region that it needs. Validation has rejected cycles. */
 function takesRegion(topology: Topology, { steps }: UserPlan): boolean {
   const isBare = (condition?: UserCondition) =>
     condition !== undefined && "region" in condition && condition.region === null;
@@ -182,7 +188,7 @@ function takesRegion(topology: Topology, { steps }: UserPlan): boolean {
   });
 }
 
-/** `ends`: the steps that are over when the plan is. */
+/** `ends` in the result lists the plan's final steps. */
 function open(
   facts: PlanFacts,
   plan: UserPlan,
@@ -205,7 +211,7 @@ function open(
     ];
     const { only } = rest;
     all.push(...(only === undefined ? made : inCase(made, only).map((step) => ({ ...step, only }))));
-    // A step that is not there is never over, and nothing would begin after it.
+    // An omitted step never finishes, so nothing that depends on it would start.
     const last = only === undefined ? (inner?.ends ?? [id]) : leftOf(made, only, inner?.ends ?? [id]);
     ends = together ? [...ends, ...last] : last;
   }
@@ -214,7 +220,7 @@ function open(
 
 type BareAct = Exclude<UserAction, { readonly kind: "leave" | "return" | "plan" }>;
 
-/** null: it is a step of its own. */
+/** Returns null if the action is a single step. */
 function innerOf(
   facts: PlanFacts,
   act: UserAction,

@@ -69,7 +69,7 @@ function failbackTo({ dataStores }: StatusView, scope: Scope, dataStore: string)
   } as const;
 }
 
-/** Why the plan must not start; empty: it may. */
+/** Returns why the plan must not start, or an empty string if it may. */
 export function whyNoMaintenance(view: StatusView, { direction, region }: MaintenanceRequest): string {
   if (direction === "leave") {
     const nowhere = whyNoSwitchoverTarget(view, region);

@@ -1,4 +1,7 @@
-/** Whether a step is done, from what an agent sees: before it begins, after it, and when nobody knows what came of it. */
+/**
+ * Decides from an agent's status whether a step is done: before it starts, afterwards, and when its outcome
+ * is unknown.
+ */
 
 import { hostOf } from "../../../core/model/hosts.ts";
 import type { Condition, DrainAction, StepAction } from "../../../core/model/plan.ts";
@@ -7,7 +10,7 @@ import { isUnserved, notReadyReason } from "../../../core/model/shutdown-blocker
 import { type DrainView, isBlocked, type StatusView } from "../../../core/model/status.ts";
 import { drainName } from "../../../core/model/traffic/drain.ts";
 
-/** Empty: it is. null: the status does not tell. */
+/** Returns an empty string if the action is done, or null if the status does not show that. */
 export function whyNotDone(act: StepAction, view: StatusView): string | null {
   switch (act.kind) {
     case "drain": {
@@ -43,7 +46,7 @@ export function whyNotDone(act: StepAction, view: StatusView): string | null {
   }
 }
 
-/** Empty: it is true. null: the status does not tell. */
+/** Returns an empty string if the condition holds, or null if the status does not show that. */
 export function unmetReason(condition: Condition, view: StatusView): string | null {
   switch (condition.kind) {
     case "led-elsewhere":
@@ -77,7 +80,7 @@ export function unmetReason(condition: Condition, view: StatusView): string | nu
   }
 }
 
-/** Why a step of a rollout has to wait; empty: it need not, or is none. */
+/** Returns why a rollout step must wait. Returns an empty string if it need not, and for other steps. */
 export function whyPaused(act: StepAction, view: StatusView): string {
   const isShift = act.kind === "drain" && act.version !== undefined;
   const tried = isShift ? act : act.kind === "wait" && act.for.kind === "sound" ? act.for : null;
@@ -87,7 +90,7 @@ export function whyPaused(act: StepAction, view: StatusView): string {
     : "";
 }
 
-/** `to`: a region or a member; null: anywhere but in `from`. */
+/** `to` is a region or a member. Null means anywhere outside `from`. */
 function whyNotLed(view: StatusView, dataStore: string, to: string | null, from: Scope | null): string {
   const store = view.dataStores.find(({ name }) => name === dataStore);
   const primary = store?.phase === "committed" && !store.frozen ? store.primary : null;
@@ -97,7 +100,7 @@ function whyNotLed(view: StatusView, dataStore: string, to: string | null, from:
   return isGood ? "" : `${dataStore} has its primary in ${primary.region}`;
 }
 
-/** Hosts with a primary: several for data that every region writes. */
+/** Returns the hosts with a primary. An active-active data store has several. */
 export function primaryHostsOf({ dataStores }: StatusView, dataStore: string): readonly string[] {
   return dataStores.flatMap(({ name, partOf, primary }) =>
     primary && (name === dataStore || partOf === dataStore) ? [hostOf(primary)] : [],
@@ -121,16 +124,16 @@ function whyNotRouted(view: StatusView, drained: Drained): string {
   const { drains = {}, waitsFor = [] } = view.routing ?? {};
   if (view.routing === null || drains[drainName({ region, service })] !== drainOf(view, drained)?.number)
     return "no routing table includes the change yet";
-  // Its own edges may be dead, and get nobody's requests.
+  // The drained region's own edges may be down, and then receive no requests.
   const late = waitsFor.filter((name) => name !== regionOfScope(region));
   return late.length === 0 ? "" : `edges or routers in ${late.join(" and ")} have not applied the change yet`;
 }
 
-/** A new version is tried while all others are there to carry everything. */
+/** A canary runs only while all other regions are available to take all traffic. */
 function whyNotWhole({ regions, dataStores }: StatusView, besides: string): string {
   for (const { name, agentAlive, hasAgent, drains = [] } of regions) {
     if (!agentAlive && hasAgent !== false) return `the agent of ${name} is silent`;
-    // With all its requests a version is tried no more.
+    // A version that gets all requests is no longer a canary.
     if (name !== besides && drains.some(({ version, percent }) => version === undefined || percent < 100))
       return drains.some(({ version }) => version === undefined)
         ? `${name} is drained`

@@ -1,4 +1,7 @@
-/** A plan as people read it: in a terminal, and as Markdown to print and to follow when no command answers. */
+/**
+ * Renders a plan for operators: for a terminal, and as Markdown to print and follow when the CLI gets no
+ * response.
+ */
 
 import type { PlanCase, PlanStepView, PlansView, PlanView } from "../../../core/model/plan.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
@@ -8,12 +11,12 @@ export function stepsIn({ steps }: PlanView, now: PlanCase): readonly PlanStepVi
   return steps.filter(({ only = now }) => only === now);
 }
 
-/** Whether its steps depend on whether the region answers. */
+/** Whether its steps depend on whether the region responds. */
 export function hasCases({ steps }: PlanView): boolean {
   return steps.some(({ only }) => only !== undefined);
 }
 
-/** It begins with the one before it. */
+/** Whether the step starts together with the previous one. */
 function isBeside(step: PlanStepView, before: PlanStepView | undefined): boolean {
   return before !== undefined && step.after.join() === before.after.join();
 }
@@ -27,7 +30,7 @@ export function caseText(now: PlanCase): string {
   return now === "planned" ? "the region answers" : "the region does not answer";
 }
 
-/** `iso`: the text of an instant. */
+/** `iso` formats a timestamp. */
 export function planText(
   view: PlansView,
   plan: PlanView,
@@ -84,7 +87,7 @@ export function planMarkdown(view: PlansView, plan: PlanView, iso: (at: WallMs) 
   ].join("\n");
 }
 
-/** What brings commands and failovers back. */
+/** Returns the steps that make commands and failovers work again. */
 export function rescueSteps(view: PlansView): readonly string[] {
   const voters = view.places.filter(({ hasVote }) => hasVote).length;
   return [

@@ -1,7 +1,7 @@
-/** Brings together what each host says of the steps of plans. */
+/** Merges the hosts' checks of plan steps. */
 import type { PlanCheck, PlanChecksView, PlanProblem } from "../../../core/model/plan.ts";
 
-/** A step is good if all say so, or any, or the one region that it is for. */
+/** Depending on the step, its check must pass on all hosts, on any host, or in the step's region. */
 export function problemsIn(heard: readonly PlanChecksView[]): readonly PlanProblem[] {
   const steps = new Map<string, (PlanCheck & { readonly region: string })[]>();
   for (const { region, steps: own } of heard)

@@ -1,4 +1,7 @@
-/** The plans that need no author: how to leave a region and how to return to it, from the topology and what is seen now. */
+/**
+ * The built-in plans for leaving a region and returning to it, computed from the topology and the current
+ * status.
+ */
 
 import type { PastDuration, PlanStep, StepAction } from "../../../core/model/plan.ts";
 import { lostBySwitchover } from "../../../core/model/planned-change.ts";
@@ -13,9 +16,12 @@ export interface PlanFacts {
   readonly view: StatusView;
   /** `switchover/orders-db` -> how long it took before. */
   readonly past: Readonly<Record<string, PastDuration>>;
-  /** Why a region cannot be drained now; empty: it can. */
+  /** Returns why a region cannot be drained now, or an empty string if it can. */
   readonly whyNoDrain: (region: string) => string;
-  /** What degrades because the other regions cannot carry everything; null: nothing. Absent: nobody knows. */
+  /**
+   * Returns what degrades because the other regions lack capacity, or null if nothing does. Omitted if
+   * unknown.
+   */
   readonly shortWithout?: (region: string) => string | null;
 }
 
@@ -23,12 +29,12 @@ type Bare = Omit<PlanStep, "after">;
 
 /** The last step of each plan: it ends when customers are served, not when everything was ordered. */
 const servedStep: Bare = { id: "served", act: { kind: "wait", for: { kind: "served" } } };
-/** Wrong data does not come right by waiting. So long a new primary may take to answer. */
+/** Waiting does not fix wrong data. This only allows a new primary time to respond. */
 const checkWithinMs: SpanMs = 20_000;
 
-/** What judges each plan, and each failover: the checks of the data, then the customers. */
+/** Returns the steps that verify each plan and failover: the data checks, then that clients are served. */
 export function verificationSteps({ dataStores }: Topology): readonly Bare[] {
-  // The parts of data that every region writes have the same checks.
+  // The parts of an active-active data store have the same checks.
   const stores = new Map(dataStores.map(({ name, shared, checks = {} }) => [shared?.of ?? name, checks]));
   const checks = [...stores].flatMap(([dataStore, all]) =>
     Object.entries(all).map(
@@ -41,9 +47,9 @@ export function verificationSteps({ dataStores }: Topology): readonly Bare[] {
   return [...checks, servedStep];
 }
 
-/** Requests go first: those that are under way end where their data still is. */
+/** Traffic moves first, so that in-flight requests finish next to their data. */
 export function leaveSteps({ topology, view }: PlanFacts, region: string): readonly PlanStep[] {
-  // What belongs there stays in the plan once it has left: then the step is done.
+  // A data store whose home is this region stays in the plan after it has moved. Its step is then done.
   const led = byImportance(topology).filter(
     (store) => primaryRegionOf(view, store.name) === region || homeOf(store) === region,
   );
@@ -104,10 +110,10 @@ export function returnEffects({ topology, view }: PlanFacts, region: string): re
   ];
 }
 
-/** Nobody else looks whether customers are served there. */
+/** In an unattended drill, no operator checks that the new region serves clients. */
 const servedThereWithinMs: SpanMs = 60_000;
 
-/** Nobody watches: what fails on the way there is taken back. */
+/** The drill is unattended, so a failure while moving away is rolled back. */
 export function rehearseSteps(facts: PlanFacts): readonly PlanStep[] {
   const led = ledStores(facts);
   return inSequence([
@@ -151,12 +157,12 @@ export function serves({ regions }: Topology, region: string): boolean {
   return regions.some(({ name, role }) => name === region && role !== "witness");
 }
 
-/** The last known place: a primary that is silent is still the one that has to be replaced. */
+/** Returns the last known region, because an unresponsive primary is still the one to replace. */
 export function primaryRegionOf({ dataStores }: StatusView, dataStore: string): string | undefined {
   return dataStores.find(({ name }) => name === dataStore)?.primary?.region;
 }
 
-/** As `holdfast failback` chooses it. */
+/** Returns the region that `holdfast failback` would choose. */
 export function homeOf({ members }: DataStore): string | undefined {
   return members.find(({ promotable }) => promotable)?.region;
 }
@@ -165,7 +171,10 @@ function homeStores(topology: Topology, region: string): readonly string[] {
   return byImportance(topology).flatMap((store) => (homeOf(store) === region ? [store.name] : []));
 }
 
-/** Data of the services that matter most comes first. What every region writes is led from all of them. */
+/**
+ * Sorts the data stores of the most important services first. Omits active-active ones, which have a primary
+ * in every region.
+ */
 function byImportance({ dataStores, services }: Topology): readonly DataStore[] {
   const tierOf = ({ name }: DataStore) =>
     Math.min(...services.flatMap((one) => (one.dataStores.includes(name) ? [one.tier] : [])));

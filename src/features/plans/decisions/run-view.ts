@@ -1,4 +1,4 @@
-/** A run as people see it: in the console, in a terminal, and as a line of the status. */
+/** A run as operators see it: in the console, in a terminal, and as a line of the status. */
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { Run, RunStepView, RunSummary, RunView } from "../../../core/model/run.ts";
 import type { WallMs } from "../../../core/model/time.ts";

@@ -1,16 +1,19 @@
 /**
- * A plan that is carried out: its record and what one agent knows in, the next move of this agent out.
+ * Executes a plan: computes an agent's next move from the run's record and the agent's state.
  *
- * RUN-1. Every agent may write the next step, by compare-and-swap. So a run goes on when the agent that began it dies, or its region.
- * RUN-2. A step is written as begun before its effect. If its agent is gone before it has told the outcome, the step is measured. What may
- *     happen twice is repeated with the same key; about anything else a person is asked.
- * RUN-3. What fails is neither repeated nor skipped unasked: the run waits for a person, and steps beside it go on.
- * RUN-4. It has ended well only when customers are served.
- * RUN-5. A record counts only if it is not older than what this host has seen of the run: signed records could be put back, and their steps
- *     would begin once more.
- * RUN-6. A plan has one open run. The id of each follows from the one before, so of two starts at once one finds its record taken.
- * RUN-7. While the trial of a version is paused (TRIAL-1), its bake neither passes nor runs out, and the version gets no larger share. The
- *     bake begins again afterwards.
+ * RUN-1. Every agent may write the next step, by compare-and-swap. So a run continues when the agent that
+ * started it, or its region, fails.
+ * RUN-2. A step is recorded as begun before its effect. If its agent is lost before reporting the outcome,
+ * the step is measured. An idempotent step is retried with the same key; for any other, an operator is asked.
+ * RUN-3. A failed step is neither retried nor skipped automatically: the run waits for an operator, and
+ * parallel steps continue.
+ * RUN-4. A run has succeeded only when clients are served.
+ * RUN-5. A record counts only if it is not older than what this host has seen of the run. Otherwise signed
+ * records could be replayed, and their steps would start again.
+ * RUN-6. A plan has one open run. Each run's ID is derived from the previous one, so one of two concurrent
+ * starts finds its record taken.
+ * RUN-7. While a version's trial is paused (TRIAL-1), its bake neither passes nor times out, and the version
+ * gets no larger share. The bake restarts afterwards.
  */
 import type { Condition, ExternalAction, PlanStep, StepAction } from "../../../core/model/plan.ts";
 import type { Run, RunEnd, StepProgress } from "../../../core/model/run.ts";
@@ -24,40 +27,44 @@ export interface RunFacts {
   readonly self: string;
   readonly wall: WallMs;
   readonly view: StatusView;
-  /** Whether the agent of this name has ended, or is silent. */
+  /** Whether the agent of this name has stopped, or is silent. */
   readonly isGone: (by: string) => boolean;
   /** Whether this agent is doing the step at this moment. */
   readonly isRunningHere: (step: string) => boolean;
-  /** Why this agent cannot do it; empty: it can. */
+  /** Returns why this agent cannot perform the action, or an empty string if it can. */
   readonly whyNotHere: (act: StepAction) => string;
-  /** Empty: it is true. null: it was not measured yet in the last `withinMs`. */
+  /**
+   * Returns an empty string if the condition holds, or null if it was not measured in the last `withinMs`.
+   */
   readonly whyNot: (condition: Condition, withinMs: SpanMs) => string | null;
-  /** Whether it became certain in the last `withinMs` that it does not come true. */
+  /** Whether it became certain in the last `withinMs` that the condition will not be met. */
   readonly isHopeless: (condition: Condition, withinMs: SpanMs) => boolean;
-  /** Since this agent first saw the step as it is now. */
+  /** Returns the time since this agent first saw the step in its current state. */
   readonly seenForMs: (step: string) => SpanMs;
 }
 
 export type RunMove =
   | { readonly kind: "rest" }
   | { readonly kind: "write"; readonly run: Run }
-  /** Written first; done only if that succeeded. */
+  /** The run is written first. The step is performed only if that write succeeds. */
   | { readonly kind: "perform"; readonly run: Run; readonly step: PlanStep };
 
 export type Effect =
   | { readonly kind: "done" | "failed"; readonly because: string; readonly code?: string }
-  /** It certainly has not begun, and may. */
+  /** The step has certainly not started, and may be started. */
   | { readonly kind: "not-begun"; readonly because: string }
-  /** It may have happened, and may not happen twice. */
+  /** The step may have happened, and must not happen twice. */
   | { readonly kind: "unknown"; readonly because: string };
 
 const withinMs: SpanMs = 600_000;
 /** Another agent may be able to do it or to measure it, or is just starting. */
 const nobodyAfterMs: SpanMs = 15_000;
-/** What a command has begun may show a little later. */
+/** A command's effect may take this long to show. */
 const showsWithinMs: SpanMs = 30_000;
 
-/** People see what a step waits for. Each such word is a write to the control store. */
+/**
+ * How often a step reports to operators what it is waiting for. Each report is a write to the control store.
+ */
 const tellEveryMs: SpanMs = 10_000;
 
 /** The text is part of the stored format: agents before 0.4.0 write it without the code, and compare it. */
@@ -154,7 +161,7 @@ function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
 }
 
 function performing(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
-  // What was given up may still be under way here.
+  // An abandoned attempt may still be running here.
   if (facts.isRunningHere(step.id)) return null;
   const why = facts.whyNotHere(step.act);
   if (why === "")
@@ -164,7 +171,8 @@ function performing(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
 
 /** RUN-2 */
 function settling(run: Run, step: PlanStep, now: StepProgress, facts: RunFacts): RunMove | null {
-  // It was written, nobody said so in time, and it has not begun. An earlier drain does not prove that maintenance was ordered.
+  // This agent's write succeeded but was not confirmed in time, so the step has not started. An earlier drain
+  // does not prove that maintenance was ordered.
   if (now.by === facts.self || "maintenance" in step.act) return performing(run, step, facts);
   const why = whyNotYet(step, facts);
   if (why === "")
@@ -176,26 +184,26 @@ function settling(run: Run, step: PlanStep, now: StepProgress, facts: RunFacts):
   return asking(run, step, "unknown", because, facts);
 }
 
-/** Empty: it is done. null: nothing tells. */
+/** Returns an empty string if the step is done, or null if that cannot be determined. */
 function whyNotYet({ id, act, until }: PlanStep, facts: RunFacts): string | null {
-  // What was true before the step says nothing of it.
+  // Measurements from before the step do not count.
   const sinceMs = facts.seenForMs(id);
   const why = act.kind === "wait" ? facts.whyNot(act.for, sinceMs) : whyNotDone(act, facts.view);
   if (until === undefined || (why !== null && why !== "")) return why;
   return facts.whyNot(until, sinceMs) ?? beingMeasured;
 }
 
-/** Orders of Holdfast are: each names what it changes, and is refused once that has changed. */
+/** Holdfast's own orders are idempotent: each names what it changes, and is refused once that has changed. */
 export function isIdempotent(act: StepAction): boolean {
   if (act.kind === "command") return act.repeatable;
   if (act.kind === "request") return act.repeatable || ["GET", "HEAD", "PUT", "DELETE"].includes(act.method);
   return true;
 }
 
-/** What came of a step that `by` has done. null: the run has gone on without this. */
+/** Records the outcome of a step that `by` performed. Returns null if the run has moved on without it. */
 export function withEffect(run: Run, step: PlanStep, by: string, effect: Effect, wall: WallMs): Run | null {
   const now = run.progress[step.id];
-  // Who was taken for gone may still know it.
+  // An agent that was presumed lost may still report the outcome.
   const isAwaited = now?.state === "begun" || (now?.state === "asks" && now.question === "unknown");
   if (run.ended !== null || !isAwaited || now.by !== by) return null;
   const facts = { self: by, wall };
@@ -258,7 +266,7 @@ export function withProgress(
   const before = run.progress[id];
   const next: StepProgress = {
     ...{ by: self, tries: before?.tries ?? 1, at: before?.at ?? wall },
-    // What is measured afterwards was found out by anybody, and done by one.
+    // Any agent may measure the result, so keep the name of the one that performed the step.
     ...(before && told.state !== "begun" && { by: before.by }),
     ...told,
     ...(told.because === "" &&
@@ -269,7 +277,7 @@ export function withProgress(
   return { ...run, progress: { ...run.progress, [id]: next } };
 }
 
-/** What has begun is taken back, the last first, as steps of their own. */
+/** Adds steps that roll back the started steps in reverse order. */
 export function rolledBack(run: Run, said: string, wall: WallMs): Run {
   const isDoing = ({ id }: PlanStep) => run.progress[id]?.state === "begun";
   const back: PlanStep[] = [];
@@ -281,7 +289,7 @@ export function rolledBack(run: Run, said: string, wall: WallMs): Run {
     // A drain that was skipped may have been ordered, and it does no harm to end one that was not.
     const isSkipped = state === "skipped" && step.act.kind !== "drain";
     if (state === undefined || isSkipped || state === "ready" || act === null) continue;
-    // Somebody else has done it.
+    // This run did not make the change.
     if (progress && wasAlreadyDone(progress)) continue;
     const id = `undo/${step.id}`;
     back.push({ id, act, after: before });
@@ -298,7 +306,7 @@ export function rolledBack(run: Run, said: string, wall: WallMs): Run {
   return { ...skipped, isBack: true, steps: [...run.steps, ...back] };
 }
 
-/** null: there is nothing to take back, or nobody knows how. */
+/** Returns null if there is nothing to roll back, or no known way to do so. */
 export function undoOf(
   step: PlanStep,
   run: Pick<Run, "steps" | "progress">,
@@ -309,7 +317,7 @@ export function undoOf(
     case "drain":
     case "undrain": {
       const { region, service, version, maintenance } = act;
-      // A version that is not trusted gets no request more, whatever its share was before.
+      // A rejected version gets no more requests, whatever its previous share.
       if (version !== undefined) return { kind: "undrain", region, ...(service && { service }) };
       const before = run.steps
         .slice(0, run.steps.indexOf(step))

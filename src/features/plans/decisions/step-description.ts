@@ -1,4 +1,4 @@
-/** What a step is for people: in words, as a command, when it is done, and how it is taken back. */
+/** Describes a step for operators: its text, its command, its completion condition and its rollback. */
 
 import { type Action, rules } from "../../../core/auth/rules.ts";
 import type { Role } from "../../../core/model/access/users.ts";
@@ -14,7 +14,7 @@ import { describeSpan } from "../../../core/model/primitives/describe.ts";
 
 export type StepDescription = Pick<PlanStepView, "text" | "command" | "until" | "undo" | "who">;
 
-/** `why`: goes into the records. */
+/** `why` is the reason that the commands record. */
 export function describeStep(
   { act, until, undo }: Pick<PlanStep, "act" | "until" | "undo">,
   why: string,
@@ -154,7 +154,7 @@ function outsideText(act: ExternalAction): string {
   return `Send ${act.method} to ${withoutCredentials(act.url)}`;
 }
 
-/** Empty: there is none. */
+/** Returns an empty string if the action has no command. */
 function outsideCommand(act: ExternalAction): string {
   if (act.kind === "person") return "";
   if (act.kind === "command") return `grep -A 3 '^${act.run}:' /etc/holdfast/commands.yaml`;
@@ -172,7 +172,9 @@ function quoted(text: string): string {
   return `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
-/** How a person sees it. Empty: no command of this host shows it. */
+/**
+ * Returns the command with which an operator checks the condition, or an empty string if this host has none.
+ */
 function lookCommand(condition: Condition): string {
   switch (condition.kind) {
     case "prometheus": {

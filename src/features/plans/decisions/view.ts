@@ -43,7 +43,10 @@ export function caseOf(view: StatusView, region: string | null): PlanCase {
   return region === null || isAlive(view, region) ? "planned" : "unplanned";
 }
 
-/** `majority`: of the agents that vote. Empty: orders are taken, and a region could take over. */
+/**
+ * `majority` counts voting agents. Returns an empty string if orders are accepted and a region could take
+ * over.
+ */
 export function whyStuck(view: StatusView, majority: number): string {
   if (view.isStoreLost)
     return `the agent of ${view.region} does not reach the control store, so any step may fail`;
@@ -51,14 +54,14 @@ export function whyStuck(view: StatusView, majority: number): string {
   return alive < majority ? `only ${alive} of the agents respond, so no region may take over` : "";
 }
 
-/** As far as the status tells. */
+/** Judges by the status alone. */
 function isStepDone({ act, until }: PlanStep, view: StatusView): boolean {
   const done = whyNotDone(act, view);
   const isTrue = until === undefined || unmetReason(until, view) === "";
   return isTrue && (done === "" || (done === null && until !== undefined));
 }
 
-/** Why Holdfast would refuse it now; empty: it would not, or that is not known before. */
+/** Returns why Holdfast would refuse the action now, or an empty string if no refusal is foreseeable. */
 export function whyImpossible({ view, whyNoDrain }: PlanFacts, act: StepAction): string {
   if (act.kind === "drain" && act.service === undefined) return whyNoDrain(act.region);
   const moved =
@@ -72,7 +75,7 @@ export function whyImpossible({ view, whyNoDrain }: PlanFacts, act: StepAction):
   return store?.takeover?.region === null ? store.takeover.text : "";
 }
 
-/** Under which name the times of a step are kept. */
+/** Returns the key under which a step's durations are stored. */
 export function pastKey(act: StepAction): string {
   switch (act.kind) {
     case "drain":
