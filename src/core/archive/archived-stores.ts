@@ -1,7 +1,10 @@
 /** Which archive a restore means. Each region's part of an active-active data store has an archive of its own, with the rows of all regions. */
 import type { DataStore } from "../model/topology.ts";
 
-/** Data stores with an archive that `name` can mean. Of several parts it is the first one, or the first that has the place `from`. */
+/**
+ * Data stores with an archive that `name` can mean. Of several parts it is the first one, or the first that
+ * has the destination `from`.
+ */
 export function archivedStores(
   all: readonly DataStore[],
   name: string | undefined,

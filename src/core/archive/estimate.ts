@@ -1,14 +1,14 @@
-/** How long a restore takes, from what the last ones took. */
+/** Estimates the duration of a restore from earlier restores. */
 import type { RestoreRates } from "../model/archive.ts";
 import { briefRestoreMs } from "../model/archive-text.ts";
 import { describeSize, describeSpan } from "../model/primitives/describe.ts";
 import type { SpanMs } from "../model/time.ts";
 
-/** Of a small host with one disk, where nothing was restored yet. */
+/** The rates of a small host with one disk, used until a restore has been measured. */
 export const defaultRates: RestoreRates = { copy: 80e6, replay: 40e6 };
-/** What no rate includes: finding the moment in the WAL, and a server that starts. */
+/** The fixed cost of finding the target time in the WAL and starting a server. */
 const startMs: SpanMs = 1000;
-/** Of less, the time is that of a thousand small files, or of the start of a server. */
+/** Below this size, the time is dominated by a thousand small files, or by server startup. */
 const tellingBytes = 64 * 2 ** 20;
 
 export interface RestoreSizes {
@@ -20,7 +20,7 @@ export function restoreMs({ bytes, walBytes }: RestoreSizes, { copy, replay }: R
   return Math.round(1000 * (bytes / copy + walBytes / replay) + startMs);
 }
 
-/** What a restore has shown. A small one says little of a large one. */
+/** Derives rates from a restore. A small restore says little about a large one. */
 export function ratesOf(
   took: RestoreSizes & { readonly copyMs: SpanMs; readonly recoveryMs: SpanMs },
 ): RestoreRates {
@@ -38,11 +38,11 @@ export interface RestoreProgress {
   readonly what: "copy" | "recovery";
   readonly doneBytes: number;
   readonly totalBytes: number;
-  /** Until the whole restore is over. */
+  /** The time until the whole restore finishes. */
   readonly leftMs: SpanMs;
 }
 
-/** `since`: what this step has done so far, and in what time. Its own pace counts once that says enough. */
+/** `since` is this step's progress and elapsed time. Its own rate is used once the sample is large enough. */
 export function progressOf(
   what: RestoreProgress["what"],
   doneBytes: number,
@@ -61,7 +61,7 @@ export function progressOf(
   };
 }
 
-/** In steps of 10. */
+/** Rounds down to a multiple of 10. */
 export function percentOf({ doneBytes, totalBytes }: RestoreProgress): number {
   return Math.min(100, Math.floor((10 * doneBytes) / Math.max(1, totalBytes)) * 10);
 }
@@ -72,7 +72,10 @@ export function describeProgress(progress: RestoreProgress): string {
   return `${what === "copy" ? `copied ${size}` : `replayed ${size} of WAL`}; ${describeEstimate(leftMs)} left`;
 }
 
-/** No finer than it is known: a short restore is mostly the start of a server, which a busy host takes several times as long for. */
+/**
+ * Avoids false precision: a short restore is mostly server startup, which takes several times as long on a
+ * busy host.
+ */
 export function describeEstimate(ms: SpanMs): string {
   const unit = ms < 120_000 ? 1000 : 60_000;
   return ms < briefRestoreMs ? "some seconds" : `about ${describeSpan(Math.ceil(ms / unit) * unit)}`;

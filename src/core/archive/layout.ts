@@ -1,14 +1,16 @@
 /**
- * Names of the objects in an archive, below the name of the data store. No name is ever used for another content, and listings alone tell
- * what is there:
+ * The names of an archive's objects, under the data store's name. A name is never reused for different
+ * content, and listings alone show what the archive contains:
  *
- * - `timelines/ID.json` and `wal/ID/`: the WAL of a timeline. Its id has the number of the cluster, of the timeline, and the life of the
- *   data folder of the primary that wrote it: two promotions that do not know each other choose the same number.
- * - A whole segment of WAL has the name that PostgreSQL gives it. Until it is whole, its parts are there: each is named after its
- *   segment and the bytes that it has of it.
- * - `backups/NAME.json` and `base/NAME/`: a base backup, as `pg_basebackup` makes it with `--format=tar`, in pieces. The first is written
- *   when everything of the second is there.
- * - `monthly/NAME.json`: marks a base backup that is kept beyond the retention period, with only the first WAL after it.
+ * - `timelines/ID.json` and `wal/ID/`: the WAL of a timeline. The ID combines the cluster's system
+ * identifier, the timeline number and the primary's incarnation, because two independent promotions choose
+ * the same number.
+ * - A complete WAL segment has its PostgreSQL name. Until it is complete, it is stored in parts, each named
+ * after its segment and byte range.
+ * - `backups/NAME.json` and `base/NAME/`: a base backup in the format of `pg_basebackup --format=tar`, in
+ * chunks. The former is written once the latter is complete.
+ * - `monthly/NAME.json`: marks a base backup that is kept beyond the retention period, with only the first
+ * WAL after it.
  */
 
 import type { Lsn } from "../model/database/lsn.ts";
@@ -21,14 +23,14 @@ export function timelineId(systemId: string, timeline: number, incarnation: Inca
   return `${systemId}-${hex(timeline)}-${incarnation.slice(0, 8)}`;
 }
 
-/** NaN: it is no id. */
+/** Returns NaN if `id` is not a timeline ID. */
 export function timelineOf(id: string): number {
   return Number.parseInt(id.split("-")[1] ?? "", 16);
 }
 
 export const recordName = (folder: "timelines" | "backups" | "monthly", id: string) => `${folder}/${id}.json`;
 
-/** A name without the endings that say how an object is packed. */
+/** Removes the suffixes for compression and encryption. */
 export function plainName(stored: string): string {
   return stored.replace(/(\.(zst|gz|age))+$/, "");
 }
@@ -60,7 +62,7 @@ export interface WalObject {
 
 const walPattern = /^([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})(?:\.([0-9A-F]{8})-([0-9A-F]{8}))?$/;
 
-/** null: it is no WAL. `name`: without its folder. */
+/** Returns null if the object is not WAL. `name` excludes the directory. */
 export function readWalName(name: string, segmentBytes: number): WalObject | null {
   const match = walPattern.exec(name);
   if (match === null) return null;

@@ -1,4 +1,7 @@
-/** A restore brings data back in the major version of PostgreSQL that wrote it, which may not be the one that runs now. */
+/**
+ * A restore yields data in the major version of PostgreSQL that wrote it, which may not be the one that runs
+ * now.
+ */
 import type { HostCheck } from "../model/host-requirements.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { DataStore } from "../model/topology.ts";
@@ -17,7 +20,7 @@ export interface VersionRefusal {
   readonly because: string;
 }
 
-/** null: the restore may replace the data store's data. */
+/** Returns null if the restore may replace the data store's data. */
 export function refuseVersionChange(change: VersionChange): VersionRefusal | null {
   const { store, from, to, isAccepted, hosts } = change;
   if (from === to) return null;

@@ -61,7 +61,7 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     ...(rehearse && { rehearse: { hour: rehearse.hour, everyMs: rehearse.every } }),
     regions: drafts.Region.map(region),
     dataStores,
-    // Writes to data that every region writes may go to any.
+    // Writes to an active-active data store may go to any region.
     services: drafts.Service.map((draft) => service(draft, drafts.Region, edges, isLed, baseDir)),
     edges,
     routers: drafts.Router.map((draft) => router(draft, baseDir)),
@@ -323,8 +323,8 @@ function withoutNewWords(spec: object): object {
 }
 
 /**
- * Agents before 0.3.0 take a file without a lease profile for one with `balanced`. So a digest does not tell the two apart; who has to, also
- * looks at the profile (`StoredTopology.profile`).
+ * Agents before 0.3.0 take a file without a lease profile for one with `balanced`. So a digest does not tell
+ * the two apart; callers that need to must also compare the profile (`StoredTopology.profile`).
  */
 function withFormerDefault(spec: object): object {
   return "leaseProfile" in spec && spec.leaseProfile === "fitted"
@@ -333,8 +333,8 @@ function withFormerDefault(spec: object): object {
 }
 
 /**
- * The input of the digest: all values including defaults, without comments, layout and the order of keys. Paths stay as written, so that
- * agents on hosts with different folders have the same digest.
+ * The input of the digest: all values including defaults, without comments, layout and the order of keys.
+ * Paths stay as written, so that agents on hosts with different directories have the same digest.
  */
 function canonical(drafts: Drafts): string {
   const documents = (Object.values(drafts) as readonly (readonly Draft<KindName>[])[])

@@ -1,30 +1,30 @@
-/** Repairs probable slips of the keyboard, and changes by programs that a text was copied through. */
+/** Repairs probable typos, and changes made by programs through which a text was copied. */
 
 import type { Problem } from "./decoding/problem.ts";
 import type { Shape } from "./decoding/shape.ts";
 import { invisibles, normalizePunctuation, oddSpaces } from "./decoding/suggestions.ts";
 import { kindNames, kinds } from "./language.ts";
 
-/** A text with one kind of slip repaired. The number of lines is the same. */
+/** A text with one kind of typo repaired. The number of lines is the same. */
 export interface Repair {
   readonly text: string;
   /** Changed lines, counted from 0. The problem is reported at the first one. */
   readonly lines: readonly number[];
-  /** null: the text has only one possible meaning, so there is nothing to report. */
+  /** Null if the text has only one possible meaning, so there is nothing to report. */
   readonly slip: Typo | null;
 }
 
 export interface Typo {
   readonly message: string;
   readonly hint: string;
-  /** From 1; none: where the line's text begins. */
+  /** Counts from 1. Defaults to the start of the line's text. */
   readonly column?: number;
 }
 
 /** Candidates, the likeliest first. */
 export type Correction = (lines: readonly string[], problems: readonly Problem[]) => readonly Repair[];
 
-/** Empty: nothing changed. */
+/** Returns an empty list if nothing changed. */
 function changed(before: readonly string[], after: readonly string[], slip: Typo | null): readonly Repair[] {
   const lines = after.flatMap((line, at) => (line === before[at] ? [] : [at]));
   return lines.length === 0 ? [] : [{ text: after.join("\n"), lines, slip }];
@@ -237,7 +237,7 @@ const indents: Correction = (lines, problems) => {
     );
     return wanted.map((each) => ({ at, own, each }));
   });
-  // If the text is indented by two spaces, an odd number is a slip.
+  // If the text is indented by two spaces, an odd number is a typo.
   return candidates
     .sort((a, b) => (b.own % 2) - (a.own % 2) || (a.each % 2) - (b.each % 2))
     .flatMap(({ at, own, each }) =>
@@ -248,7 +248,9 @@ const indents: Correction = (lines, problems) => {
     );
 };
 
-/** Lines, from 0, near the first syntax error, or else the first problem, since a parser notices a slip late. */
+/**
+ * Lines, from 0, near the first syntax error, or else the first problem, since a parser notices a typo late.
+ */
 function near(lines: readonly string[], problems: readonly Problem[]): readonly number[] {
   const { line } = problems.find(({ path }) => path === "") ?? problems[0] ?? { line: 1 };
   return [line - 1, line - 2, line, line - 3].filter((at) => says(lines[at] ?? ""));

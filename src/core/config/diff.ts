@@ -7,14 +7,14 @@ export interface Change {
   readonly kind: "added" | "removed" | "changed" | "reordered";
   /** Such as `DataStore/orders-db members/pg-west dataDir`. */
   readonly path: string;
-  /** JSON text; null: absent. */
+  /** JSON text, or null if the field is absent. */
   readonly before: string | null;
   readonly after: string | null;
   /** Effect on a running system; empty if there is none. */
   readonly beware: string;
 }
 
-/** All differences; empty: both mean the same. The digest is not compared. */
+/** Returns all differences, or an empty list if both are equivalent. The digest is not compared. */
 export function diffTopologies(before: Topology, after: Topology): readonly Change[] {
   const { digest: _before, ...one } = before;
   const { digest: _after, ...other } = after;
@@ -27,7 +27,7 @@ export function diffTopologies(before: Topology, after: Topology): readonly Chan
 const keepsNoData =
   "changing spec.writes renames the data store internally, so its members cannot start with their existing data: keep this data store, add another one, and copy the tables";
 
-/** One member at a time wrote the data store, and now every region does, or the other way round. */
+/** Whether the data store changes from a single primary to active-active, or back. */
 function isTurned({ kind, path }: Change, before: Topology, after: Topology): boolean {
   const old = before.dataStores.find(({ name }) => path === `DataStore/${name}`);
   if (kind !== "removed" || !old) return false;
@@ -110,7 +110,7 @@ function pathOf([room, name, ...rest]: Steps): string {
   return [`${kind}/${name}`, rest.join(".")].filter((part) => part !== "").join(" ");
 }
 
-/** Of an edge, which reads them when it starts. It takes `tcpReads` while it runs. */
+/** The fields that an edge reads only at startup. It applies `tcpReads` at runtime. */
 const servingWords: ReadonlySet<string> = new Set(
   Object.keys(servingFields).filter((field) => field !== "tcpReads"),
 );
@@ -118,7 +118,7 @@ const servingWords: ReadonlySet<string> = new Set(
 /** Fields of roles and databases that agents never change afterwards. */
 const onlyWhenMade = new Set(["login", "memberOf", "owner"]);
 
-/** Warning about the effect of a change on a running system; empty: there is none. */
+/** Warning about the effect of a change on a running system, or an empty string if there is none. */
 function beware(kind: Change["kind"], steps: Steps, before: string | null, after: string | null): string {
   const [room, name, part, member, field] = steps;
   const below = steps.length;

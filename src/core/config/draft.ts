@@ -8,7 +8,7 @@ import type { KindName, SpecOf } from "./language.ts";
 /** One document, as far as it could be decoded. */
 export interface Draft<K extends KindName> {
   readonly kind: K;
-  /** undefined: it has no readable name. */
+  /** Undefined if the document has no readable name. */
   readonly name: string | undefined;
   readonly spec: PartiallyDecoded<SpecOf<K>>;
   readonly at: (path: Path) => SourceSpan;
@@ -27,7 +27,7 @@ export interface Violation {
 /** See `warnings.ts`. */
 export interface DraftWarning extends Violation {
   readonly severity: "error" | "warning";
-  /** Doubts with the same text here have one cause, and are reported once, at the first place. */
+  /** Warnings with the same text here have one cause, and are reported once, at the first location. */
   readonly cause: string;
 }
 

@@ -13,11 +13,14 @@ import { type Change, isSameStore } from "./diff.ts";
 export interface RunningFacts {
   /** Members that hold a lease. */
   readonly leading: ReadonlySet<MemberName>;
-  /** Hosts whose agents are heard. */
+  /** Hosts whose agents are reporting. */
   readonly alive: ReadonlySet<HostName>;
 }
 
-/** Why `after` cannot take the place of `before` while processes run, each with what helps; empty: it can. */
+/**
+ * Returns the reasons why `after` cannot replace `before` at runtime, each with a remedy. The list is empty
+ * if it can.
+ */
 export function whyNotApplicable(before: Topology, after: Topology, facts: RunningFacts): readonly string[] {
   const found: string[] = [];
   if (before.name !== after.name)
@@ -66,7 +69,10 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
   return found;
 }
 
-/** What gets worse: how long writes stop when a region falls silent, and objectives and copies as `holdfast check` finds them. */
+/**
+ * What gets worse: how long writes stop when a region falls silent, and objectives and replicas as `holdfast
+ * check` finds them.
+ */
 export function regressionsOf(before: Topology, after: Topology): readonly string[] {
   const [old, next] = [outlookOf(before), outlookOf(after)];
   const slower = `when a region stops responding, writes stop for ${describeSpan(next.recoverMs)} at worst, instead of ${describeSpan(old.recoverMs)}`;
@@ -84,7 +90,7 @@ function outlookOf(topology: Topology) {
   };
 }
 
-/** What stays although the topology is taken back. */
+/** Returns the changes that remain after the topology is rolled back. */
 export function irreversibleChanges(changes: readonly Change[]): readonly string[] {
   const rules: readonly (readonly [RegExp, (change: Change) => boolean, string])[] = [
     [
@@ -146,11 +152,14 @@ export interface ProcessChange {
   readonly region: HostName;
   readonly act: "restart" | "start" | "stop";
   readonly process: "agent" | "edge" | "fencer";
-  /** Of the edge, if it is one. */
+  /** The edge's name, if the process is an edge. */
   readonly name?: string;
 }
 
-/** Processes that a person must start, restart or stop after the change. All others take it while they run. */
+/**
+ * Processes that an operator must start, restart or stop after the change. All others apply it while they
+ * run.
+ */
 export function processChanges(before: Topology, after: Topology): readonly ProcessChange[] {
   const found: ProcessChange[] = [];
   const addressOf = (topology: Topology, name: HostName) => hostNamed(topology, name)?.agent;

@@ -9,11 +9,11 @@ export interface ListeningHost extends HostLocation {
   readonly admin?: Address;
 }
 
-/** null: nobody can tell, or only its own host reaches it. */
+/** Returns null if the address cannot be determined, or is reachable only from its own host. */
 export function reachableAddress(topology: Topology, listener: ListeningHost, at: Address): Address | null {
   if (!isLocal(at.host)) return at;
   const agents = hostsOf(topology).map(({ agent }) => agent.host);
-  // All of them on one machine.
+  // All agents are on one machine.
   if (agents.every(isLocal)) return at;
   if (!isAnyAddress(at.host)) return null;
   const own = [listener.admin?.host, hostNamed(topology, hostOf(listener))?.agent.host];

@@ -1,12 +1,12 @@
 /**
- * A single slip can cause errors in many places of a file that are correct. So an invalid text is compiled again with probable slips
- * repaired. If a repair removes the errors, the slip was their cause, and only the slip is reported, at its place. A valid text is never
- * changed.
+ * A single typo can cause errors in many places of a file that are correct. So an invalid text is compiled
+ * again with probable typos repaired. If a repair removes the errors, the typo was their cause, and only the
+ * typo is reported, at its location. A valid text is never changed.
  */
 import { corrections, indentOf, type Repair, type Typo } from "./corrections.ts";
 import { type Invalid, type Problem, sortProblems } from "./decoding/problem.ts";
 
-/** Each repair costs a compilation. Further slips are reported after the first ones are corrected. */
+/** Each repair costs a compilation. Further typos are reported after the first ones are corrected. */
 const repairsMax = 12;
 /** Limit for all characters that are compiled again, since a large text may not be a topology at all. */
 const charactersMax = 1_000_000;
@@ -29,7 +29,7 @@ export function repaired<Valid extends { readonly kind: "valid" }>(
     message: "a new document starts here without a separator",
     hint: "put a line with --- above it",
   });
-  /** Without the lines that were put in. */
+  /** Maps a line number back to the text without the inserted lines. */
   const back = <T extends { readonly line: number }>(place: T): T => {
     return { ...place, line: place.line - begun.filter((at, put) => at + put + 1 < place.line).length };
   };
@@ -79,7 +79,7 @@ function mended<Valid extends { readonly kind: "valid" }>(
   return { kind: "invalid", problems: sortProblems([...slips, ...rest.map((one) => within(text, one))]) };
 }
 
-/** Whether the key of a corrected line is still wrong: then the slip was another one. */
+/** Whether the key of a corrected line is still wrong: then the repair guessed the wrong typo. */
 function isLeftWrong({ text, lines, slip }: Repair, compiled: { readonly kind: "valid" } | Invalid): boolean {
   if (slip === null || lines.length !== 1 || compiled.kind === "valid") return false;
   const [at = 0] = lines;

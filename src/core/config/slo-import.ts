@@ -1,8 +1,8 @@
 /**
  * Reads documents of OpenSLO (https://github.com/OpenSLO/OpenSLO, version v1) into a topology.
  *
- * - What counts is `objectives.availability` of a service. Whatever else a document says is named, with its place.
- * - Of the topology's text the values alone change. Comments and layout stay.
+ * - Only a service's `objectives.availability` is imported. Anything else is reported, with its location.
+ * - Only values change in the topology's text. Comments and layout stay.
  */
 import { isMap, isNode, isScalar, isSeq, type Node } from "yaml";
 import type { ServiceName } from "../model/id.ts";
@@ -11,14 +11,16 @@ import { type ParsedText, type Range, readText } from "./decoding/read.ts";
 import { repaired } from "./repair.ts";
 
 export interface SloImport {
-  /** Of the topology, with the objectives that were read. */
+  /** The topology's text with the imported objectives. */
   readonly text: string;
   readonly taken: readonly {
     readonly service: ServiceName;
     readonly before: string;
     readonly availability: number;
   }[];
-  /** An error: nothing can be read, and `text` is as it was. A warning: this is not taken. */
+  /**
+   * After an error, nothing is imported and `text` is unchanged. A warning names something that was skipped.
+   */
   readonly problems: readonly Problem[];
 }
 
@@ -27,7 +29,7 @@ interface Named {
   readonly file: string;
 }
 
-/** `topology`: a valid one. `slo`: what is to be read. */
+/** `topology` must be valid. `slo` is the text to import. */
 export function importOpenSlo(topology: Named, slo: Named): SloImport {
   const found = repaired<{ readonly kind: "valid"; readonly read: SloImport }>(slo.text, slo.file, (text) => {
     const read = readIn(topology, { ...slo, text });
@@ -55,7 +57,7 @@ function readIn(topology: Named, slo: Named): SloImport {
     const [from, to] = known.get(service) as Range;
     return { service, before: topology.text.slice(from, to), availability, from, to };
   });
-  // From the end, so that places before stay right.
+  // Replace from the end, so that earlier offsets stay valid.
   const text = taken
     .toSorted((a, b) => b.from - a.from)
     .reduce(
@@ -69,7 +71,9 @@ function readIn(topology: Named, slo: Named): SloImport {
   };
 }
 
-/** Service -> where its availability stands; null: behind an alias, which others may share. */
+/**
+ * The location of each service's availability. Null if it is behind an alias, which other services may share.
+ */
 type Known = ReadonlyMap<ServiceName, Range | null>;
 
 interface Wanted {
@@ -139,7 +143,7 @@ function readDocument(document: Node, known: Known, wanted: Map<ServiceName, Wan
   tellRest(spec, tell);
 }
 
-/** null: it is of another kind, or wrong, and that was told. */
+/** Returns null, and reports why, if the objective is invalid or of another kind. */
 function availabilityOf(objective: Node, spec: Node | undefined, tell: Tell): number | null {
   const threshold =
     at(objective, "op") ?? at(objective, "value") ?? at(spec, "indicator", "spec", "thresholdMetric");
@@ -161,7 +165,7 @@ function availabilityOf(objective: Node, spec: Node | undefined, tell: Tell): nu
   return null;
 }
 
-/** What holds for all objectives of an SLO, and is otherwise here. */
+/** Reports the SLO-wide settings that Holdfast handles differently. */
 function tellRest(spec: Node | undefined, tell: Tell): void {
   for (const window of itemsOf(at(spec, "timeWindow"))) {
     const isRolling = at(window, "isRolling");

@@ -28,7 +28,7 @@ export interface Source {
   readonly text: string;
   /** Name of the file, as shown in problems. */
   readonly file: string;
-  /** Absolute folder in which relative paths of the text start. */
+  /** The absolute directory against which the text's relative paths are resolved. */
   readonly baseDir: string;
 }
 
@@ -50,7 +50,7 @@ export function compileTopology(source: Source, digest: (text: string) => string
 
 function compileText(source: Source, digest: (text: string) => string): Compiled {
   const reading = readText(source.text, source.file);
-  // It is no topology at all, whatever it lacks.
+  // The text is not a topology at all, so do not report what it lacks.
   if (reading.documents.length === 0 && reading.problems.length > 0)
     return { kind: "invalid", problems: reading.problems };
   const written = reading.documents.filter(isWritten);
@@ -85,7 +85,7 @@ function compileText(source: Source, digest: (text: string) => string): Compiled
   };
 }
 
-/** Places of file names, for callers that can read and check the files. */
+/** Locations of file names, for callers that can read and check the files. */
 function certificatePlaces(draft: Draft<"Edge">): readonly (readonly [string, SourceSpan])[] {
   return (["tls", "tcpTls"] as const).flatMap((part) =>
     (draft.spec[part]?.certificates ?? []).map((_, at) => {

@@ -1,4 +1,4 @@
-/** The first `holdfast.yaml` of a new installation, with comments for the person who will change it. */
+/** The first `holdfast.yaml` of a new installation, with comments for the operator who will change it. */
 import type { PolicyMode } from "../model/topology.ts";
 import { formatAddress } from "./decoding/units.ts";
 
@@ -33,14 +33,14 @@ export interface StarterRegion {
 }
 
 export interface Starter {
-  /** Of the topology, the service, and the database. */
+  /** The name of the topology, the service and the database. */
   readonly name: string;
   readonly mode: PolicyMode;
   /** In the order of the failover plan. */
   readonly regions: readonly StarterRegion[];
-  /** Port of the HTTP service on the host of each region that has data; null: there is none yet. */
+  /** Port of the HTTP service on the host of each region that has data, or null if there is none yet. */
   readonly servicePort: number | null;
-  /** URLs of an etcd cluster that exists; empty: one member in each region. */
+  /** The URLs of an existing etcd cluster. If empty, each region gets one member. */
   readonly etcd: readonly string[];
   /** Absolute; the same on every host. */
   readonly stateDir: string;

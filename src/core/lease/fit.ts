@@ -1,31 +1,33 @@
 /**
- * The length of a fitted lease: the shortest that would have meant no false alarm in the last days, with a margin.
+ * Computes the length of a fitted lease: the shortest that would have caused no false positive in recent
+ * days, plus a margin.
  *
- * FIT-1. A renewal that is late costs writes when it arrives after the freeze. So between a renewal that is due and the freeze there is four
- *     times the longest delay of the last three days in which this agent ran: its own, and that of the control store. Of this hour and the
- *     one before it is six times the longest.
- * FIT-2. A delay counts at once, but for those of an agent's first ten seconds. It is forgotten when the hour in which it happened is three
- *     days old.
- * FIT-3. Without ten minutes of measurements the lease is as long as that of `balanced`, and it is never longer. For the rest of the
- *     first hour it is at least `shortestEarlyMs`.
- * FIT-4. It is never shorter than `fittedLeaseMinMs`, however punctual the host was: a first long stall shows itself by nothing.
+ * FIT-1. A late renewal interrupts writes if it arrives after the freeze. So the time from a due renewal to
+ * the freeze is four times the longest delay, of the agent or the control store, in the last three days in
+ * which this agent ran. For delays in the current and the previous hour, the factor is six.
+ * FIT-2. A delay counts immediately, except in an agent's first ten seconds. It is forgotten when the hour in
+ * which it happened is three days old.
+ * FIT-3. Without ten minutes of measurements the lease is as long as that of `balanced`, and it is never
+ * longer. For the rest of the first hour it is at least `shortestEarlyMs`.
+ * FIT-4. The lease is never shorter than `fittedLeaseMinMs`, however punctual the host was, because a first
+ * long stall comes without warning.
  */
 import { describeSpan } from "../model/primitives/describe.ts";
 import { fittedLeaseMinMs, leaseProfiles, profileForLease } from "../model/profile.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
-/** What an agent was late by. Hours count while it runs, so no wall clock is needed. */
+/** An agent's measured delays. Hours count while it runs, so no wall clock is needed. */
 export interface Delays {
-  /** The longest of each whole hour, oldest first. */
+  /** The longest delay of each whole hour, oldest first. */
   readonly hours: readonly SpanMs[];
-  /** The longest of the hour that began at `since`. */
+  /** The longest delay of the hour that began at `since`. */
   readonly longestMs: SpanMs;
   readonly since: InstantMs;
 }
 
-/** As it is kept from one start of an agent to the next. */
+/** The form in which delays are stored across agent restarts. */
 export interface StoredDelays extends Omit<Delays, "since"> {
-  /** Age of the hour that has begun. */
+  /** The elapsed part of the current hour. */
   readonly ranMs: SpanMs;
 }
 
@@ -39,9 +41,9 @@ const warmUpMs: SpanMs = 600_000;
 /** A promotion between distant regions adds about 1.3 s, so writes can resume within 4 s. */
 const shortestEarlyMs: SpanMs = 2600;
 const hoursKept = 72;
-/** More: a shorter delay lengthens the lease. */
+/** With a higher margin, shorter delays lengthen the lease. */
 const margin = 4;
-/** A host that gets busy is late by little before it is late by much. */
+/** A host that is becoming busy has short delays before it has long ones. */
 const marginLately = 6;
 
 export function delaysFrom(kept: StoredDelays | undefined, at: InstantMs): Delays {
@@ -53,7 +55,7 @@ export function toStoredDelays({ hours, longestMs, since }: Delays, at: InstantM
   return { hours, longestMs, ranMs: Math.min(at - since, hourMs) };
 }
 
-/** The same value while nothing changes. */
+/** Returns the same object if nothing changes. */
 export function withDelay(delays: Delays, at: InstantMs, delayMs: SpanMs): Delays {
   if (delays.since + hourMs <= at)
     return { hours: [...delays.hours, delays.longestMs].slice(-hoursKept), longestMs: delayMs, since: at };
@@ -67,7 +69,8 @@ export function fitLeaseDuration({ hours, longestMs, since }: Delays, at: Instan
   const worstMs = Math.max(longestMs, ...hours);
   const latelyMs = Math.max(longestMs, hours.at(-1) ?? 0);
   const shortest = fast.freezeMs - fast.renewMs;
-  // The longest where `balanced` would have just enough, although this one renews more often.
+  // The lease reaches its maximum where `balanced` would just suffice, although a fitted lease renews more
+  // often.
   const longest = balanced.freezeMs - balanced.renewMs;
   const neededMs = Math.max(margin * worstMs, marginLately * latelyMs);
   const share = Math.max(0, neededMs - shortest) / (longest - shortest);

@@ -33,7 +33,7 @@ export interface ObservedLease {
   readonly revision: Revision;
   /** When this agent received the revision, by its monotonic clock (LEASE-1). */
   readonly seenAt: InstantMs;
-  /** LEASE-10. The latest instant at which it can have been sent. Absent: `seenAt`. */
+  /** LEASE-10. The latest instant at which it can have been sent. Defaults to `seenAt`. */
   readonly sentBy?: InstantMs;
 }
 

@@ -1,10 +1,12 @@
 /**
- * What each region hears of the others in, which links between them are bad out. A link has a direction.
+ * Determines the bad links between regions from the beacons that each region receives. Links are directed.
  *
- * - A link is named if it loses beacons while another region hears the sender well, and the listener hears another region
- *     well: each with at most half the loss, since all links of a region that comes back from a cut have lost about the same.
- * - Who hears nobody is itself cut off, and accuses nobody; who is heard by nobody is down or cut off, and no link is to blame.
- * - With two regions alone nobody can tell a link from its ends: nothing is named.
+ * - A link is reported if it loses beacons while another region receives the sender well, and the listener
+ * receives another region well. "Well" means at most half the loss, since all links of a region that recovers
+ * from a partition have lost about the same.
+ * - A region that receives no beacons is itself isolated, and its reports blame no link. A region whose
+ * beacons reach no other is down or isolated, and no link is blamed.
+ * - With only two regions, a bad link cannot be distinguished from a bad endpoint, so nothing is reported.
  */
 import type { RegionName } from "../model/id.ts";
 import type { LinkView } from "../model/status.ts";
@@ -13,18 +15,27 @@ import type { InstantMs, SpanMs } from "../model/time.ts";
 /** One direction, as its listener measures it. */
 export interface LinkMeasurement {
   readonly lostPercent: number;
-  /** There and back; null: not known yet. */
+  /** Null until the round trip has been measured. */
   readonly roundTripMs: SpanMs | null;
 }
 
-/** Sender -> what is heard of it. Who was never heard is not in it: a firewall is no broken link. */
+/**
+ * Measurements by sender. A sender whose beacons never arrived is omitted, because a firewall is not a broken
+ * link.
+ */
 export type LinkMeasurements = Readonly<Record<RegionName, LinkMeasurement>>;
 
-/** A fifth lost costs TCP most of its speed; one in twenty is a bad day. In between a link stays what it was. */
+/**
+ * Losing a fifth of the packets costs TCP most of its speed, while one in twenty is tolerable. In between, a
+ * link keeps its state.
+ */
 const badFromPercent = 20;
 const goodUpToPercent = 5;
 
-/** `rows`: listener -> its hearings, of those that were heard of lately. `before`: links that were bad so far, as `linkName`. */
+/**
+ * `rows` has the measurements of each listener that reported recently. `before` has the `linkName` of each
+ * link that was bad until now.
+ */
 export function judgeLinks(
   rows: ReadonlyMap<RegionName, LinkMeasurements>,
   before: ReadonlySet<string> = new Set(),
@@ -46,11 +57,14 @@ export function linkName({ from, to }: Pick<LinkView, "from" | "to">): string {
   return `${from} -> ${to}`;
 }
 
-/** What came of one sender: numbered beacons, the latest last. */
+/** The numbered beacons received from one sender, oldest first. */
 export interface Trace {
-  /** The start of the sender, after which its numbers begin at 0 again. */
+  /** The sender's boot ID. Its numbers restart at 0 with each boot. */
   readonly boot: string;
-  /** The number that was heard first: what is missing since then is lost, also at the edge of the window. */
+  /**
+   * The first number received. Any later number that is missing counts as lost, even at the edge of the
+   * window.
+   */
   readonly first: number;
   readonly lastAt: InstantMs;
   readonly numbers: readonly number[];
@@ -100,13 +114,17 @@ export function measureLink(
   const heard = numbers.filter((number) => last + silent - window < number).length;
   const sorted = [...roundTripsMs].sort((a, b) => a - b);
   return {
-    // Of a whole window, also while less is known: or of two senders that fall silent the younger one would seem worse.
+    // Divide by the full window even with fewer samples. Otherwise the newer of two senders that fall silent
+    // would seem worse.
     lostPercent: Math.round((100 * Math.max(0, expected - heard)) / window),
     roundTripMs: sorted[Math.floor(sorted.length / 2)] ?? null,
   };
 }
 
-/** The shortest recent round trip, because a busy host only ever adds to it. null: there are too few samples. */
+/**
+ * The shortest recent round trip, because a busy host only ever adds to it. Returns null if there are too few
+ * samples.
+ */
 export function distanceOf({ roundTripsMs }: Trace): SpanMs | null {
   return roundTripsMs.length < window / 2 ? null : Math.min(...roundTripsMs);
 }

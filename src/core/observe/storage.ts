@@ -50,7 +50,7 @@ const busyFactor = 6;
 /** Commits that wait this long are reported. */
 const commitOverdueMs: SpanMs = 2000;
 
-/** Undefined: the member does not run, or its storage is not measured. */
+/** Returns undefined if the member does not run, or its storage is not measured. */
 export function observeStorage(
   before: StorageWatch | undefined,
   seen: MemberInspection,

@@ -1,8 +1,8 @@
 /**
- * Samples in, one vantage point's observation out.
+ * Turns samples into one vantage point's observation.
  *
- * WINDOW-1. Asymmetric on purpose, after gdnsd: down after few failures in a row, up again only after more successes in a
- *     row, so that what flaps stays down rather than flaps with its traffic.
+ * WINDOW-1. Asymmetric on purpose, after gdnsd: down after few failures in a row, up again only after more
+ * successes in a     row, so that a flapping target stays down and its traffic does not flap.
  */
 
 export interface Window {
@@ -18,7 +18,7 @@ export type Observation = "up" | "suspected" | "down";
 const downAfter = 3;
 const upAfter = 5;
 
-/** What nobody has looked at yet is not accused. */
+/** A target that has not been probed yet counts as up. */
 export const emptyWindow: Window = { sight: "up", failures: 0, successes: 0 };
 
 export function observe(window: Window, ok: boolean): Window {

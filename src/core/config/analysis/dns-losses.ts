@@ -1,4 +1,4 @@
-/** Finds domains that one region alone answers for, or keeps up to date. */
+/** Finds domains that one region alone serves, or keeps up to date. */
 import type { Diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
 import type { DnsZone, Topology } from "../../model/topology.ts";

@@ -19,7 +19,7 @@ import { type Assumptions, recoveryFrom } from "./recovery.ts";
 export function lint(topology: Topology, assumptions: Assumptions): readonly Diagnostic[] {
   return bySeverity([
     ...topology.services.flatMap((service) => objectives(topology, service, assumptions)),
-    // Of data that every region writes, the other regions are the copies.
+    // In an active-active data store, the other regions are the replicas.
     ...topology.dataStores.filter(({ shared }) => !shared).flatMap((store) => redundancy(topology, store)),
     ...topology.dataStores.flatMap(additions),
     ...topology.dataStores.flatMap((store) => publishing(store, assumptions)),
@@ -142,8 +142,8 @@ function dataObjectives(topology: Topology, service: Service): readonly Diagnost
 }
 
 /**
- * Writes acknowledged after one inspection are on the copies by the next one. They count as safe only after their position is published.
- * Writes wait if that takes longer than half of the RPO (P3).
+ * Writes acknowledged after one inspection are on the standbys by the next one. They count as safe only after
+ * their position is published. Writes wait if that takes longer than half of the RPO (P3).
  */
 function publishing(store: DataStore, { roundTripMs }: Assumptions): readonly Diagnostic[] {
   const publishedMs = 2 * inspectEveryMs + roundTripMs;
@@ -226,7 +226,7 @@ function redundancy(topology: Topology, store: DataStore): readonly Diagnostic[]
   return found;
 }
 
-/** Once for all parts of a data store that every region writes. */
+/** Reports once for all parts of an active-active data store. */
 function additions({ shared, members }: DataStore): readonly Diagnostic[] {
   if (!shared || writersOf(shared.members)[0]?.name !== members[0]?.name) return [];
   const tables = Object.keys(shared.tables);

@@ -1,4 +1,7 @@
-/** Computes what remains after the loss of a region, or of a whole failure domain: regions, capacity, votes, copies. */
+/**
+ * Computes what remains after the loss of a region, or of a whole failure domain: regions, capacity, votes,
+ * replicas.
+ */
 
 import type { Diagnostic } from "../../model/diagnostic.ts";
 import { sharedDomains } from "../../model/failure-domain.ts";

@@ -47,7 +47,10 @@ export function rateCommit(profile: LeaseProfile, store: ControlStore["kind"], c
   };
 }
 
-/** The profile with the shortest outage that the store allows with half of the time in reserve; null: none. */
+/**
+ * The profile with the shortest outage that the store allows with half of the time in reserve, or null if
+ * none fits.
+ */
 export function shortestFitting(store: ControlStore["kind"], commitP99Ms: SpanMs): ProfileName | null {
   const names = ["fast", "fitted", "cautious"] as const;
   return names.find((name) => 2 * commitP99Ms <= attemptMs(leaseProfiles[name], store)) ?? null;
@@ -111,7 +114,7 @@ export function rateDrift(profile: LeaseProfile, ratio: number, errorRatio: numb
   };
 }
 
-/** No decision depends on the wall clock, but people read incidents by it. */
+/** No decision depends on the wall clock, but incident timelines use it. */
 export function rateOffset(offsetMs: SpanMs, errorMs: SpanMs): Verdict {
   const fits = "clocks agree within 1 s: an offset affects incident timestamps, but no decision";
   if (Math.abs(offsetMs) - errorMs <= 1000) return { fit: "ok", fits, advice: "" };
@@ -152,7 +155,7 @@ export function ratePeer(profile: LeaseProfile, p99Ms: SpanMs): Verdict {
   return { fit: "problem", fits, advice: "check the link to that region, or choose a longer lease profile" };
 }
 
-/** `needed`: bytes a second that copies have to receive at most. */
+/** `needed` is the peak rate that standbys must receive, in bytes per second. */
 export function rateBandwidth(perSecond: number, needed: number): Verdict {
   const fits = `twice the ${rate(needed)} of changes that were written at peak load, so that a disconnected standby can catch up`;
   if (2 * needed <= perSecond) return { fit: "ok", fits, advice: "" };
@@ -163,14 +166,14 @@ export function rateBandwidth(perSecond: number, needed: number): Verdict {
   };
 }
 
-/** `bytes`: of the data that will be there. */
+/** `bytes` is the size of the data that the host will store. */
 export function rateSpace(freeBytes: number, bytes: number): Verdict {
   const fits = `twice the ${describeSize(bytes)} of data, for its growth and its WAL`;
   if (2 * bytes <= freeBytes) return { fit: "ok", fits, advice: "" };
   return { fit: 1.2 * bytes <= freeBytes ? "warning" : "problem", fits, advice: "mount a larger disk there" };
 }
 
-/** `others`: of a host that serves already. */
+/** `others` is the core count of a host that already serves. */
 export function rateCores(cores: number, others: number): Verdict {
   const fits = `as many cores as the inviting host, ${others}: after its loss this one may have to handle the same load`;
   if (others <= cores) return { fit: "ok", fits, advice: "" };

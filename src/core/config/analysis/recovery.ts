@@ -12,7 +12,10 @@ export function assumptionsFor(store: ControlStore): Assumptions {
   return { roundTripMs: store.kind === "embedded" ? 2 : 60 };
 }
 
-/** `silence`: a region vanishes. `crash`: the primary ends, and its agent still works and reports it (LEASE-4). */
+/**
+ * `silence`: a region vanishes. `crash`: the primary exits, and its agent still works and reports it
+ * (LEASE-4).
+ */
 export type Fault = "silence" | "crash";
 
 export interface RecoveryStep {
@@ -32,7 +35,10 @@ export interface Recovery {
 
 // The figures below are bounds that the agent's own deadlines keep; where one was measured, it says so.
 
-/** Time until an agent sees that its own member has ended, and until SIGKILL has ended the whole process tree. */
+/**
+ * Time until an agent sees that its own member has exited, and until SIGKILL has killed the whole process
+ * tree.
+ */
 const crashSeenMs = 100;
 const fenceMs = 100;
 /** Time until standbys have stopped receiving, and have reported their positions. */

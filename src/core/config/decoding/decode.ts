@@ -1,4 +1,4 @@
-/** Decodes a YAML node by its shape, as far as it fits, and reports every problem with its place. */
+/** Decodes a YAML node by its shape, as far as it fits, and reports every problem with its location. */
 import { isAlias, isMap, isScalar, isSeq, type Node, parseDocument } from "yaml";
 import { formatPath, type Path, type Range, reportRangeOf, scalarText, type TextDocument } from "./read.ts";
 import { describeValid, example, type Names, quote, readScalar, suggestNames } from "./scalar.ts";
@@ -174,7 +174,10 @@ interface PairSpot extends Spot {
   readonly keyAt: Range;
 }
 
-/** The pairs of a mapping, with those of its merge keys (`<<: *defaults`) behind its own. null: as `writtenPairs`. */
+/**
+ * The pairs of a mapping, with those of its merge keys (`<<: *defaults`) behind its own. Returns null in the
+ * same case as `writtenPairs`.
+ */
 function pairsOf(scope: Scope, here: Spot, fits: string, depth = 0): readonly PairSpot[] | null {
   const written = writtenPairs(scope, here, fits);
   const merges = written?.filter(({ key, keyNode }) => key === "<<" && isPlain(keyNode)) ?? [];
@@ -201,7 +204,7 @@ function isPlain(node: Node): boolean {
   return isScalar(node) && node.type === "PLAIN";
 }
 
-/** The pairs of a mapping; none if it is empty. null: it is not a mapping, which is reported. */
+/** The pairs of a mapping; none if it is empty. Returns null if it is not a mapping, which is reported. */
 function writtenPairs(scope: Scope, here: Spot, fits: string): readonly PairSpot[] | null {
   if (isEmpty(scope, here.node)) return [];
   if (!isMap(here.node)) {
@@ -279,7 +282,7 @@ function tell(scope: Scope, here: Spot, message: string, hint: string, absent = 
   scope.misfits.push({ at: here.at, path: here.path, message, hint, absent });
 }
 
-/** Tells that something else stands here than `fits`. */
+/** Reports that the value here is not what `fits` describes. */
 function tellFound(scope: Scope, here: Spot, fits: string): void {
   const hint = isAlias(here.node)
     ? "write the value itself: an anchor is valid only after its definition, and until the next ---"

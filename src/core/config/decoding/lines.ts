@@ -1,7 +1,7 @@
 /** Converts offsets in a text to lines and columns. The counter of the YAML library stops at the first syntax error. */
 
 export interface Lines {
-  /** Both from 1. */
+  /** Both count from 1. */
   position(offset: number): { readonly line: number; readonly column: number };
 }
 

@@ -1,4 +1,4 @@
-/** Problems of a text with their exact places, as values for people and programs, never as exceptions. */
+/** Problems of a text with their exact locations, as values for users and programs, never as exceptions. */
 
 /** A stretch of a text; lines and columns count from 1, columns in UTF-16 units as editors do. */
 export interface SourceSpan {
@@ -17,7 +17,7 @@ export interface Problem extends SourceSpan {
   readonly message: string;
   /** What would be valid; empty if the message says it. */
   readonly hint: string;
-  /** Further places of the problem, such as the first of two equal names. */
+  /** Further locations of the problem, such as the first of two equal names. */
   readonly related: readonly Related[];
 }
 

@@ -1,4 +1,4 @@
-/** Reads a text into YAML documents with places, and reports syntax errors. */
+/** Reads a text into YAML documents with source locations, and reports syntax errors. */
 import {
   type Document,
   isAlias,
@@ -29,7 +29,7 @@ export interface ParsedText {
 
 export interface TextDocument {
   readonly content: ParsedNode | null;
-  /** First line that is not valid YAML; Infinity: all lines are. */
+  /** First line that is not valid YAML, or Infinity if all lines are valid. */
   readonly soundUntilLine: number;
   /** Whether an open quote or bracket extends into the following documents. */
   readonly swallows: boolean;
@@ -112,7 +112,7 @@ function targetsOf(document: Document.Parsed): Map<Node, Node> {
   return targets;
 }
 
-/** The parser reports an open quote at the end of the text. People must close it where it begins. */
+/** The parser reports an open quote at the end of the text. Users need to know where it begins. */
 function openQuote(document: Document.Parsed, end: number): number | null {
   let opened: number | null = null;
   visit(document, {
@@ -135,7 +135,10 @@ function parse(text: string): readonly Document.Parsed[] | null {
   });
 }
 
-/** null: the recursion ran out of stack, which a text like `[[[[...` can cause at any permitted size. The parser notices most of them. */
+/**
+ * Returns null if the recursion ran out of stack, which a text like `[[[[...` can cause at any permitted
+ * size. The parser notices most of them.
+ */
 function unlessTooDeep<T>(act: () => T): T | null {
   try {
     return act();
@@ -164,7 +167,7 @@ function explain(code: string, message: string, found: string): readonly [messag
   }
 }
 
-/** The value below `key` of a mapping; undefined: no such key, or no mapping. */
+/** Returns the value under `key`, or undefined if the key or the mapping does not exist. */
 export function pairOf(document: TextDocument, node: Node | null, key: string | number) {
   const resolved = document.resolve(node);
   if (isSeq(resolved) && typeof key === "number") {
@@ -190,7 +193,7 @@ export function reportRangeOf(key: Node | null, value: Node | null): Range | nul
   return range ? [range[0], range[1]] : null;
 }
 
-/** The place of the value at `path`, or of the nearest existing value around it. */
+/** The location of the value at `path`, or of the nearest existing value around it. */
 export function rangeOf(document: TextDocument, path: Path): Range {
   let range: Range = reportRangeOf(null, document.content) ?? [0, 1];
   let node: Node | null = document.content;

@@ -32,7 +32,7 @@ export function readScalar(shape: ScalarShape, value: unknown, source: string, n
   };
 }
 
-/** As shells, Ansible, Helm and Terraform write them. */
+/** Matches the variable syntax of shells, Ansible, Helm and Terraform. */
 export const variable = /\$\{\w+[^}]*\}|\{\{.*\}\}/;
 export const variableHint =
   "Holdfast does not expand variables: let your template tool, or envsubst, write the file first";
@@ -147,7 +147,7 @@ export function suggestNames(word: string, known: readonly string[], label: stri
   return near === null ? `choose from ${shown}` : `did you mean ${quote(near)}? Choose from ${shown}`;
 }
 
-/** Describes valid values for people. */
+/** Describes valid values for users. */
 export function describeValid(shape: ScalarShape): string {
   switch (shape.kind) {
     case "value":
@@ -185,7 +185,7 @@ export function describeValid(shape: ScalarShape): string {
   }
 }
 
-/** An example value for "add this line"; null: there is none that people could copy. */
+/** An example value for "add this line", or null if there is none that users could copy. */
 export function example(shape: Shape): string | null {
   switch (shape.kind) {
     case "name":

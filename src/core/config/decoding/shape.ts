@@ -161,7 +161,7 @@ export function duration(example: string, minMs: SpanMs = 1, maxMs: SpanMs = yea
   return { kind: "duration", minMs, maxMs, example } as const;
 }
 
-/** The names of a shape for people: `duration`, `list of Region`. */
+/** The names of a shape for users: `duration`, `list of Region`. */
 export function describeShape(shape: Shape): string {
   switch (shape.kind) {
     case "reference":

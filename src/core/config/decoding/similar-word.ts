@@ -3,13 +3,13 @@
 /** Only the beginning of longer words is compared, which keeps the table below small. */
 const lengthMax = 64;
 
-/** null: no word is similar enough. */
+/** Returns null if no word is similar enough. */
 export function nearest(word: string, known: readonly string[]): string | null {
   let best: string | null = null;
   let bestDistance = Number.POSITIVE_INFINITY;
   const folded = fold(word);
   for (const candidate of known) {
-    // A third of the letters: `regon` and `eu-wst` are slips, `foo` is not a slip of `rto`.
+    // A third of the letters: `regon` and `eu-wst` are typos, `foo` is not a typo of `rto`.
     const distanceMax = Math.max(1, Math.floor(Math.max(word.length, candidate.length) / 3));
     const other = fold(candidate);
     if (Math.min(distanceMax, bestDistance - 1) < Math.abs(other.length - folded.length)) continue;

@@ -1,4 +1,4 @@
-/** Suggests what a person probably meant by an invalid word. The caller checks which suggestion is valid. */
+/** Suggests what a user probably meant by an invalid word. The caller checks which suggestion is valid. */
 import type { ScalarShape } from "./shape.ts";
 
 /** Ways to write `word` so that it may fit, the likeliest first. */
@@ -83,9 +83,9 @@ function addresses(word: string, example: string): readonly string[] {
     .replace(/^[a-z+]+:\/\//i, "")
     .replace(/[/?#].*$/, "")
     .replace(/\s+/g, "")
-    // A name as zones have it.
+    // Remove the trailing dot that zone files use.
     .replace(/(?<=[A-Za-z])\.(?=:|$)/, "")
-    // Any address, as many programs take it.
+    // Many programs accept these forms for the wildcard address.
     .replace(/^\*?(?=:\d+$)/, "0.0.0.0")
     .replace(/^(?=\d+$)/, "0.0.0.0:");
   const port = example.slice(example.lastIndexOf(":"));
@@ -111,7 +111,7 @@ function origins(word: string, example: string): readonly string[] {
   ];
 }
 
-/** Characters as the source of a web page writes them. */
+/** HTML entities. */
 const entities: Readonly<Record<string, string>> = {
   quot: '"',
   apos: "'",

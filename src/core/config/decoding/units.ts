@@ -10,7 +10,10 @@ const unitPattern =
 const amountPattern = `[0-9]{1,12}(?:\\.[0-9]{1,6})? ?${unitPattern}`;
 export const durationPattern = `^(?:0|${amountPattern}(?: ?${amountPattern})*)$`;
 
-/** `1500ms`, `1.5s`, `1m30s`, `5 min` -> whole milliseconds; null: not a duration, or finer than a millisecond. */
+/**
+ * `1500ms`, `1.5s`, `1m30s`, `5 min` -> whole milliseconds. Returns null if the text is not a duration, or
+ * finer than a millisecond.
+ */
 export function parseDuration(text: string): SpanMs | null {
   if (text === "0") return 0;
   if (!new RegExp(durationPattern).test(text)) return null;
@@ -30,7 +33,7 @@ export function timerSpan(ms: SpanMs): SpanMs {
 
 export const sharePattern = "^([0-9]{1,3}(?:\\.[0-9]{1,15})?|\\.[0-9]{1,15}) ?(%?)$";
 
-/** `99.99%` or `0.9999` -> 0.9999; null: neither, or outside 0 to 1. */
+/** `99.99%` or `0.9999` -> 0.9999. Returns null if the text is neither, or outside 0 to 1. */
 export function parseShare(text: string): number | null {
   const match = new RegExp(sharePattern).exec(text);
   if (!match) return null;
@@ -73,7 +76,7 @@ export function isAnyAddress(host: string): boolean {
   return host === "0.0.0.0" || /^[0:]*:[0:]*$/.test(host);
 }
 
-/** Scheme, host and port of a URL without a path; null: not such a URL. */
+/** Scheme, host and port of a URL without a path, or null for any other text. */
 export function parseOrigin(text: string): Address | null {
   if (!new RegExp(originPattern).test(text)) return null;
   const rest = text.slice(text.indexOf("//") + 2);

@@ -1,4 +1,4 @@
-/** Data stores that every region writes: their fields, and the parts that they compile to, one a region. */
+/** Active-active data stores: their fields, and the parts that they compile to, one per region. */
 import { membersOfPart, type TableRule, writersOf } from "../../model/database/active-active.ts";
 import type { DataStore, Edge, Member } from "../../model/topology.ts";
 import { byDefault, choice, map, object, optional, type ValueOf } from "../decoding/shape.ts";
@@ -54,7 +54,7 @@ export const sharedFields = {
 const fields = object(sharedFields);
 type Spec = ValueOf<typeof fields>;
 
-/** Of the part in a region. */
+/** Returns the name of a data store's part in a region. */
 export const partName = (store: string, region: string) => `${store}-${region}`;
 
 /** `store`: as compiled without these fields. */
@@ -83,8 +83,8 @@ export function assembleShared(store: DataStore, { writes, tables }: Spec): read
 }
 
 /**
- * Each part has the rows of all regions, and a WAL of its own. A bucket takes that of every part, so that archiving outlives any region.
- * A folder takes that of the part with a member beside it.
+ * Each part has the rows of all regions, and a WAL of its own. A bucket takes that of every part, so that
+ * archiving outlives any region. A directory takes that of the part with a member on its host.
  */
 function archiveOfPart({ archive, members }: DataStore, writer: Member): Pick<DataStore, "archive"> {
   const places = (archive?.places ?? []).filter(({ to }) => {
@@ -95,7 +95,10 @@ function archiveOfPart({ archive, members }: DataStore, writer: Member): Pick<Da
   return archive && places.length > 0 ? { archive: { ...archive, places } } : {};
 }
 
-/** Leads the SQL clients of an edge to the part of its own region, then to those whose standby is there, then to the others. */
+/**
+ * Routes the SQL clients of an edge to the part of its own region, then to those whose standby is there, then
+ * to the others.
+ */
 export function withParts(edge: Edge, dataStores: readonly DataStore[]): Edge {
   const tcp = Object.entries(edge.tcp).map(([name, address]) => {
     const parts = dataStores.filter(({ shared }) => shared?.of === name);

@@ -1,4 +1,4 @@
-/** The hosts of a region, and the field that places something on one of them. */
+/** The hosts of a region, and the field that places a component on one of them. */
 
 import type { HostLocation } from "../../model/topology.ts";
 import { list, object, optional, required } from "../decoding/shape.ts";
@@ -39,7 +39,7 @@ export function assemblePlacement({
   return host === null || host === region ? { region } : { region, hostName: host };
 }
 
-/** The host that a part of a draft names; undefined: it could not be read. */
+/** The host that a part of a draft names, or undefined if it could not be read. */
 export function writtenHost(
   place:
     | { readonly region?: string | undefined; readonly host?: string | null | undefined }

@@ -1,4 +1,4 @@
-/** Who hears of faults: the fields, and what they compile to. */
+/** Notification targets: the fields, and what they compile to. */
 import type { Channel, Notifier } from "../../model/notification.ts";
 import {
   byDefault,

@@ -1,4 +1,4 @@
-/** Plans that people write: the fields, and what they compile to. */
+/** User-defined plans: the fields, and what they compile to. */
 import type { ExternalAction, UserAction, UserCondition, UserPlan, UserStep } from "../../model/plan.ts";
 import {
   byDefault,
@@ -123,7 +123,7 @@ const condition = variant({
   }),
 });
 
-/** Of a DataStore. */
+/** The `checks` field of a DataStore. */
 export const dataChecks = optional(
   map(name, object(question)),
   "Named queries that must return the expected result on the primary at the end of every plan, and after every failover. Absent: none.",

@@ -1,4 +1,4 @@
-/** Checks a plan for what can never work: steps, plans and journeys that are not there, and circles. */
+/** Checks a plan for what can never work: steps, plans and synthetic checks that do not exist, and cycles. */
 import type { Path } from "../decoding/read.ts";
 import { quote, suggestNames } from "../decoding/scalar.ts";
 import type { PartiallyDecoded } from "../decoding/shape.ts";
@@ -10,7 +10,7 @@ export interface DraftPlan {
 }
 
 export interface PlanViolation {
-  /** Of the plan in the list. */
+  /** The plan's index in the list. */
   readonly index: number;
   readonly path: Path;
   readonly message: string;
@@ -18,19 +18,19 @@ export interface PlanViolation {
 }
 
 export interface PlanContext {
-  /** Service -> its journeys, versions and how many levels it has; only services that can be read. */
+  /** Service -> its synthetic checks, versions and how many levels it has; only services that can be read. */
   readonly services: ReadonlyMap<
     string,
     { readonly journeys: readonly string[]; readonly versions: readonly string[]; readonly levels: number }
   >;
-  /** Data store -> regions with a member that may lead. */
+  /** Data store -> regions with a member that may be primary. */
   readonly leading: ReadonlyMap<string, readonly string[]>;
   readonly witnesses: ReadonlySet<string>;
-  /** Data planes of others. */
+  /** Third-party data planes. */
   readonly routers: readonly string[];
 }
 
-/** Plans that Holdfast makes itself. */
+/** The names of the built-in plans. */
 const taken = new Set(["leave", "return", "rehearse", "verify"]);
 
 export function planViolations(plans: readonly DraftPlan[], around: PlanContext): readonly PlanViolation[] {
@@ -162,7 +162,7 @@ export function planViolations(plans: readonly DraftPlan[], around: PlanContext)
   });
 }
 
-/** Whether `from` contains `to`, over others too. */
+/** Whether `from` includes `to`, directly or indirectly. */
 function reaches(plans: readonly DraftPlan[], from: string, to: string, passed = new Set<string>()): boolean {
   if (from === to) return true;
   if (passed.has(from)) return false;

@@ -1,4 +1,4 @@
-/** Checks data stores that every region writes: what could not be shared, or has no meaning there. */
+/** Checks active-active data stores for settings that cannot be replicated, or have no meaning there. */
 
 import { quote } from "../decoding/scalar.ts";
 import type { Draft, Drafts, Violation } from "../draft.ts";

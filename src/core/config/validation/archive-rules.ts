@@ -1,4 +1,6 @@
-/** Checks the places of archives for mistakes between fields, and for jurisdictions that the rows may not be in. */
+/**
+ * Checks archive destinations for mistakes between fields, and for jurisdictions that the rows may not be in.
+ */
 
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";

@@ -1,4 +1,4 @@
-/** Reports folders with two users, the one mistake in a file that could cost data. */
+/** Reports directories with two users, the one mistake in a file that could cost data. */
 
 import type { Path } from "../decoding/read.ts";
 import { absolutePath, hostKey } from "../decoding/units.ts";
@@ -11,14 +11,17 @@ import { type Machine, type Machines, machinesOf } from "./machines.ts";
 interface Folder {
   readonly draft: Draft<KindName>;
   readonly path: Path;
-  /** null: all regions are on one machine. */
+  /** Null if all regions are on one machine. */
   readonly machine: Machine | null;
-  /** Host of the address beside it. Another host name may be another container, with separate folders. */
+  /** Host of the address beside it. Another host name may be another container, with separate directories. */
   readonly host: string;
   readonly folder: string;
 }
 
-/** The same path on two hosts is no conflict. A folder inside another one is, since a new copy empties its folder. */
+/**
+ * The same path on two hosts is no conflict. A directory inside another one is, since cloning a standby
+ * empties its directory.
+ */
 export function directoryConflicts(drafts: Drafts, baseDir: string): readonly Violation[] {
   const machines = machinesOf(drafts);
   const all: Folder[] = [];
@@ -130,11 +133,17 @@ export function directoryConflicts(drafts: Drafts, baseDir: string): readonly Vi
   return [...ofTheSystem, ...shared];
 }
 
-/** System folders of Linux and macOS. Only PostgreSQL's user may enter a data folder, which would break the system. */
+/**
+ * System directories of Linux and macOS. Only PostgreSQL's user may enter a data directory, which would break
+ * the system.
+ */
 const systemFolder =
   /^\/(|bin|boot|dev|etc|home|lib|lib32|lib64|media|mnt|opt|proc|root|run|sbin|srv|sys|tmp|usr|usr\/(bin|lib|local|sbin|share)|var|var\/(cache|lib|log|run|spool|tmp)|Applications|Library|System|Users|Volumes|private)$/;
 
-/** The embedded store is on the same machine as all regions. Edges may use the same folder, since they delete nothing. */
+/**
+ * The embedded store is on the same machine as all regions. Edges may use the same directory, since they
+ * delete nothing.
+ */
 function meet(earlier: Folder, later: Folder, machines: Machines): boolean {
   if (earlier.machine === null || later.machine === null) return later.draft.kind === "DataStore";
   return earlier.host === later.host && machines.isSame(earlier.machine, later.machine);
@@ -142,7 +151,7 @@ function meet(earlier: Folder, later: Folder, machines: Machines): boolean {
 
 function overlap(a: Folder, b: Folder): boolean {
   const isWithin = (inner: string, outer: string) => `${inner}/`.startsWith(`${outer}/`);
-  // The state of a member is in a folder beside its data.
+  // The state of a member is in a directory beside its data.
   const ownOf = ({ path, folder }: Folder) =>
     path.at(-1) === "dataDir" ? [folder, `${folder}.holdfast`] : [folder];
   return ownOf(a).some((one) => ownOf(b).some((other) => isWithin(one, other) || isWithin(other, one)));

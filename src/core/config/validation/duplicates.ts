@@ -1,4 +1,4 @@
-/** Reports duplicate names, endpoints and journeys, with both places. */
+/** Reports duplicate names, endpoints and synthetic checks, with both locations. */
 
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";

@@ -67,7 +67,7 @@ function includes(a: Listener, b: Listener, machines: Machines): boolean {
   );
 }
 
-/** All addresses of the file, with their places. */
+/** All addresses of the file, with their locations. */
 export function addressesIn(drafts: Drafts): readonly Pick<Listener, "draft" | "path" | "address">[] {
   const machines = machinesOf(drafts);
   return [...listenersOf(drafts, machines), ...endpointsOf(drafts, machines)];

@@ -5,14 +5,17 @@ import type { Drafts } from "../draft.ts";
 import { draftHosts } from "../draft.ts";
 
 export interface Machine {
-  /** Host names under which others reach it; empty: the file has none. */
+  /** The host name under which others reach the machine, or an empty string if the file has none. */
   readonly host: string;
   /** Whether only the region identifies the host. */
   readonly isTold: boolean;
 }
 
 export interface Machines {
-  /** `hosts`: of the addresses that one thing on the host `name` has; undefined ones could not be read. */
+  /**
+   * `hosts` are the host parts of one component's addresses on the host `name`. Unreadable ones are
+   * undefined.
+   */
   of(name: string | undefined, hosts: readonly (string | undefined)[]): Machine;
   isSame(a: Machine, b: Machine): boolean;
 }

@@ -1,4 +1,4 @@
-/** Finds certificates that an authority would not issue. */
+/** Finds certificates that a CA would not issue. */
 import { groupBy } from "../../model/primitives/group-by.ts";
 import type { Draft, Drafts, DraftWarning } from "../draft.ts";
 
@@ -6,7 +6,7 @@ export function certificateWarnings(drafts: Drafts): readonly DraftWarning[] {
   return [...drafts.Edge.flatMap(challengesElsewhere), ...tooManyAlike(drafts)];
 }
 
-/** An authority asks at port 80 (RFC 8555, 8.3). Balancers may pass that on to any port. */
+/** A CA validates on port 80 (RFC 8555, 8.3). Load balancers may forward that to any port. */
 function challengesElsewhere(draft: Draft<"Edge">): readonly DraftWarning[] {
   const { http, tls, tcpTls, trustedProxies } = draft.spec;
   if (!(tls?.acme || tcpTls?.acme) || !http?.port || http.port === 80 || trustedProxies) return [];
@@ -24,7 +24,7 @@ function challengesElsewhere(draft: Draft<"Edge">): readonly DraftWarning[] {
 
 /** Certificates for the same set of names within seven days: https://letsencrypt.org/docs/rate-limits/ */
 const alikeMax = 5;
-/** Its test directory has other limits, as other authorities have. */
+/** Its staging directory has different limits, as do other CAs. */
 const letsEncrypt = /^https:\/\/acme-v02\.api\.letsencrypt\.org[:/]/i;
 
 /** Each edge orders its own, and one for both listeners if they want the same. */

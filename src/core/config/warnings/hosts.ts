@@ -1,4 +1,4 @@
-/** Finds invalid hosts, and addresses that the system reads differently than people. */
+/** Finds invalid hosts, and addresses that the system reads differently than users expect. */
 import { parseNetwork } from "../../model/traffic/network.ts";
 
 export interface HostNameProblem {
@@ -7,7 +7,7 @@ export interface HostNameProblem {
   readonly instead: string | null;
 }
 
-/** null: no problem is known. `host`: without brackets. */
+/** Returns null if no problem is known. `host` has no brackets. */
 export function hostNameProblem(host: string): HostNameProblem | null {
   if (host.includes(":"))
     return parseNetwork(host) ? null : { message: `${host} is not a valid IPv6 address`, instead: null };
@@ -28,7 +28,7 @@ export function hostNameProblem(host: string): HostNameProblem | null {
   if (asRead !== null && !host.includes("."))
     return { message: `the system reads the host ${host} as ${asRead}`, instead: null };
   if (asRead !== null && host.split(".").length < 4) {
-    // `127.1` is a habit of many, and what it means answers.
+    // `127.1` is a common shorthand, and works as intended.
     if (asRead.startsWith("127.")) return null;
     const message = `${host} lacks a number: an IPv4 address has four, and the system reads this as ${asRead}`;
     return { message, instead: null };
@@ -42,7 +42,10 @@ export function hostNameProblem(host: string): HostNameProblem | null {
   };
 }
 
-/** Reads an address like `inet_aton`, for which `010` is 8 and `127.1` is `127.0.0.1`; null: no address. */
+/**
+ * Reads an address like `inet_aton`, for which `010` is 8 and `127.1` is `127.0.0.1`. Returns null if it is
+ * not an address.
+ */
 function readIpv4(host: string): string | null {
   const parts = host.split(".");
   const numbers = parts.map((part) => {

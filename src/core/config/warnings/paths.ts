@@ -1,4 +1,7 @@
-/** Warns of paths with characters that a shell or another system would interpret, and of data in folders that are emptied. */
+/**
+ * Warns of paths with characters that a shell or another system would interpret, and of data in directories
+ * that are emptied.
+ */
 
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";

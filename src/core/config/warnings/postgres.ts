@@ -6,7 +6,7 @@ import type { Draft, Drafts, DraftWarning } from "../draft.ts";
 import { settingNames } from "./setting-names.ts";
 
 const builtin = ["C", "C.UTF-8", "PG_UNICODE_FAST"];
-/** Words of GRANT. */
+/** Keywords of GRANT. */
 const reserved = ["public", "none"];
 
 export function postgresWarnings({ DataStore }: Drafts): readonly DraftWarning[] {
@@ -43,7 +43,10 @@ export function postgresWarnings({ DataStore }: Drafts): readonly DraftWarning[]
   });
 }
 
-/** A name that is no slip of a known one may belong to a server that is built on PostgreSQL, so it is only a warning. */
+/**
+ * A name that is not a misspelling of a known one may belong to a server that is built on PostgreSQL, so it
+ * is only a warning.
+ */
 function unknownSettings(draft: Draft<"DataStore">): readonly DraftWarning[] {
   return Object.keys(draft.spec.settings ?? {}).flatMap((name): readonly DraftWarning[] => {
     const plain = name.toLowerCase();

@@ -43,7 +43,7 @@ const agents = "agents of other regions";
 
 type Asked = readonly [draft: DraftWarning["draft"], path: Path, host: string | undefined, who: string];
 
-/** `isEntered`: whether people and SQL clients connect from outside the region. */
+/** `isEntered`: whether users and SQL clients connect from outside the region. */
 function asked(drafts: Drafts, isEntered: (region: string | undefined) => boolean): readonly Asked[] {
   const found: Asked[] = [];
   for (const { draft, path, agent } of draftHosts(drafts.Region))

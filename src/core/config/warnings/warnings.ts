@@ -41,7 +41,7 @@ export function findWarnings(drafts: Drafts): readonly DraftWarning[] {
   ]);
 }
 
-/** Keeps the first doubt of each cause, with the lines of the others. */
+/** Keeps the first warning of each cause, with the lines of the others. */
 function once(all: readonly DraftWarning[]): readonly DraftWarning[] {
   const byCause = new Map<string, [DraftWarning, ...DraftWarning[]]>();
   for (const doubt of all) {
