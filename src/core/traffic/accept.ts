@@ -25,7 +25,7 @@ export function digestOf(table: RoutingTable, digest: Digest): string {
   return digest(canonicalJson({ ...table, digest: undefined }));
 }
 
-/** Negative: `a` is older than `b`. */
+/** Returns a negative number if `a` is older than `b`. */
 export function compareTables(
   a: Pick<RoutingTable, "epoch" | "generation">,
   b: Pick<RoutingTable, "epoch" | "generation">,

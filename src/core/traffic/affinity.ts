@@ -1,4 +1,6 @@
-/** The key that keeps a request on its upstream; null: the request has none, and may go to any upstream. */
+/**
+ * Finds the key that keeps a request on its upstream. A request without one (null) may go to any upstream.
+ */
 import type { AffinityRules } from "../model/traffic/traffic.ts";
 import type { RequestAttributes } from "./sovereignty.ts";
 
@@ -20,7 +22,10 @@ export function affinityKey(
   }
 }
 
-/** The attributes with which a response sets the cookie `name`, from the first `;` on; null: it does not set it. */
+/**
+ * The attributes with which a response sets the cookie `name`, from the first `;` on, or null if it does not
+ * set it.
+ */
 export function attributesOfSetCookie(headers: readonly string[], name: string): string | null {
   const value = headers.findLast(
     (text, at) =>

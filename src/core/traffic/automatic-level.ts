@@ -41,7 +41,7 @@ export interface AutomaticLevel {
   readonly hot: number;
   readonly raisedAt: InstantMs;
   readonly loweredAt: InstantMs;
-  /** Since when the level below would be enough; null: it would not. */
+  /** Since when the level below would be enough, or null if it would not. */
   readonly calmSince: InstantMs | null;
   /** Length of the calm that is needed now. */
   readonly patienceMs: SpanMs;
@@ -60,7 +60,7 @@ export const initialAutomaticLevel: AutomaticLevel = {
 export interface LoadSample {
   /** Requests per second, including refused ones. */
   readonly offeredRps: number;
-  /** Capacity of the remaining regions for this edge; null: not declared. */
+  /** Capacity of the remaining regions for this edge, or null if not declared. */
   readonly capacityShareRps: number | null;
   readonly requests: number;
   /** Requests rejected because no upstream had capacity. */

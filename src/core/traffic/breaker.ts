@@ -9,7 +9,7 @@ export interface Breaker {
   readonly failuresInRow: number;
   /** Number of recent ejections. Each one lasts longer. */
   readonly ejections: number;
-  /** Ejected until a probe after this instant succeeds; null: closed. */
+  /** Ejected until a probe after this instant succeeds. Null while the breaker is closed. */
   readonly openUntil: InstantMs | null;
   /** When it was last ejected or readmitted. */
   readonly stateChangedAt: InstantMs;
@@ -20,7 +20,10 @@ export interface BreakerLimits {
   readonly failuresMax: number;
   /** The n-th ejection lasts n times this long before a probe may end it (Envoy: 30 s). */
   readonly baseEjectionMs: SpanMs;
-  /** The longest; and n goes down by one for each such span without an ejection (Envoy: 10 s each). */
+  /**
+   * The longest ejection. The factor n goes down by one for each such span without an ejection (Envoy: 10 s
+   * each).
+   */
   readonly maxEjectionMs: SpanMs;
 }
 

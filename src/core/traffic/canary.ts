@@ -1,10 +1,11 @@
 /**
- * Shows a part of a region's requests a new version of a service, beside the one in use.
+ * Routes part of a region's requests to a new version of a service, next to the current version.
  *
- * - TRIAL-1. Only requests that enter in the region itself get there, and only while no other region of the service is lost or drained. Who
- *     has to move is led to the version in use.
- * - TRIAL-2. With all its requests the new version is the one in use: the other gets none.
- * - TRIAL-3. It never gets more than its share: where no proven instance of the region is left, requests go to other regions.
+ * - TRIAL-1. Only requests that enter in the region itself reach the new version, and only while no other
+ *   region of the service is lost or drained. Requests that must change region go to the current version.
+ * - TRIAL-2. Once it gets all requests, the new version is the current one, and the old one gets none.
+ * - TRIAL-3. The new version never gets more than its share. If the region has no proven instance left,
+ *   requests go to other regions.
  */
 
 import type { RegionName } from "../model/id.ts";
@@ -13,7 +14,10 @@ import type { Service } from "../model/topology.ts";
 import type { CanaryRelease } from "../model/traffic/drain.ts";
 import { targetOf } from "./endpoints/instances.ts";
 
-/** `targets`: of the service, one for each region. `isLost`: whether a region serves it less than it should. */
+/**
+ * `targets` has one target per region of the service. `isLost` says whether a region serves it less than it
+ * should.
+ */
 export function tryVersions(
   service: Service,
   targets: readonly Target[],
@@ -48,7 +52,7 @@ export function tryVersions(
   });
 }
 
-/** Where only a part of it is left, or nothing. */
+/** Whether a region serves only part of its traffic, or none. */
 export function servesLess(
   state: RegionState | undefined,
   health: "up" | "down" | undefined,
@@ -57,7 +61,10 @@ export function servesLess(
   return health === "down" || kept < 1 || (state !== "active" && state !== "standby");
 }
 
-/** TRIAL-3. Of the weight of a region the trial gets its part, for edges of that region. Others send everything to the version in use. */
+/**
+ * TRIAL-3. At a region's own edges, the canary gets its share of the region's weight. Other edges send
+ * everything to the current version.
+ */
 export function shareWithCanaries<T extends { readonly target: Target; readonly isEjected: boolean }>(
   candidates: readonly T[],
 ): readonly T[] {

@@ -2,16 +2,16 @@
  * Sorts the targets of a service in the order in which an edge tries them.
  *
  * The preferred regions come first, then the edge's own, then the others in the order of the failover plan.
- * Ejected targets come last, so the edge still tries
- * the best one if all are ejected (TABLE-5). It never tries a target that is drained, forbidden or fenced, or has weight 0.
+ * Ejected targets come last, so the edge still tries the best one if all are ejected (TABLE-5). It never
+ * tries a target that is drained, forbidden or fenced, or has weight 0.
  *
- * TABLE-6. An edge ejects and repeats only among the listed targets. It never changes the primary, and never uses a region that is drained,
- *          forbidden or fenced.
+ * TABLE-6. An edge ejects and retries only among the listed targets. It never changes the primary, and never
+ * uses a region that is drained, forbidden or fenced.
  */
 import type { RegionName } from "../model/id.ts";
 import type { RegionState, RoutingTable, ServiceRoute, Target } from "../model/routing.ts";
 
-/** Lower is tried first; null: never. */
+/** Lower ranks are tried first. Null is never tried. */
 const ranks: Readonly<Record<RegionState, number | null>> = {
   active: 0,
   // Both may serve, but only if no other region can.
@@ -27,7 +27,7 @@ export function mayServe(state: RegionState | undefined): boolean {
   return state !== undefined && (ranks[state] ?? null) !== null;
 }
 
-/** The share of a target among others, less what a person has drained. */
+/** The share of a target among others, less what an operator has drained. */
 export function weightFor({ weight, keeps = 1 }: Target): number {
   return weight * keeps;
 }
@@ -70,7 +70,7 @@ export function orderTargets(choice: ChoiceArguments): readonly Target[] {
   const rankOf = (target: Target): number => {
     const state = ranks[choice.table.regions[target.region] as RegionState] as number;
     const ejected = choice.isEjected(target) ? 100 : 0;
-    // What failed elsewhere is tried again where it is proven to work.
+    // A request that failed elsewhere is retried on the proven version.
     const foreign = target.region === choice.ownRegion ? (target.isTrial ? 19 : 0) : 10;
     const { preferred = [] } = choice;
     const position = preferred.indexOf(target.region);

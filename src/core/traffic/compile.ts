@@ -43,18 +43,18 @@ export interface RoutingFacts {
   readonly health: Readonly<Record<ServiceName, Readonly<Record<RegionName, "up" | "down">>>>;
   /** Modes of services; those without an entry are `rw`. */
   readonly modes: Readonly<Record<ServiceName, ServiceMode>>;
-  /** Levels that people have set; services without an entry are at level 0. */
+  /** Levels that operators have set; services without an entry are at level 0. */
   readonly levels?: Readonly<Record<ServiceName, number>>;
-  /** Regions that people have drained. Absent: none. */
+  /** The drains in force, if any. */
   readonly drains?: readonly Drain[];
-  /** Versions of services that get a part of a region's requests. Absent: none. */
+  /** Versions of services that get a part of a region's requests. Omitted if there are none. */
   readonly canaries?: readonly CanaryRelease[];
-  /** Absent: all regions are neighbours. */
+  /** If omitted, all regions are neighbours. */
   readonly roundTripOf?: RoundTripOf;
 }
 
 export interface StoreFact {
-  /** Of the lease record. */
+  /** The epoch of the lease record. */
   readonly epoch: number;
   /** Committed primary, or null. */
   readonly writer: string | null;
@@ -69,7 +69,10 @@ export interface CompileArguments {
   readonly facts: RoutingFacts;
   /** The last published table, or null. */
   readonly previous: RoutingTable | null;
-  /** The newest that a data plane uses. It is later than `previous` if the control store was restored from a backup. */
+  /**
+   * The newest generation that a data plane uses. It is later than `previous` if the control store was
+   * restored from a backup.
+   */
   readonly inUse?: Generation;
   readonly issuedAt: WallMs;
   readonly issuedBy: RegionName;

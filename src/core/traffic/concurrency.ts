@@ -1,17 +1,19 @@
 /**
- * How many requests an upstream can take at once, learnt from how long they take (after Netflix's concurrency-limits,
- * `Gradient2Limit`, with Envoy's idea of measuring again what is usual).
+ * How many requests an upstream can take at once, learnt from how long they take (after Netflix's
+ * concurrency-limits, `Gradient2Limit`, with Envoy's idea of measuring again what is usual).
  *
- * If answers become slower than usual, a queue is growing somewhere, and the limit shrinks in proportion. Otherwise it grows a little, to
- * find out whether there is more capacity.
+ * If responses become slower than usual, a queue is growing somewhere, and the limit shrinks in proportion.
+ * Otherwise it grows a little, to find out whether there is more capacity.
  *
- * - The limit depends on the mean over a window, never on a single answer. The answers of a service may differ a hundredfold
- *   without any queue.
- * - LIMIT-2. The usual latency is learnt only far below the limit, where there is no queue. So an overload of hours does not become usual.
- * - LIMIT-3. After a long time of slow answers, a trial with less than half the limit shows the cause: if answers get faster, it was a
- *   queue, otherwise the service itself is slow.
- * - LIMIT-4. No queue may be longer than clients wait. Tries that time out shrink the limit until it suits a service with two workers.
- *   Otherwise each request would time out just before its turn, be executed all the same, and be sent again, for ever.
+ * - The limit depends on the mean over a window, never on a single response. The responses of a service may
+ *   differ a hundredfold without any queue.
+ * - LIMIT-2. The usual latency is learnt only far below the limit, where there is no queue. So an overload of
+ *   hours does not become usual.
+ * - LIMIT-3. After a long time of slow responses, a trial with less than half the limit shows the cause: if
+ *   responses get faster, it was a queue, otherwise the service itself is slow.
+ * - LIMIT-4. No queue may be longer than clients wait. Tries that time out shrink the limit until it suits a
+ *   service with two workers. Otherwise each request would time out just before its turn, be executed all the
+ *   same, and be sent again, for ever.
  */
 
 import type { InstantMs, SpanMs } from "../model/time.ts";
@@ -24,7 +26,10 @@ export interface ConcurrencyLimit {
   readonly usualMs: SpanMs;
   /** When the usual latency was last confirmed. */
   readonly knownAt: InstantMs;
-  /** The window: since when, how many answers, their times together, and the most that were under way in it. */
+  /**
+   * The current window: its start, the number of responses, their total latency, and the peak of in-flight
+   * requests.
+   */
   readonly since: InstantMs;
   readonly answers: number;
   readonly sumMs: SpanMs;
@@ -41,20 +46,26 @@ export interface ConcurrencyLimit {
 export interface ConcurrencyRules {
   readonly least: number;
   readonly most: number;
-  /** Slower than usual by this factor is still no queue. Netflix: 1.5; higher: more load, longer answers. */
+  /**
+   * Latency up to this multiple of the usual does not indicate a queue. Netflix uses 1.5. A higher value
+   * allows more load and slower responses.
+   */
   readonly tolerance: number;
   /** Share of the new estimate that is taken at once, 0 to 1. Netflix: 0.2; higher: faster and more restless. */
   readonly smoothing: number;
 }
 
 /**
- * `least` 3, of which two are for standard requests: a service with two sessions to a database whose commits take 0.3 s answers
- * 7 a second. With 32 at once from each edge all of them waited for longer than a try lasts, and none was answered in time.
- * `most` 512: as many connections as there may be.
+ * `least` is 3, two of them for standard requests. A service with two database sessions and commits of 0.3 s
+ * serves 7 requests a second. With 32 concurrent requests from each edge, all of them timed out in the queue.
+ * `most` is 512, the maximum number of connections.
  */
 export const concurrencyRules: ConcurrencyRules = { least: 3, most: 512, tolerance: 1.5, smoothing: 0.2 };
 
-/** Below this it grows by half with each window without a queue: who was slow for a moment is soon asked for more. */
+/**
+ * Below this, the limit grows by half in each window without a queue, so that a briefly slow upstream soon
+ * gets its load back.
+ */
 const quicklyUpTo = 32;
 
 export const initialLimit: ConcurrencyLimit = {
@@ -71,24 +82,35 @@ export const initialLimit: ConcurrencyLimit = {
   before: 0,
 };
 
-/** Shorter: restless; longer: it reacts late. The mean of 16 answers is right to a fourth of their spread. */
+/**
+ * Shorter: restless; longer: it reacts late. The mean of 16 responses is right to a fourth of their spread.
+ */
 const windowMs: SpanMs = 20;
 const windowAnswers = 16;
-/** A window is as long as its longest answer, or it would be fast ones one time and slow ones another; but no longer. */
+/**
+ * A window lasts as long as its slowest response, up to this limit. Otherwise windows would alternate between
+ * fast and slow responses.
+ */
 const windowMaxMs: SpanMs = 250;
-/** The first answers are always fast ones, since slow ones are still under way. */
+/** The first responses are always fast ones, since slow ones are still under way. */
 const firstWindows = 4;
 const firstWindowMs: SpanMs = 200;
 /** Delays below this are no reason to refuse requests: what takes 0.3 ms alone takes 2 ms beside 63 others, which is fine for all. */
 const unnoticedMs: SpanMs = 5;
-/** Netflix learns over 600 answers; these are some 40 windows. */
+/** Netflix learns over 600 responses; these are some 40 windows. */
 const learning = 0.025;
-/** Shorter: more often half the limit for a moment; longer: a service that became slower is kept small for as long. */
+/**
+ * A shorter interval halves the limit briefly more often. A longer one keeps the limit of a service that
+ * became slower low for longer.
+ */
 const trialEveryMs: SpanMs = 10_000;
 /** After a trial that found a queue, there may be more of it below. */
 const trialAgainMs: SpanMs = 1000;
 const trialMaxMs: SpanMs = 2000;
-/** Of the limit. At about twice as slow as usual the limit stands still: it takes less than half to find a queue below. */
+/**
+ * A share of the limit. The limit settles at about twice the usual latency, so finding a queue below it takes
+ * less than half.
+ */
 const trialShare = 0.4;
 /** A trial with a lower limit would show little. */
 const trialLeast = 8;
@@ -149,7 +171,7 @@ function afterWindow(window: ConcurrencyLimit, now: InstantMs, rules: Concurrenc
       limit: Math.min(limit, Math.max(trialLeast, limit * trialShare)),
     };
   }
-  // A long window with many answers counts like several short ones, so that the limit grows equally fast.
+  // A long window with many responses counts like several short ones, so that the limit grows equally fast.
   const steps = gradient < 1 ? 1 : Math.min(8, window.answers / windowAnswers);
   if (gradient === 1 && limit < quicklyUpTo) return { ...next, limit: Math.min(rules.most, limit * 1.5) };
   const estimate = limit * gradient + Math.sqrt(limit) * steps;
@@ -157,7 +179,9 @@ function afterWindow(window: ConcurrencyLimit, now: InstantMs, rules: Concurrenc
   return { ...next, limit: Math.max(rules.least, Math.min(rules.most, smoothed)) };
 }
 
-/** A trial lasts twice as long as requests for it may begin. Otherwise it would see only the fast answers. */
+/**
+ * A trial lasts twice as long as requests for it may begin. Otherwise it would see only the fast responses.
+ */
 function inTrial(
   trial: ConcurrencyLimit,
   answered: ResponseSample,
@@ -180,12 +204,16 @@ function inTrial(
   };
   if (answers === 0) return after;
   const usualMs = Math.max(0.01, sumMs / answers);
-  // If answers got faster in proportion to the trial, it was a queue, perhaps even at the lower limit. Otherwise there was none.
+  // If responses got faster in proportion to the trial, it was a queue, perhaps even at the lower limit.
+  // Otherwise there was none.
   const foundQueue = usualMs < 0.75 * trial.usualMs;
   return { ...after, usualMs, knownAt: foundQueue ? now - trialEveryMs + trialAgainMs : now };
 }
 
-/** Answers twice as fast as usual count at once: the load has gone, and the latency learnt under load is outdated. */
+/**
+ * Responses twice as fast as usual count at once: the load has gone, and the latency learnt under load is
+ * outdated.
+ */
 function newUsual({ usualMs, learnt }: ConcurrencyLimit, meanMs: SpanMs): SpanMs {
   const weight = 2 * meanMs < usualMs ? 0.5 : Math.max(learning, 1 / (learnt + 1));
   return usualMs === 0 ? meanMs : usualMs + (meanMs - usualMs) * weight;

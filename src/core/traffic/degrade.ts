@@ -6,11 +6,14 @@ import type { ClassName, DegradationAction, Level } from "../model/traffic/degra
 /** The current level of a service, and its effects. */
 export interface LevelState {
   readonly level: number;
-  /** Name of the level in the topology; empty: level 0. */
+  /** Name of the level in the topology, or an empty string for level 0. */
   readonly name: string;
   readonly mode: ServiceMode;
   readonly classes: Readonly<Record<ClassName, DegradationAction>>;
-  /** A structured field (RFC 9651), such as `recommendations=?0, search=?1`; empty: the topology names no features. */
+  /**
+   * A structured field (RFC 9651), such as `recommendations=?0, search=?1`. Empty if the topology names no
+   * features.
+   */
   readonly flags: string;
 }
 

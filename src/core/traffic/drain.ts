@@ -1,7 +1,8 @@
 /**
- * Leads requests out of regions that people have drained.
+ * Routes requests away from regions that operators have drained.
  *
- * - DRAIN-1. A drain never takes the last region from a service: while no other one can serve it, the drained one does.
+ * - DRAIN-1. A drain never takes the last region from a service: while no other one can serve it, the drained
+ *   one does.
  * - DRAIN-2. A region is `drained` when all its services have left it, and `draining` while one cannot.
  */
 
@@ -13,7 +14,7 @@ import { mayServe } from "./choose.ts";
 
 export interface DrainFacts {
   readonly drains: readonly Drain[];
-  /** Of each region, before any drain. */
+  /** The state of each region before any drain. */
   readonly regions: Readonly<Record<RegionName, RegionState>>;
   /** Service -> region -> health. Those without an entry are up. */
   readonly health: Readonly<Record<string, Readonly<Record<RegionName, "up" | "down">>>>;
@@ -55,7 +56,10 @@ export function drainTargets(
   });
 }
 
-/** DRAIN-1, also for requests that a limit keeps in a few regions. Where nobody answers, the regions that are not drained are tried. */
+/**
+ * DRAIN-1, also for requests that a limit keeps in a few regions. If no region responds, the regions that are
+ * not drained are tried.
+ */
 export function needs(service: Service, region: RegionName, facts: DrainFacts): boolean {
   const usable = service.endpoints
     .filter((endpoint) => endpoint.weight > 0 && mayServe(facts.regions[endpoint.region]))

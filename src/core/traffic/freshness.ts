@@ -1,12 +1,14 @@
 /**
- * Computes how long an answer is fresh, how old it is when it arrives, and whether it may answer another request (RFC 9111 section 4).
+ * Computes how long a response is fresh, how old it is when it arrives, and whether it may serve another
+ * request (RFC 9111 section 4).
  *
- * - FRESH-1. An answer with an unreadable lifetime, age or date, or with two dates, counts as stale.
- * - FRESH-2. Without an explicit lifetime, an answer is fresh for a tenth of the time since its last modification, at most a day. This
- *   needs a status for which it is usual (RFC 9110 section 15.1), or `public`.
+ * - FRESH-1. A response with an unreadable lifetime, age or date, or with two dates, counts as stale.
+ * - FRESH-2. Without an explicit lifetime, a response is fresh for a tenth of the time since its last
+ *   modification, at most a day. This needs a status for which it is usual (RFC 9110 section 15.1), or
+ *   `public`.
  * - The edge respects the client's `no-cache`, `no-store`, `max-age`, `min-fresh` and `max-stale`.
- * - FRESH-4. A stale answer is served while the edge fetches a new one, if the service allows it (RFC 5861 section 3,
- *   `stale-while-revalidate`), and never when it is older than the service's rules allow.
+ * - FRESH-4. A stale response is served while the edge fetches a new one, if the service allows it (RFC 5861
+ *   section 3, `stale-while-revalidate`), and never when it is older than the service's rules allow.
  */
 import type { InstantMs, SpanMs, WallMs } from "../model/time.ts";
 import type { Directives } from "./stale.ts";
@@ -22,13 +24,13 @@ export interface FreshnessFacts {
   readonly setsCookie: boolean;
   /** Whether the request had `Authorization`. */
   readonly authorized: boolean;
-  /** Names of fields that the answer varies by, lower case; `*`: by anything. */
+  /** The lower-case names of the headers by which the response varies. `*` means any. */
   readonly vary: readonly string[];
 }
 
 export interface Freshness {
   readonly freshForMs: SpanMs;
-  /** On arrival. */
+  /** The age on arrival. */
   readonly ageMs: SpanMs;
   /** `no-cache`: the edge must ask the service before each use. */
   readonly validates: boolean;
@@ -39,7 +41,7 @@ export interface Freshness {
 }
 
 const longestHeuristicMs: SpanMs = 24 * 3600 * 1000;
-/** Of those that we keep: answers in one piece, not parts. */
+/** Lists only the statuses that the edge caches: complete responses, not partial ones. */
 const heuristicStatuses: ReadonlySet<number> = new Set([
   200, 203, 204, 300, 301, 308, 404, 405, 410, 414, 501,
 ]);
@@ -49,7 +51,7 @@ const understood: ReadonlySet<number> = new Set([
   ...[302, 303, 307, 400, 403, 500, 502, 503, 504],
 ]);
 
-/** null: the edge must not keep it for other clients (STALE-1), or could never use it. */
+/** Returns null if the edge must not keep it for other clients (STALE-1), or could never use it. */
 export function freshnessOf(facts: FreshnessFacts, wallNow: WallMs, staleMaxMs: SpanMs): Freshness | null {
   const { cacheControl: said, status } = facts;
   if (status < 200 || status === 206 || status === 304 || facts.vary.includes("*")) return null;

@@ -1,8 +1,8 @@
 /**
  * Estimates the latency of an upstream, as a basis for the choice (Finagle's peak EWMA, `PeakEwma.scala`).
  *
- * A slower answer than usual counts fully and at once, a faster one only gradually. So the edge avoids a hanging upstream after a single
- * answer, and returns to it after some time.
+ * A slower response than usual counts fully and at once, a faster one only gradually. So the edge avoids a
+ * hanging upstream after a single response, and returns to it after some time.
  */
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
@@ -14,7 +14,7 @@ export interface Latency {
 
 export const unknownLatency: Latency = { ms: 0, at: 0 };
 
-/** Finagle: 10 s. Shorter: a slow answer is forgotten sooner, and the edge tries the upstream again. */
+/** Finagle: 10 s. Shorter: a slow response is forgotten sooner, and the edge tries the upstream again. */
 const forgetsOverMs = 10_000;
 
 export function afterLatency(before: Latency, tookMs: SpanMs, now: InstantMs): Latency {

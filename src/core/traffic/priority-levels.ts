@@ -138,7 +138,7 @@ function sum(values: readonly number[]): number {
 /** Random numbers in [0, 1). Called only if there is a choice. */
 export type RandomSource = () => number;
 
-/** null: there is no upstream. */
+/** Returns null if there is no upstream. */
 export function pickByWeight<T>({ levels }: UpstreamRanking<T>, random: RandomSource): T | null {
   const level = drawLevel(levels, random);
   return level === null ? null : drawFrom(level, random);

@@ -1,47 +1,64 @@
 /**
- * Tells requests that wait on purpose, as long polls do, from those that wait in a queue, or for a service that hangs.
+ * Distinguishes requests that wait on purpose, such as long polls, from those that wait in a queue or for a
+ * hung service.
  *
- * - PACE-1. A queue moves in order. So a request that has waited for long is in none if a much later one was answered before it, or if
- *   a whole crowd of its kind waits at a service that lives, and none was answered since it came.
- * - PACE-2. If most requests of a kind wait on purpose, all of them take no place from the beginning. Otherwise those of a thousand clients
- *   that come back together would fill a service that does nothing for them.
- * - PACE-3. A service that has always answered at once, and now answers nobody, hangs.
- * - PACE-4. A crowd may also wait for a service that has just started, or for slow work. It shows when their answers come: one after the
- *   other, in order. Then they take places again, since a service gets more and more to do that has no limit.
+ * - PACE-1. A queue is served in order. So a long-waiting request is not queued if a much later one got its
+ *   response first, or if many of its kind wait at a live service and none has had a response since it
+ *   arrived.
+ * - PACE-2. If most requests of a kind wait on purpose, none of them occupies a concurrency slot, from the
+ *   start. Otherwise a thousand clients that reconnect together would fill the slots of a service that does
+ *   no work for them.
+ * - PACE-3. A service that has always responded at once, and now responds to nothing, is hung.
+ * - PACE-4. Many requests may also wait for a newly started service, or for slow work. Their responses then
+ *   arrive one by one, in order. They then occupy slots again, since work piles up at a service without a
+ *   limit.
  */
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
-/** Overtaken by less is no sign: workers that run side by side do not end in order. Answers to one event take less. */
+/**
+ * Being overtaken by less than this means nothing, because parallel workers do not finish in order. The
+ * responses to one event take less time.
+ */
 const marginMs: SpanMs = 500;
 /** Most long polls without news last longer. Few clients wait in a queue for as long. */
 const longMs: SpanMs = 10_000;
-/** Of each new answer in the shares. Higher: the newest answers decide; lower: a new habit is noticed late. */
+/**
+ * The weight of each new response in the shares. If higher, the newest responses dominate. If lower, a new
+ * pattern is noticed late.
+ */
 const newestWeight = 0.1;
-/** Requests of one kind. Fewer take up little of the 64 places that an upstream has at first, and say little. */
+/**
+ * Requests of one kind. Fewer take up little of the 64 slots that an upstream has at first, and say little.
+ */
 const concurrentMin = 8;
-/** Answers after which a habit is known, and the largest share of others in it. */
+/**
+ * The number of responses after which a pattern is established, and the largest share of exceptions in it.
+ */
 const samplesMin = 100;
 const slowShareMax = 0.1;
 
 export interface TrackedResponse {
-  /** When the upstream had the whole request, and when it answered. */
+  /** When the upstream had the whole request, and when it responded. */
   readonly since: InstantMs;
   readonly now: InstantMs;
-  /** It took longer than until the first look. */
+  /** Whether the request was still open at the first check. */
   readonly isSlow: boolean;
-  /** It took no place at the end. */
+  /** Whether the request occupied no concurrency slot when it finished. */
   readonly isPassive: boolean;
 }
 
-/** What is known of one kind of request, or of all, at one upstream. It is changed in place, since every answer counts. */
+/**
+ * What is known of one kind of request, or of all, at one upstream. It is changed in place, since every
+ * response counts.
+ */
 export class ResponseTracker {
-  /** Requests without an answer. */
+  /** Requests without a response. */
   inFlight = 0;
   #responses = 0;
-  /** When one was last answered, and when the latest of those that were answered had come. */
+  /** The time of the last response, and the arrival time of the latest request that got one. */
   #respondedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #latestSince: InstantMs = Number.NEGATIVE_INFINITY;
-  /** The last pause between answers: when it began and ended. */
+  /** The last pause between responses: when it began and ended. */
   #quietFrom: InstantMs = Number.NEGATIVE_INFINITY;
   #quietUntil: InstantMs = Number.NEGATIVE_INFINITY;
   /** Shares of those that took long, and of those that waited on purpose, 0 to 1. */
@@ -54,7 +71,7 @@ export class ResponseTracker {
       this.#quietFrom = this.#respondedAt;
       this.#quietUntil = now;
     }
-    // One event may answer all that came since the last one (PACE-4).
+    // One event may complete all requests that arrived since the previous one (PACE-4).
     const isEvent = this.#quietFrom < since && now <= this.#quietUntil + marginMs;
     const isInQueue = !isEvent && now - since < longMs && !this.isOvertaken(since);
     this.#hangs = false;
@@ -66,8 +83,9 @@ export class ResponseTracker {
   }
 
   /**
-   * Asked of a request of this kind that came at `since` and has waited for long (PACE-1). `all`: requests of every kind; `isAlive`: the
-   * upstream has answered something else meanwhile.
+   * Called for a request of this kind that arrived at `since` and has waited a long time (PACE-1). `all`
+   * tracks requests of every kind. `isAlive` says whether the upstream has responded to something else
+   * meanwhile.
    */
   detectLongPoll(since: InstantMs, all: ResponseTracker, isAlive: boolean): boolean {
     if (this.isOvertaken(since)) return true;
@@ -88,8 +106,8 @@ export class ResponseTracker {
   }
 
   /**
-   * Whether none of `working` requests, which do not wait on purpose, was answered since `then`, against all habit (PACE-3). Once it was
-   * so, the next answer ends it.
+   * Whether a usually fast upstream has responded to none of the `working` requests, which do not wait on
+   * purpose, since `then` (PACE-3). Stays true until the next response.
    */
   isStuck(then: InstantMs, working: number): boolean {
     this.#hangs ||= this.#isQuick && concurrentMin <= working && this.#respondedAt < then;
@@ -100,7 +118,7 @@ export class ResponseTracker {
     return samplesMin <= this.#responses && this.#slow <= slowShareMax;
   }
 
-  /** Whether a much later one was answered. */
+  /** Whether a much later request got a response. */
   isOvertaken(since: InstantMs): boolean {
     return since + marginMs < this.#latestSince;
   }

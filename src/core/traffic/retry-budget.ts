@@ -1,10 +1,12 @@
 /**
- * Limits the number of repeats, so that retries do not overload a failing region (SAFE-16).
+ * Limits the number of retries, so that they do not overload a failing region (SAFE-16).
  *
- * - BUDGET-1. At any moment at most `ratio` of the requests under way are repeats. The first retry after a failover is exempt.
- * - BUDGET-2. Over time at most `ratio` of the requests are repeated, so servers get at most 1.2 times the load from clients. BUDGET-1
- *   alone does not ensure this: if a region refuses within a millisecond, few repeats are under way at once, but there may be very many.
- * - BUDGET-3. At least `atLeast` repeats per second are allowed. Otherwise a single client could never repeat.
+ * - BUDGET-1. At any moment at most `ratio` of the requests under way are retries. The first retry after a
+ *   failover is exempt.
+ * - BUDGET-2. Over time at most `ratio` of the requests are retried, so servers get at most 1.2 times the
+ *   load from clients. BUDGET-1 alone does not ensure this: if a region refuses within a millisecond, few
+ *   retries are under way at once, but there may be very many.
+ * - BUDGET-3. At least `atLeast` retries per second are allowed. Otherwise a single client could never retry.
  */
 import type { InstantMs } from "../model/time.ts";
 
@@ -15,7 +17,7 @@ export interface RetryBudget {
   readonly atLeast: number;
 }
 
-/** BUDGET-1. A repeat beyond the budget waits, since P5 promises clients a delay at worst. */
+/** BUDGET-1. A retry beyond the budget waits, since P5 promises clients a delay at worst. */
 export function isWithinRetryBudget(
   budget: RetryBudget,
   requestsActive: number,
@@ -25,14 +27,15 @@ export function isWithinRetryBudget(
 }
 
 /**
- * Finagle's `RetryBudget` remembers 10 s too. Longer: more repeats at once after a quiet time; shorter than
- * `tryTimeout / ratio` (2 s / 0.2): requests that were under way when a region froze could not all be repeated at once.
+ * Finagle's `RetryBudget` remembers 10 s too. Longer: more retries at once after a quiet time; shorter than
+ * `tryTimeout / ratio` (2 s / 0.2): requests that were under way when a region froze could not all be
+ * repeated at once.
  */
 const remembersMs = 10_000;
 
 /**
- * BUDGET-2, BUDGET-3: counts requests and repeats, and forgets both at the same rate. Each service has one object, which is changed in
- * place, since it counts every request.
+ * BUDGET-2, BUDGET-3: counts requests and retries, and forgets both at the same rate. Each service has one
+ * object, which is changed in place, since it counts every request.
  */
 export class RetryCounter {
   #requests = 0;
@@ -50,7 +53,10 @@ export class RetryCounter {
     return this.#resent + 1 <= allowed;
   }
 
-  /** Counts a repeat of a request that was sent before, at least in part. A request that was never sent costs nothing. */
+  /**
+   * Counts a retry of a request that was sent before, at least in part. A request that was never sent costs
+   * nothing.
+   */
   resent(now: InstantMs): void {
     this.#forget(now);
     this.#resent++;

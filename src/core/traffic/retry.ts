@@ -1,4 +1,4 @@
-/** Decides after each try whether to answer, repeat or fail. */
+/** Decides after each try whether to respond, retry or fail. */
 
 import type { SpanMs } from "../model/time.ts";
 
@@ -8,9 +8,9 @@ export type TryOutcome =
   | { readonly kind: "not-sent" }
   /** The request was sent, at least in part; then came a reset, or no head of a response in time. */
   | { readonly kind: "no-answer" }
-  /** The target lives, but its answer did not begin in time. Elsewhere it would take as long. */
+  /** The target is alive, but its response did not begin in time. Elsewhere it would take as long. */
   | { readonly kind: "too-slow"; readonly afterMs: SpanMs }
-  /** An answer came that is no valid HTTP. The same request would get the same again. */
+  /** A response came that is no valid HTTP. The same request would get the same again. */
   | { readonly kind: "unreadable"; readonly because: string }
   | { readonly kind: "answered"; readonly status: number; readonly hint: RetryHint };
 
@@ -21,7 +21,7 @@ export type TryOutcome =
  */
 export type RetryHint = "none" | "retry-after" | "writer-changing" | "nothing-done";
 
-/** The request has reached its service, and the client cannot get an answer. */
+/** The request has reached its service, and the client cannot get a response. */
 export type LostResponse = Exclude<TryOutcome, { readonly kind: "not-sent" | "answered" }>;
 
 export interface RetrySafety {
@@ -80,7 +80,8 @@ function afterAnswer(request: RetrySafety, status: number, hint: RetryHint): Ret
     case "retry-after":
       return request.idempotent ? { kind: "repeat", because: `status ${status}` } : { kind: "answer" };
     case "none":
-      // 502 and 504 come from a proxy that lost its own upstream. A plain 503 is the answer of the service itself.
+      // 502 and 504 come from a proxy that lost its own upstream. A plain 503 is the response of the service
+      // itself.
       return request.idempotent && status !== 503
         ? { kind: "repeat", because: `status ${status}` }
         : { kind: "answer" };

@@ -10,7 +10,7 @@ import type { Service } from "../model/topology.ts";
 import { hasPrefix, type Routed, routesInOrder } from "../model/traffic/routes.ts";
 import { hostName } from "./sovereignty.ts";
 
-/** null: no service. */
+/** Returns null if no service matches. */
 export type ServiceFinder = (host: string, path: string) => ServiceName | null;
 
 export function compileServiceFinder(services: readonly Routed[]): ServiceFinder {
@@ -38,7 +38,10 @@ export function compileServiceFinder(services: readonly Routed[]): ServiceFinder
   };
 }
 
-/** A service without routes that would lose requests in `next`; null: there is none. Its journeys stand for its users. */
+/**
+ * A service without routes that would lose requests in `next`, or null if there is none. Its journeys stand
+ * for its users.
+ */
 export function serviceLosingRequests(
   before: readonly Service[],
   next: readonly Service[],
@@ -53,7 +56,7 @@ export function serviceLosingRequests(
       ...steps.map(({ path, headers }) => ({ host: headers.host ?? headers.Host ?? "", path })),
       ...["*.invalid", ...wildcards].map((host) => ({ host: host.replace("*", name), path: "/" })),
       { host: "", path: `/${name}` },
-      // Without journeys, the users of the only service may use any address.
+      // Without synthetic checks, the users of the only service may use any address.
       ...(steps.length === 0 ? [{ host: "", path: "/" }] : []),
     ];
     return requests.some(

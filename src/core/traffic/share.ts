@@ -47,8 +47,8 @@ export function sharedCapacitiesOf({
 }
 
 /**
- * Services share the capacity of a region in proportion to their demand. Empty: a capacity or a demand is not declared. Edges can then detect
- * a shortage only by their own measurements.
+ * Services share the capacity of a region in proportion to their demand. The result is empty if a capacity or
+ * a demand is not declared. Edges can then detect a shortage only by their own measurements.
  */
 export function capacityOf(
   places: ReadonlyMap<RegionName, SharedCapacity>,
@@ -66,8 +66,8 @@ export function capacityOf(
 }
 
 /**
- * Requests per second that one edge may send if only the regions `left` serve: their capacity, divided among the remaining edges. Edges of
- * lost regions count as lost. null: not declared.
+ * Requests per second that one edge may send if only the regions `left` serve: their capacity, divided among
+ * the remaining edges. Edges of lost regions count as lost. Returns null if the capacity is not declared.
  */
 export function capacityShareRps(
   capacity: readonly RegionCapacity[] | undefined,

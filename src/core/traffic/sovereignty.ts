@@ -21,7 +21,10 @@ export interface RequestAttributes {
   readonly client: string;
 }
 
-/** null: no limit matches, and none is required. The same limits return the same set, so that it can serve as a key. */
+/**
+ * Returns null if no limit matches, and none is required. The same limits return the same set, so that it can
+ * serve as a key.
+ */
 export type LimitOf = (request: RequestAttributes) => AllowedRegions | null;
 
 /** Number of combinations of limits whose sets are cached, so that clients cannot fill the memory. */

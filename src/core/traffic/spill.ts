@@ -10,7 +10,10 @@ export interface LevelHealth {
   /** Sum of the weights that its upstreams should have. */
   readonly total: number;
   readonly healthy: number;
-  /** The largest share of the load that it takes while others can take the rest, 0 to 1. Absent: all. */
+  /**
+   * The largest share of the load that it takes while others can take the rest, 0 to 1. Defaults to the whole
+   * load.
+   */
   readonly most?: number;
 }
 

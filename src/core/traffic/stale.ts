@@ -36,14 +36,14 @@ export interface StalePolicy {
   readonly freshForMs: SpanMs;
   /** Age on arrival, since other caches may have kept it before. */
   readonly ageMs: SpanMs;
-  /** How long after that it may be served if no upstream answers. */
+  /** How long after that it may be served if no upstream responds. */
   readonly staleForMs: SpanMs;
 }
 
 /** Only responses with these statuses are the same for all clients. */
 const keptStatuses: ReadonlySet<number> = new Set([200, 203, 301, 404, 410]);
 
-/** null: the edge must not keep it, or could never serve it. */
+/** Returns null if the edge must not keep it, or could never serve it. */
 export function stalePolicyOf(facts: ResponseFacts, staleMaxMs: SpanMs): StalePolicy | null {
   const { cacheControl: said } = facts;
   if (staleMaxMs <= 0 || !keptStatuses.has(facts.status) || facts.vary.includes("*")) return null;

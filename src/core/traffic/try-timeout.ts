@@ -1,22 +1,30 @@
 /**
- * Decides whether an edge waits on for an answer: a region that is silent is left soon, and a request that takes its time is waited for.
+ * Decides whether an edge keeps waiting for a response: it leaves a silent region soon, but waits for a slow
+ * request.
  *
- * The edge looks at a try twice within `tryTimeoutMs`, and as often after it. At each look it asks the target for a sign of life, which
- * has to come until the next one. So a dead target is left after `tryTimeoutMs`, however long its answers may take.
+ * The edge checks a try twice within `tryTimeoutMs`, and at the same rate afterwards. Each check probes the
+ * target for a sign of life, which must arrive before the next check. So a dead target is left after
+ * `tryTimeoutMs`, however long its responses may take.
  */
 
 import type { SpanMs } from "../model/time.ts";
 import { responseTimeoutOf, type ServiceRules } from "../model/traffic/rules.ts";
 
-/** Long polls are recognized at the first look, and should not keep others waiting until then. */
+/** Long polls are recognized at the first check, and should not keep others waiting until then. */
 const checkEveryMaxMs: SpanMs = 1000;
 
 export interface WaitFacts {
-  /** Since the request was sent, or its body or answer last moved. */
+  /** Since the request was sent, or its body or response last moved. */
   readonly quietMs: SpanMs;
-  /** What the target did since the last look. `answers`: any request; `accepts`: it took a connection, but may hang. */
+  /**
+   * What the target did since the last check. `answers`: any request; `accepts`: it took a connection, but
+   * may hang.
+   */
   readonly target: "answers" | "accepts" | "silent";
-  /** How long the target has been `silent` without a break. A single look can miss a sign of life, if either host is busy. */
+  /**
+   * How long the target has been `silent` without a break. A single check can miss a sign of life, if either
+   * host is busy.
+   */
   readonly silentMs: SpanMs;
   /** Whether slow requests may be occupying all workers of a target that only `accepts` (`ServiceHabits`). */
   readonly mayBeBusy?: boolean;
@@ -24,7 +32,7 @@ export interface WaitFacts {
   readonly mayRetry: boolean;
   /** Whether another healthy target has room for it. */
   readonly hasOtherTarget: boolean;
-  /** The primary that the service needs does not answer. */
+  /** The primary that the service needs does not respond. */
   readonly isPrimaryLost: boolean;
   /**
    * Present while the service's SQL sessions wait for the next primary. `isInPrimaryRegion`: the target is in the lost primary's region,
@@ -37,13 +45,13 @@ export interface WaitFacts {
 
 export type WaitDecision =
   | { readonly kind: "wait"; readonly forMs: SpanMs }
-  /** The target shows no life, but the answer can come from nowhere else. */
+  /** The target shows no life, but the response can come from nowhere else. */
   | { readonly kind: "doubt"; readonly forMs: SpanMs }
   /** The try is over, and the request may go elsewhere. `isTargetFault`: the target is to blame. */
   | { readonly kind: "leave"; readonly isTargetFault: boolean }
   | { readonly kind: "too-slow"; readonly afterMs: SpanMs };
 
-/** Timers may end a little early. A look that came for that would leave no time for a sign of life. */
+/** Timers may fire slightly early. An extra check caused by that would leave no time for a sign of life. */
 const earlyMs: SpanMs = 10;
 
 /** Whether a try has had the time that a silent target is given. */
@@ -70,7 +78,8 @@ export function decideWait(rules: ServiceRules, facts: WaitFacts): WaitDecision 
   if (target === "answers" || (target === "accepts" && facts.mayBeBusy)) return { kind: "wait", forMs };
   if (mayRetry && (facts.hasOtherTarget || target === "silent"))
     return { kind: "leave", isTargetFault: true };
-  // Nobody takes a connection there: it is waited for as long as a request is held, in case only the network was away.
+  // A target that accepts no connections is awaited for as long as a request may be held, in case only the
+  // network was down.
   const isGone = (facts.isEjected ? 2 * rules.tryTimeoutMs : rules.holdMaxMs) <= facts.silentMs;
   return target === "silent" && isGone ? { kind: "leave", isTargetFault: true } : { kind: "doubt", forMs };
 }

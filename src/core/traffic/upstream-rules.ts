@@ -6,7 +6,7 @@ import { type BreakerLimits, breakerLimits } from "./breaker.ts";
 
 export interface UpstreamRules {
   readonly breaker: BreakerLimits;
-  /** null: only requests without an answer, and those that were repeated elsewhere. */
+  /** If null, only requests without a response, and those that were retried elsewhere, count. */
   readonly counts: OutlierRules["count"] | null;
   readonly checks: CheckRules | null;
   readonly bulkhead: UpstreamBulkhead;

@@ -15,7 +15,7 @@ export interface WriteRamp {
   readonly since: InstantMs;
   /** When the limit was last halved, or `since`. Earlier writes do not halve it again. */
   readonly halvedAt: InstantMs;
-  /** Of the writes that succeeded meanwhile. Infinity: none has. */
+  /** The shortest latency of the writes that succeeded meanwhile, or Infinity if none has. */
   readonly fastestMs: SpanMs;
   /** Whether writes go through the region of the primary: see `prefersPrimaryRegion`. */
   readonly isNew: boolean;

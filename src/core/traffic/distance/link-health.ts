@@ -22,7 +22,10 @@ const longestRouteMs: SpanMs = 500;
 const badLinkMs: SpanMs = 10_000;
 
 export interface LinkHealth {
-  /** The latest last. Empty: the edge has never responded, or refuses connections, which says nothing about the link. */
+  /**
+   * Sorted oldest first. Empty if the edge has never responded, or refuses connections, which says nothing
+   * about the link.
+   */
   readonly roundTripsMs: readonly SpanMs[];
   /** Probes since the last response, and those that were still in flight then. */
   readonly unanswered: number;
@@ -85,7 +88,7 @@ function isLossy(link: LinkHealth): boolean {
   return 6 <= runs && windowProbes / 5 <= late.filter(Boolean).length;
 }
 
-/** The round trip, plus `badLinkMs` if the link is bad. null: it can carry no second path. */
+/** The round trip, plus `badLinkMs` if the link is bad. Returns null if it can carry no second path. */
 export function linkCostMs(link: LinkHealth): SpanMs | null {
   const { roundTripsMs, unanswered, penalty } = link;
   if (roundTripsMs.length === 0 || unreliableAfterProbes <= unanswered) return null;

@@ -23,7 +23,9 @@ const returnMs: SpanMs = 300_000;
 /** A measurement of the queue fades over this time, because an edge that forwards nothing gets no new one. */
 const fadesMs: SpanMs = 3000;
 const localKeptMs: SpanMs = 30_000;
-/** Of each response in a mean delay. The limit keeps one slow export from outweighing the pages. */
+/**
+ * The weight of each response in a mean delay. The limit keeps one slow export from outweighing the pages.
+ */
 const mean = { weight: 1 / 16, stepMaxMs: 2000 };
 /** After this time a slower response replaces the fastest, since a release may have changed the route. */
 const fastestKeptMs: SpanMs = 600_000;

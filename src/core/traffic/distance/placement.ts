@@ -83,7 +83,7 @@ function muchNearer(
   return near.length < regions.length ? near : [];
 }
 
-/** null: the service has no data store, an active-active one, or primaries in several regions. */
+/** Returns null if the service has no data store, an active-active one, or primaries in several regions. */
 function primaryRegionOf({ dataStores }: Service, { topology, stores }: PlacementFacts): RegionName | null {
   if (topology.dataStores.some(({ name, shared }) => shared && dataStores.includes(name))) return null;
   const [first, ...others] = dataStores.map((name) => stores[name]?.writer?.region);

@@ -5,14 +5,17 @@ import type { AgentRecord } from "../../model/record.ts";
 import type { SpanMs } from "../../model/time.ts";
 import type { Topology } from "../../model/topology.ts";
 
-/** The round trip between two regions; 0: they are neighbours, or no agent has measured it. */
+/** The round trip between two regions, or 0 if they are neighbours, or no agent has measured it. */
 export type RoundTripOf = (from: RegionName, to: RegionName) => SpanMs;
 
 const stepMs: SpanMs = 10;
 /** More than half a step, so that a round trip between two steps does not alternate between them and move traffic each time. */
 export const toleranceMs: SpanMs = 7.5;
 
-/** What an agent publishes next. `measured`: its shortest recent round trip to each host. undefined: every region is a neighbour. */
+/**
+ * What an agent publishes next. `measured` is its shortest recent round trip to each host. Returns undefined
+ * if every region is a neighbour.
+ */
 export function publishedRoundTrips(
   topology: Topology,
   measured: ReadonlyMap<HostName, SpanMs>,

@@ -7,7 +7,7 @@ import type { Address, Edge, Topology } from "../../model/topology.ts";
 const loopback = /^(?:localhost|127(?:\.\d+){3}|::1)$/;
 const anyAddress = /^(?:0\.0\.0\.0|::)$/;
 
-/** undefined: no network lies between the regions, as in a demo on the loopback interface. */
+/** Returns undefined if no network lies between the regions, as in a demo on the loopback interface. */
 export function sitesOf(topology: Topology): RoutingTable["sites"] {
   const isRemote = ({ host }: Address) => !loopback.test(host) && !anyAddress.test(host);
   const adminOf = (edge: Edge): Address => {
@@ -84,7 +84,10 @@ export function isDiscovered({ instances = [], relays }: Target): boolean {
   return relays === undefined && instances.some(({ discover }) => discover !== undefined);
 }
 
-/** The destination whose path all instances of a target share; undefined: each instance is a destination itself. */
+/**
+ * The destination whose path all instances of a target share, or undefined if each instance is a destination
+ * itself.
+ */
 export function pathUrlOf(target: Target): string | undefined {
   const [relay] = target.relays ?? [];
   if (relay) return `http://${authorityOfAddress(relay)}`;

@@ -41,7 +41,7 @@ export interface ServiceCheck {
 
 export interface WithdrawalFacts {
   readonly now: InstantMs;
-  /** Of all services that are switched on. */
+  /** The checks of all enabled services. */
   readonly checks: readonly ServiceCheck[];
   /** Services that a reachable edge of another region can serve. */
   readonly servedElsewhere: ReadonlySet<ServiceName>;

@@ -70,7 +70,7 @@ const unitsMs: Readonly<Record<string, SpanMs>> = {
   n: 1e-6,
 };
 
-/** Reads `grpc-timeout`; null: it is missing or invalid. */
+/** Reads `grpc-timeout`. Returns null if it is missing or invalid. */
 export function parseTimeout(text: string | undefined): SpanMs | null {
   const [, amount, unit = ""] = /^(\d{1,8})([HMSmun])$/.exec(text ?? "") ?? [];
   return amount === undefined ? null : Number(amount) * (unitsMs[unit] as SpanMs);

@@ -13,7 +13,7 @@ import { hashOf } from "../rendezvous.ts";
 /** A target with a single instance, at `url`. */
 export interface InstanceTarget extends Target {
   readonly serverName?: string | undefined;
-  /** Absent: the target of the routing table has no list of instances. */
+  /** Omitted if the target of the routing table has no list of instances. */
   readonly priority?: number;
   /** See `pathUrlOf`. */
   readonly pathUrl?: string | undefined;

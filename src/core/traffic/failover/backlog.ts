@@ -37,7 +37,7 @@ export function mayHaveBacklog(
   return periodsMin <= shared.length;
 }
 
-/** 0: there are too few samples. */
+/** Returns 0 if there are too few samples. */
 function latencyOf(samples: readonly RequestSample[]): SpanMs {
   const times = samples.map(({ tookMs }) => tookMs).sort((a, b) => a - b);
   return times.length < samplesMin ? 0 : (times[Math.floor(times.length * quantile)] ?? 0);

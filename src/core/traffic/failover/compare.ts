@@ -17,7 +17,7 @@ import { logLikelihoodRatio, type Share, shareOf } from "../../model/traffic/sig
 import type { RequestSample, TrafficFailoverRules } from "../../model/traffic/traffic-failover.ts";
 
 export type RegionComparison =
-  /** `compared`: requests of the region that were compared; 0: nothing is known. */
+  /** `compared` is the number of the region's requests that were compared. With 0, nothing is known. */
   | { readonly kind: "same"; readonly compared: number }
   /** The region looks worse, but that may be chance. */
   | { readonly kind: "unclear" }
@@ -49,7 +49,10 @@ export const samplesKeptMs: SpanMs = 60_000;
 const newest = { ms: 10_000 as SpanMs, count: 40 };
 /** The share of slow requests must exceed that of the other regions by this much. */
 const slowExcess = 0.25;
-/** Of the latency elsewhere. The upper quartile needs fewer requests, and the median is not moved by a long tail. */
+/**
+ * Quantiles of the latency elsewhere. The upper quartile needs fewer requests, and the median is not moved by
+ * a long tail.
+ */
 const quantiles = [0.75, 0.5];
 /** A request hangs if it takes this long, and `slowdown` times as long as nearly all requests elsewhere. */
 export const hangsAfterMs: SpanMs = 1000;
@@ -59,7 +62,7 @@ const newestCount = 30;
 /** COMPARE-4: fewer other requests do not show that the region serves them well, and fewer other clients may all be monitors. */
 const othersMin = 10;
 
-/** `isBad` null: the sample does not show it yet. */
+/** The `isBad` predicates return null while the sample is inconclusive. */
 interface Measure {
   readonly cause: "errors" | "latency";
   readonly excess: number;

@@ -34,17 +34,21 @@ export interface Finding {
 
 export interface RegionFacts {
   readonly region: RegionName;
-  /** Where the edges of `traffic` send requests while nothing is shifted. Absent: they use several regions. */
+  /**
+   * Where the edges of `traffic` send requests while nothing is shifted. Omitted if they use several regions.
+   */
   readonly firstRegion?: RegionName | undefined;
   readonly rules: TrafficFailoverRules;
   readonly mode: PolicyMode;
-  /** null: the edges had no requests for the service. */
+  /** Null if the edges had no requests for the service. */
   readonly traffic: ServiceTraffic | null;
-  /** What synthetic checks and dependencies show against the region; null: nothing. */
+  /** What synthetic checks and dependencies show against the region, or null if they show nothing. */
   readonly probes: Finding | null;
   /** For how long each data store of the service has had a primary that takes writes. */
   readonly databaseCalmMs: SpanMs;
-  /** The round trip from the region to the farthest primary of the service; 0: they are in the region. */
+  /**
+   * The round trip from the region to the farthest primary of the service, or 0 if they are in the region.
+   */
   readonly primaryDistanceMs: SpanMs;
 }
 
@@ -53,7 +57,7 @@ export interface BrakeFacts {
   readonly isSurge: boolean;
   /** Whether some requests may be served only there. */
   readonly isNeeded: boolean;
-  /** Why the other regions cannot take the load; empty: they can. */
+  /** Why the other regions cannot take the load, or an empty string if they can. */
   readonly shortage: string;
   /** The share of the traffic for which the other regions have declared capacity. */
   readonly percentMax: number;

@@ -16,7 +16,7 @@ export const failedMin = 5;
 const windowsMin = 3;
 const idleMaxMs: SpanMs = 300_000;
 
-/** Takes the current totals, as often as they are read. null: there is no streak. */
+/** Takes the current totals, as often as they are read. Returns null if there is no streak. */
 export function extendStreak(
   streak: FailureStreak | null,
   totals: ResponseTotals,

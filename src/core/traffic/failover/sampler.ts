@@ -43,7 +43,7 @@ export interface OpenSample extends RequestOrigin {
   readonly region: RegionName;
   readonly isRandomized: boolean;
   outcome: RequestSample["outcome"];
-  /** null: it is under way. */
+  /** Null while the request is in flight. */
   tookMs: SpanMs | null;
 }
 
@@ -60,7 +60,7 @@ export interface SamplingContext {
 export interface Placement {
   /** Where the request would go. */
   readonly region: RegionName;
-  /** Where it may go instead; null: nowhere. */
+  /** The region to which the request may go instead, or null if there is none. */
   readonly alternative: RegionName | null;
   /** SAMPLE-3 */
   readonly isRandomized: boolean;
@@ -100,7 +100,10 @@ export class TrafficSampler {
     return false;
   }
 
-  /** Begins a sample, whose region is the one that the request has to go to; null: the request is not sampled. */
+  /**
+   * Begins a sample, whose region is the one that the request has to go to, or null if the request is not
+   * sampled.
+   */
   place(origin: RequestOrigin, placement: Placement, now: InstantMs): OpenSample | null {
     const { region, alternative, isRandomized } = placement;
     if (!this.rules.enabled) return null;
@@ -170,7 +173,7 @@ export class TrafficSampler {
     for (const suspicion of this.#regions.values()) suspicion.suspend();
   }
 
-  /** null: the service had no requests in the last minute. */
+  /** Returns null if the service had no requests in the last minute. */
   report(service: ServiceName, now: InstantMs): ServiceTraffic | null {
     const samples = this.#samplesAt(now);
     if (this.#respondedAt + samplesKeptMs < now && samples.length === 0) return null;

@@ -37,9 +37,9 @@ export interface Shift extends Pick<DrainOrder, "number" | "percent"> {
 }
 
 export interface ShiftReadings extends Pick<RegionFacts, "databaseCalmMs"> {
-  /** At all edges of this agent. */
+  /** Returns the traffic at all edges of this agent. */
   readonly traffic: () => ServiceTraffic | null;
-  /** Of the service. */
+  /** The service's shifts. */
   readonly shifts: readonly Shift[];
   /** What the other living agents have published. */
   readonly others: () => readonly ShiftResults[];
@@ -70,7 +70,10 @@ export class ServiceShifts {
   /** Survives a step, so that an alert does not end and begin again with each. */
   readonly #lastHere = new Map<RegionName, Share>();
   #requestAt: InstantMs = Number.NEGATIVE_INFINITY;
-  /** To be published; null: the current split has not been measured yet, or these edges had no requests. */
+  /**
+   * The results to publish. Null if the current split has not been measured yet, or these edges had no
+   * requests.
+   */
   results: ShiftResults | null = null;
 
   constructor(service: ServiceName) {
@@ -105,7 +108,7 @@ export class ServiceShifts {
     this.#sumAt = now + resultsWithinMs;
   }
 
-  /** The next order for a shift that this agent owns; null: the current one stays. */
+  /** The next order for a shift that this agent owns, or null if the current one stays. */
   decide(
     { region, number, percent, automatic }: Shift,
     facts: RegionFacts & Pick<ShiftFacts, "doProbesPass" | "percentMax">,
@@ -146,7 +149,10 @@ export class ServiceShifts {
     return owned !== undefined && owned.isGrowing && owned.requests < requestsKept;
   }
 
-  /** The failures in a region that keeps traffic because the others cannot take it; null: it does not, or they are not measured. */
+  /**
+   * The failures in a region that keeps traffic because the others cannot take it, or null if it does not, or
+   * they are not measured.
+   */
   stranded(region: RegionName): Share | null {
     const { returnsFrom } = this.#owned.get(region)?.memory ?? {};
     return returnsFrom === null ? (this.#lastHere.get(region) ?? null) : null;

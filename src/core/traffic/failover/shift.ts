@@ -29,14 +29,14 @@ export interface ShiftOutcome {
 export interface ShiftMemory {
   /** The step before this one, while this one is on trial (SHIFT-3). */
   readonly before: { readonly percent: number; readonly outcome: ShiftOutcome } | null;
-  /** The lowest percent that overloaded the other regions; null: none is known. */
+  /** The lowest percent that overloaded the other regions, or null if none is known. */
   readonly ceiling: number | null;
   /** Failures of the other regions that do not depend on their load. */
   readonly usual: Share;
   /** Percentage points of the next raise without a ceiling, and how many such raises were undone. */
   readonly stride: number;
   readonly setbacks: number;
-  /** The percent at which the current return began; null: traffic is not returning. */
+  /** The percent at which the current return began, or null if traffic is not returning. */
   readonly returnsFrom: number | null;
 }
 
@@ -54,13 +54,13 @@ export interface ShiftFacts extends RegionFacts {
   /** The share of the requests that is drained, and for how long it has been. */
   readonly percent: number;
   readonly stoodMs: SpanMs;
-  /** Of the service in that time. */
+  /** The number of the service's requests in that time. */
   readonly requests: number;
   /** Whether the health check, the synthetic checks and the dependencies pass in the region. */
   readonly doProbesPass: boolean;
   /** The most that declared capacity and the mode allow. */
   readonly percentMax: () => number;
-  /** Since the last step; null: no new measurement has arrived since the last decision. */
+  /** The outcome since the last step, or null if no new measurement has arrived since the last decision. */
   readonly outcome: ShiftOutcome | null;
   /** Since the service last had a request; infinite if it had none since the evacuation. */
   readonly idleMs: SpanMs;

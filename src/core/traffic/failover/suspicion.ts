@@ -175,7 +175,9 @@ export class Suspicion {
     this.#until = until;
   }
 
-  /** SUSPECT-2. The number of routes that share the comparison with this request; 0: it is not compared. */
+  /**
+   * SUSPECT-2. The number of routes that share the comparison with this request, or 0 if it is not compared.
+   */
   routesWith({ route, client }: RequestOrigin, now: InstantMs): number {
     const isAffected =
       this.#includes(this.#routes, route, many.routes, now) &&
