@@ -175,7 +175,7 @@ export function passwordsDigest({ token, postgres }: Pick<Secrets, "token" | "po
   return createHmac("sha256", token).update(text).digest("hex").slice(0, 16);
 }
 
-/** Creates the secrets at the first start of the first region; the folder is then copied to the others. */
+/** Creates the secrets at the first start of the first region; the directory is then copied to the others. */
 export function loadOrMakeSecrets(folder: string): Secrets {
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   const { token, signingKey, verifyingKeys, postgres } = new SecretsDirectory(folder);
@@ -183,7 +183,7 @@ export function loadOrMakeSecrets(folder: string): Secrets {
 }
 
 interface EdgeSecrets extends Pick<Secrets, "token" | "publicKeys"> {
-  /** Key of the account at authorities that speak ACME, PEM; null: an older version made this folder for an edge. */
+  /** The PEM key of the ACME account. Null if an older version created this directory for an edge. */
   readonly acmeAccount: string | null;
 }
 
@@ -206,7 +206,7 @@ export function readReplicatorPassword(folder: string): string {
   return readPasswords(folder).replicator;
 }
 
-/** Of Holdfast's own roles. */
+/** Reads the passwords of Holdfast's own roles. */
 export function readOwnPasswords(folder: string): Pick<Passwords, "admin" | "replicator"> {
   return readPasswords(folder);
 }
@@ -225,7 +225,7 @@ export function isSignedBy(pems: readonly string[], { table, keyId, signature }:
   return verifyingKeys(pems).verify(canonicalJson(table), keyId, signature);
 }
 
-/** Signs and verifies texts of agents among themselves, with the key that all regions have. */
+/** Signs and verifies the records that agents exchange, with the key that all regions have. */
 export function recordSignerOf(secrets: Pick<SecretsDirectory, "signingKey" | "verifyingKeys">) {
   return {
     sign: (text: string) => ({ keyId: secrets.signingKey.keyId, signature: secrets.signingKey.sign(text) }),
@@ -311,16 +311,17 @@ export async function openStore(
 /** As long as the stores themselves try to open. */
 const openTimeoutMs = 5000;
 
-/** The name of a store, for people and for comparison: `etcd at http://a:2379, http://b:2379`. */
+/** The name of a store, for operators and for comparison: `etcd at http://a:2379, http://b:2379`. */
 export function describeStore(store: Topology["store"]): string {
   return store.kind === "embedded" ? store.path : `etcd at ${[...store.endpoints].sort().join(", ")}`;
 }
 
 /**
- * Opens a store even if its records have moved away, for the commands that move them. `secretsDir`: the folder in which etcd's
- * files (`etcd-ca.pem`, `etcd-cert.pem`, `etcd-key.pem`, `etcd-user.json` with {user, password}) are read for each connection.
- * `callTimeoutMs`: the caller's deadline for one call, or what tells it for the next one. `region`: the region of the agent. Each
- * region begins with another of the endpoints that are equally near.
+ * Opens a store even if its records have moved away, for the commands that move them. `secretsDir`: the
+ * directory in which etcd's files (`etcd-ca.pem`, `etcd-cert.pem`, `etcd-key.pem`, `etcd-user.json` with
+ * {user, password}) are read for each connection. `callTimeoutMs`: the caller's deadline for one call, or
+ * what tells it for the next one. `region`: the region of the agent. Each region begins with another of the
+ * endpoints that are equally near.
  */
 export async function openMarkedStore(
   { name, store, regions }: Topology,
@@ -334,8 +335,8 @@ export async function openMarkedStore(
       mkdirSync(join(store.path, ".."), { recursive: true });
       return openSqliteStore({ path: store.path, topology: name });
     case "etcd": {
-      // Loaded only when needed: the client takes 10 MB.
-      // With what asks for its status later: an upgrade may have replaced the files of this process by then.
+      // Loaded on demand, because the client takes 10 MB. The status module is loaded with it, since an
+      // upgrade may replace this process's files before it is needed.
       const [{ openEtcdStore }] = await Promise.all([import("./etcd/etcd.ts"), import("./etcd/status.ts")]);
       return openEtcdStore({
         endpoints: rotatedFrom(store.endpoints, Math.max(0, index)),
@@ -351,7 +352,10 @@ export async function openMarkedStore(
   }
 }
 
-/** The status of each endpoint; null: no answer; `refused`: it answers, but this user may not read its status. */
+/**
+ * Returns each endpoint's status: null if it does not respond, or `refused` if this user may not read its
+ * status.
+ */
 export async function queryEtcdEndpoints(
   endpoints: readonly string[],
   secretsDir: string,

@@ -23,9 +23,12 @@ export interface Credentials {
 
 export interface Access {
   readonly tls?: Tls;
-  /** Tried in this order, because etcd may still have the previous password during a change. Absent: no login. */
+  /**
+   * Tried in this order, because etcd may still have the previous password during a change. If omitted, there
+   * is no login.
+   */
   readonly credentials?: readonly Credentials[];
-  /** Why etcd may refuse the credentials in use, as a sentence for people. */
+  /** Why etcd may refuse the credentials in use, as a sentence for operators. */
   readonly problem?: string;
 }
 
@@ -72,8 +75,8 @@ export async function openAccess(read: () => Promise<ResolvedAccess>): Promise<A
 }
 
 /**
- * Reads until nothing changes any more. The CA of one renewal with the certificate and key of the next fit together, and open
- * nothing. `known`: as it was before.
+ * Rereads the files until they stop changing: one renewal's CA with the next one's certificate and key looks
+ * consistent, but cannot connect. `known` is the previous result.
  */
 async function readWhole(
   read: () => Promise<ResolvedAccess>,

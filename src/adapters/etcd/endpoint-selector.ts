@@ -2,9 +2,9 @@
 
 /** Endpoints whose distances differ by less than this count as equally near, and keep their given order. */
 const stepMs = 5;
-/** The distance of an endpoint that has never answered. */
+/** The distance of an endpoint that has never responded. */
 const farthest = Number.MAX_SAFE_INTEGER;
-/** An endpoint that falls silent twice within this time had more than one slow answer. */
+/** An endpoint that falls silent twice within this time had more than one slow response. */
 const relapseMs = 10_000;
 
 /**
@@ -21,7 +21,10 @@ export class EndpointSelector {
   /** The quickest round trip of each endpoint, in steps. */
   readonly #steps = new Map<string, number>();
   readonly #silent = new Map<string, number>();
-  /** When each endpoint last fell silent, even if it has answered since, and whether that was soon after the previous time. */
+  /**
+   * When each endpoint last fell silent, even if it has responded since, and whether that was soon after the
+   * previous time.
+   */
   readonly #left = new Map<string, { readonly at: number; readonly isAgain: boolean }>();
   /** The nearest endpoint comes first. */
   #order: readonly string[];
@@ -40,8 +43,8 @@ export class EndpointSelector {
   }
 
   /**
-   * Adds measured round trips in milliseconds; `null`: no answer. The quickest one shows the distance. The endpoint in use does
-   * not change.
+   * Adds measured round trips in milliseconds, where `null` means no response. The quickest one shows the
+   * distance. The endpoint in use does not change.
    */
   measured(roundTrips: ReadonlyMap<string, number | null>): void {
     for (const [url, ms] of roundTrips)
@@ -49,7 +52,7 @@ export class EndpointSelector {
     this.#order = this.#given.toSorted((a, b) => this.#stepOf(a) - this.#stepOf(b));
   }
 
-  /** Endpoints that have never answered. */
+  /** Endpoints that have never responded. */
   get unmeasured(): readonly string[] {
     return this.#given.filter((url) => !this.#steps.has(url));
   }
@@ -73,7 +76,10 @@ export class EndpointSelector {
     this.#url = url;
   }
 
-  /** Whether to return at once to `url`, which answers again. It must be preferred, and have had only one slow answer. */
+  /**
+   * Whether to return at once to `url`, which responds again. It must be preferred, and have had only one
+   * slow response.
+   */
   isForgiven(url: string): boolean {
     return this.better.includes(url) && !this.#left.get(url)?.isAgain;
   }
@@ -101,7 +107,7 @@ export class EndpointSelector {
     return [...this.#silent.keys()];
   }
 
-  /** When `url` fell silent; undefined: it has answered since. */
+  /** When `url` fell silent, or undefined if it has responded since. */
   silentSince(url: string): number | undefined {
     return this.#silent.get(url);
   }

@@ -1,14 +1,15 @@
 /**
- * Treats etcd's endpoints as one. It uses the nearest, changes to another when that falls silent, and returns when it answers
- * again. ETCD-3 and ETCD-5: `connections.ts`.
+ * Treats etcd's endpoints as one. It uses the nearest, changes to another when that falls silent, and returns
+ * when it responds again. ETCD-3 and ETCD-5: `connections.ts`.
  *
- * ETCD-1. Every attempt has its own deadline, because etcd clients wait for ever for a member that is stopped or cut off. The
- *     round trip to the endpoint is added to it.
- * ETCD-2. An attempt that may have taken effect is repeated only if that does no harm (reads).
- * ETCD-4. Silent endpoints come last, because each try of a stopped one costs an attempt. Checks in the background find out
- *     when they answer again.
- * ETCD-6. After a single slow answer, the preferred endpoint is used again as soon as it answers: if it is far from the others,
- *     each write through another member takes longer. If it soon falls silent again, the return waits for the next round.
+ * ETCD-1. Every attempt has its own deadline, because etcd clients wait for ever for a member that is stopped
+ * or cut off. The round trip to the endpoint is added to it.
+ * ETCD-2. An attempt that may have taken effect is retried only if that does no harm (reads).
+ * ETCD-4. Silent endpoints come last, because each try of a stopped one costs an attempt. Checks in the
+ * background find out when they respond again.
+ * ETCD-6. After a single slow response, the preferred endpoint is used again as soon as it responds: if it is
+ * far from the others, each write through another member takes longer. If it soon falls silent again, the
+ * return waits for the next round.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { CallOptions } from "@connectrpc/connect";
@@ -21,7 +22,7 @@ import { logIn } from "./login.ts";
 export interface EndpointsOptions {
   /** Such as `https://10.0.0.1:2379`; at least one. */
   readonly endpoints: readonly string[];
-  /** Read for each new connection and each login. Absent: neither certificates nor a user. */
+  /** Read for each new connection and each login. If omitted, neither certificates nor a user are used. */
   readonly access?: AccessSource;
   /** Deadline of one attempt; the round trip to the endpoint is added. */
   readonly callTimeoutMs: number;
@@ -42,18 +43,20 @@ type Outcome<T> =
  */
 const ROUND_PAUSE_MS = 50;
 const MEASURES = 2;
-/** An endpoint without an answer by then counts as the farthest, until it answers. */
+/** An endpoint without a response by then counts as the farthest, until it responds. */
 const MEASURE_WITHIN_MS = 600;
 /**
- * How many times the measurement is repeated, a second apart. After that, endpoints that have never answered are tried at the
- * interval below.
+ * How many times the measurement is repeated, a second apart. After that, endpoints that have never responded
+ * are tried at the interval below.
  */
 const MEASURE_SOON = 10;
 /** How often a preferred endpoint is tried again after it fell silent. */
 const RETURN_MS = 10_000;
-/** A member on another continent answers by then. */
+/** A member on another continent responds by then. */
 const ROLL_WITHIN_MS = 3000;
-/** Rolls in a row: a restart of a member takes less than half a minute. */
+/**
+ * Consecutive missed checks after which a member counts as absent. A restart takes less than half a minute.
+ */
 const ABSENT_AFTER = 3;
 /** How often a silent endpoint is asked whether it is back. */
 const ASK_SILENT_MS = 1000;
@@ -69,7 +72,7 @@ export class Endpoints {
   readonly #missed = new Map<string, number>();
   #returning: NodeJS.Timeout | undefined;
   #asking: NodeJS.Timeout | undefined;
-  /** Empty: authentication is off in etcd. null: not logged in. */
+  /** Empty if authentication is off in etcd, and null before login. */
   #token: string | null = null;
 
   constructor(options: EndpointsOptions) {
@@ -100,7 +103,10 @@ export class Endpoints {
     await Promise.all(this.#options.endpoints.map(ask));
   }
 
-  /** A person who has started it looks at the status before the next roll. */
+  /**
+   * Polls an absent member, because an operator who has started it checks the status before the next regular
+   * check.
+   */
   async #awaitReturn(url: string): Promise<void> {
     while (this.absent.includes(url) && !this.closing.aborted) {
       await pause(ASK_SILENT_MS, undefined, { signal: this.closing, ref: false }).catch(() => {});
@@ -112,7 +118,7 @@ export class Endpoints {
     return this.#options.endpoints.filter((url) => ABSENT_AFTER <= (this.#missed.get(url) ?? 0));
   }
 
-  /** Members that start together with the agent answer a little later, or much later on a busy machine. */
+  /** Members that start together with the agent respond a little later, or much later on a busy machine. */
   async #measureSoon(): Promise<void> {
     for (let tries = 0; tries < MEASURE_SOON; tries += 1) {
       await pause(ASK_SILENT_MS, undefined, { signal: this.closing, ref: false }).catch(() => {});
@@ -135,8 +141,8 @@ export class Endpoints {
       const { maintenance } = await this.#connect(url, signal);
       for (let n = 0; n < MEASURES; n++) {
         const begunAt = performance.now();
-        // With authentication on, some versions refuse this request, with or without a login. The refusal takes as long as an
-        // answer.
+        // With authentication on, some versions refuse this request, with or without a login. The refusal
+        // takes as long as a response.
         await maintenance.status({}, { signal }).catch(unlessAnswer);
         bestMs = Math.min(bestMs, performance.now() - begunAt);
       }
@@ -148,7 +154,8 @@ export class Endpoints {
   }
 
   /**
-   * Returns to a preferred endpoint once it answers as a member of a quorum. Streams from another endpoint check `isBetter`.
+   * Returns to a preferred endpoint once it responds as a member of a quorum. Streams from another endpoint
+   * check `isBetter`.
    */
   async #goBack(): Promise<void> {
     await this.#measure(this.#choice.unmeasured);
@@ -287,7 +294,7 @@ export class Endpoints {
     this.#connections.close();
   }
 
-  /** When `url` fell silent, by the clock of this process; undefined: it has answered since. */
+  /** When `url` fell silent, by the clock of this process, or undefined if it has responded since. */
   silentSince(url: string): number | undefined {
     return this.#choice.silentSince(url);
   }
@@ -301,7 +308,7 @@ export class Endpoints {
     return this.#connections.shared(url, this.#within(url, signal));
   }
 
-  /** Half of an attempt's deadline, so that a lost packet costs less than a request without an answer. */
+  /** Half of an attempt's deadline, so that a lost packet costs less than a request without a response. */
   #within(url: string, signal: AbortSignal) {
     return { ms: Math.ceil(this.#options.callTimeoutMs / 2) + this.#choice.wayMs(url), signal };
   }
@@ -325,10 +332,10 @@ export class Endpoints {
   }
 }
 
-/** A key without a record: only the answer matters. */
+/** A key without a record: only the response matters. */
 const anyKey = new TextEncoder().encode("holdfast/");
 
-/** A member that refuses a request for lack of rights has answered. */
+/** A member that refuses a request for lack of rights has responded. */
 function unlessAnswer(error: unknown): void {
   if (!isEtcdResponse(error)) throw error;
 }

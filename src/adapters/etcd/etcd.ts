@@ -32,8 +32,8 @@ export interface EtcdStoreOptions {
   /** Its records are under `holdfast/TOPOLOGY/`: several topologies can share a cluster. */
   readonly topology: string;
   /**
-   * Read for each new connection and each login. Without a `ca`: Node's own authorities. Absent: neither certificates nor a
-   * user.
+   * Read for each new connection and login. Without a `ca`, Node's built-in CAs apply. If omitted, neither
+   * certificates nor a user are used.
    */
   readonly access?: AccessSource;
   /**
@@ -46,7 +46,7 @@ export interface EtcdStoreOptions {
   readonly openTimeoutMs?: number;
 }
 
-/** Rejects with `StoreError` if no endpoint answers, or the records have another schema. */
+/** Rejects with `StoreError` if no endpoint responds, or the records have another schema. */
 export async function openEtcdStore(options: EtcdStoreOptions): Promise<Store> {
   const store = new EtcdStore(options);
   try {

@@ -1,4 +1,4 @@
-/** Translates errors of etcd, TLS and the network into failures that people and callers can act on. */
+/** Translates errors of etcd, TLS and the network into failures that operators and callers can act on. */
 import { Code, ConnectError } from "@connectrpc/connect";
 import type { StoreErrorCode } from "../../ports/store.ts";
 
@@ -12,7 +12,7 @@ export interface Failure {
   /**
    * - `elsewhere`: another endpoint may succeed.
    * - `authenticate`: the token is no longer valid, and a new one is needed.
-   * - `give-up`: every endpoint would give the same answer.
+   * - `give-up`: every endpoint would give the same response.
    */
   readonly next: "elsewhere" | "authenticate" | "give-up";
 }
@@ -84,7 +84,7 @@ const byText: readonly (readonly [text: string, failure: Omit<Failure, "problem"
   ],
 ];
 
-/** Whether etcd itself answered, even with a refusal. Errors such as a missing leader do not count. */
+/** Whether etcd itself responded, even with a refusal. Errors such as a missing leader do not count. */
 export function isEtcdResponse(error: unknown): boolean {
   return error instanceof ConnectError && toFailure(error).code === "HOLDFAST_STORE_DENIED" && !isTls(error);
 }

@@ -5,8 +5,8 @@ import { toFailure } from "./failure.ts";
 import type { Auth } from "./generated/etcd_pb.js";
 
 /**
- * Empty: no token is needed, because authentication is off in etcd, or there is no user. `credentials`: tried in order, because
- * a password may change in its file before it changes in etcd.
+ * Returns an empty string if no token is needed, because authentication is off in etcd, or there is no user.
+ * `credentials` are tried in order, because a password may change in its file before it changes in etcd.
  */
 export async function logIn(
   auth: Client<typeof Auth>,

@@ -28,7 +28,7 @@ export class EtcdCluster {
   readonly #endpoints: readonly string[];
   readonly #agent: Agent;
 
-  /** `endpoints`: asked in turn until one answers. */
+  /** `endpoints`: asked in turn until one responds. */
   constructor(endpoints: readonly string[], { ca, certificate, key }: Tls = {}) {
     this.#endpoints = endpoints;
     this.#agent = new Agent({
@@ -59,7 +59,7 @@ export class EtcdCluster {
       try {
         return membersOf(await this.#ask("add", { peerURLs: [peerUrl], isLearner: true }));
       } catch (error) {
-        // etcd also takes none in the first seconds after a member has come.
+        // etcd also rejects a learner in the first seconds after a member has joined.
         if (untilMs < performance.now()) throw error;
         const left = known.find(({ isLearner }) => isLearner);
         if (left !== undefined && left.name !== "")

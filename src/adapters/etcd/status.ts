@@ -6,7 +6,7 @@ import { toFailure } from "./failure.ts";
 export interface EtcdStatus {
   readonly endpoint: string;
   readonly version: string;
-  /** Hexadecimal ids; `leader` 0: the member knows none. */
+  /** Hexadecimal IDs. `leader` is 0 if the member knows of no leader. */
   readonly cluster: string;
   readonly member: string;
   readonly leader: string;
@@ -16,8 +16,8 @@ export interface EtcdStatus {
 }
 
 /**
- * null: no answer in time. `refused`: the member answers, but shows its status only to a user with the role root. etcd 3.5.28
- * and some later versions do this with authentication on.
+ * Resolves with null on a timeout, or with `refused` if the member responds, but shows its status only to a
+ * user with the role root. etcd 3.5.28 and some later versions do this with authentication on.
  */
 export async function fetchEtcdStatus(
   options: EndpointsOptions,
@@ -40,7 +40,7 @@ export async function fetchEtcdStatus(
       bytes: Number(dbSize),
     };
   } catch (error) {
-    // The caller counts the answers, and the store itself reports why one is missing.
+    // The caller counts the responses, and the store itself reports why one is missing.
     const { code, problem } = toFailure(error);
     return code === "HOLDFAST_STORE_DENIED" && problem.includes("permission denied") ? "refused" : null;
   } finally {

@@ -25,8 +25,8 @@ import { WatchStream } from "./stream.ts";
 /** After this time without a sign of life, the watch reports `lost`. */
 const LOST_AFTER_MS = 1000;
 /**
- * After this silence, the stream is opened at another endpoint. It is longer than a heartbeat and a round trip, and short
- * enough for a second endpoint to answer before the watch is lost.
+ * After this silence, the stream is opened at another endpoint. It is longer than a heartbeat and a round
+ * trip, and short enough for a second endpoint to respond before the watch is lost.
  */
 const SILENCE_MAX_MS = 700;
 /**
@@ -37,7 +37,7 @@ const EMPTY_MAX_MS = 500;
 /** Pause between attempts, so that a dead store is asked 20 times a second at most. */
 const RETRY_MS = 50;
 
-/** Head, list, and one that another endpoint had to answer. */
+/** The head call, the list call, and one retry on another endpoint. */
 const callsOfAnAttempt = 3;
 
 export interface WatchSource {
@@ -67,8 +67,8 @@ export async function* watchPrefix(
   while (!signal.aborted) {
     let url: string | null = null;
     try {
-      // A lost watch can take its time: two answers of distant members may use most of their deadlines, besides one silent
-      // endpoint.
+      // A lost watch can take its time: two responses of distant members may use most of their deadlines,
+      // besides one silent endpoint.
       const budgetMs = lost ? callsOfAnAttempt * source.callTimeoutMs : untilLostMs(heardAt);
       const attempt = AbortSignal.any([signal, AbortSignal.timeout(budgetMs)]);
       const head = await source.head(attempt);
@@ -90,7 +90,7 @@ export async function* watchPrefix(
       while (!inSnapshot) {
         const silenceMs = lost ? SILENCE_MAX_MS : Math.min(SILENCE_MAX_MS, untilLostMs(heardAt));
         const response = await stream.next(silenceMs, signal);
-        // This answer only confirms our request. The next one shows whether the history still exists.
+        // This response only confirms our request. The next one shows whether the history still exists.
         if (response.created && !response.canceled) {
           heardAt = performance.now();
           continue;
@@ -106,8 +106,8 @@ export async function* watchPrefix(
         heardAt = performance.now();
         if (cursor !== toldUpTo) toldAt = heardAt;
         toldUpTo = cursor;
-        // Changes the endpoint, and continues from the cursor, if a preferred one answers again, or if calls find this one
-        // silent and it reports no news.
+        // Changes the endpoint, and continues from the cursor, if a preferred one responds again, or if calls
+        // find this one silent and it reports no news.
         const leftAt = source.endpoints.silentSince(url) ?? Number.POSITIVE_INFINITY;
         if (source.endpoints.isBetter(url) || Math.max(leftAt, toldAt) + EMPTY_MAX_MS < heardAt) break;
       }

@@ -34,7 +34,10 @@ import { Agent } from "../../host/network/undici.ts";
 import type { Connector } from "../../host/trust/connector.ts";
 import { connectWithinMs, request } from "./request.ts";
 
-/** For what an agent asks of others first. Mail servers greet after 6 s to see who does not wait, and a test is two messages. */
+/**
+ * The timeout for calls in which the agent contacts external systems. Mail servers delay their greeting by 6
+ * s to detect clients that do not wait, and a test sends two notifications.
+ */
 const outsideMs: SpanMs = 30_000;
 
 export interface AgentClientOptions {
@@ -42,14 +45,17 @@ export interface AgentClientOptions {
   readonly token: string;
   /** The time limit for each call, including the connection. Default 5 s. */
   readonly timeoutMs?: SpanMs;
-  /** Opens connections over TLS. Absent: plain text. */
+  /** Opens connections over TLS. If omitted, they use plain text. */
   readonly connector?: Connector | undefined;
 }
 
 /** An agent on a busy host needs seconds to read a topology of a thousand services, and to ask PostgreSQL about its settings. */
 const readingMs: SpanMs = 15_000;
 
-/** Rejects with HOLDFAST_AGENT_UNREACHABLE if there is no answer, otherwise with the code of the agent's problem. */
+/**
+ * Rejects with HOLDFAST_AGENT_UNREACHABLE if there is no response, otherwise with the code of the agent's
+ * problem.
+ */
 export class AgentClient {
   readonly #base: string;
   readonly #token: string;
@@ -100,30 +106,30 @@ export class AgentClient {
   readonly changeSecrets = (body: SecretsBody) =>
     this.#call<{ readonly number: number; readonly because: string }>("POST", "/v1/secrets", body);
 
-  /** The sender, as the agent sees them. */
+  /** Returns the caller's identity, as the agent sees it. */
   readonly me = () => this.#call<CurrentUser>("GET", "/v1/me");
 
   readonly people = () => this.#call<UsersView>("GET", "/v1/people");
 
-  /** `token`: the new one; null: the change made none. */
+  /** `token` is the new token, or null if the change created none. */
   readonly changePeople = (change: UsersChange & { readonly by: string }) =>
     this.#call<{ readonly number: number; readonly token: string | null }>("POST", "/v1/people", change);
 
-  /** Where people log in; null: there is no identity provider. Needs no token. */
+  /** Returns the identity provider, or null if there is none. Needs no token. */
   readonly provider = () => this.#call<{ readonly provider: PublicProvider | null }>("GET", "/v1/login");
 
-  /** `body`: tokens of the provider, or its answer to the browser. */
+  /** `body` has the provider's tokens, or its response to the browser. */
   readonly login = (body: object) => this.#call<OpenedSession>("POST", "/v1/login", body, {}, outsideMs);
 
-  /** Performs the act that waits, and answers what it answers. */
+  /** Performs the pending action, and returns its response. */
   readonly confirm = (id: string) =>
     this.#call<unknown>("POST", `/v1/proposals/${encodeURIComponent(id)}`, {});
 
-  /** `forMs` 0: ends those that are open. */
+  /** A `forMs` of 0 closes the open sessions. */
   readonly breakGlass = (body: { readonly by: string; readonly why: string; readonly forMs: number }) =>
     this.#call<Partial<OpenedSession>>("POST", "/v1/break-glass", body);
 
-  /** `n`, `hash`: of the last entry of the audit among the files. */
+  /** `n` and `hash` identify the last audit entry in the files. */
   readonly signEvidence = (body: {
     readonly sums: string;
     readonly n: number;
@@ -131,7 +137,10 @@ export class AgentClient {
     readonly by: string;
   }) => this.#call<{ readonly publicKey: string; readonly signature: string }>("POST", "/v1/evidence", body);
 
-  /** At most 1000 lines of this region's copy of the audit, after entry `after`; null: the newest. */
+  /**
+   * At most 1000 lines of this region's copy of the audit, after entry `after`, or the newest lines if that
+   * is null.
+   */
   readonly audit = (after: number | null) =>
     this.#call<{
       readonly region: string /** Absent: an older agent. */;
@@ -174,10 +183,10 @@ export class AgentClient {
 
   readonly plans = () => this.#call<PlansView>("GET", "/v1/plans");
 
-  /** Its host looks at others for that. */
+  /** The agent contacts external systems for this, so the timeout is longer. */
   readonly checkPlans = () => this.#call<PlanChecksView>("GET", "/v1/plans/check", undefined, {}, readingMs);
 
-  /** The newest first. */
+  /** Lists the runs, newest first. */
   readonly runs = () => this.#call<readonly RunView[]>("GET", "/v1/runs");
 
   readonly run = (id: string) => this.#call<RunView>("GET", `/v1/runs/${encodeURIComponent(id)}`);
@@ -207,7 +216,7 @@ export class AgentClient {
   readonly settle = (id: string, body: { readonly by: string; readonly why: string }) =>
     this.#call<void>("POST", `/v1/losses/${encodeURIComponent(id)}`, body);
 
-  /** Rejects with why the message did not arrive. */
+  /** Rejects with why the notification did not arrive. */
   readonly tryNotifier = (name: string, by: string) =>
     this.#call<void>("POST", `/v1/notifiers/${encodeURIComponent(name)}/try`, { by }, {}, outsideMs);
 
@@ -222,7 +231,7 @@ export class AgentClient {
 
   readonly incident = (id: string) => this.#call<unknown>("GET", `/v1/incidents/${encodeURIComponent(id)}`);
 
-  /** Connects for one question. */
+  /** Connects for one request. */
   static async ask<T>(
     options: AgentClientOptions,
     question: (client: AgentClient) => Promise<T>,
@@ -239,7 +248,7 @@ export class AgentClient {
     await this.#agent.destroy();
   }
 
-  /** `T`: as `api/routes.ts` of the agent says. */
+  /** `T` is the response type in the agent's `api/routes.ts`. */
   async #call<T>(
     method: "GET" | "POST" | "PUT",
     path: string,

@@ -35,7 +35,10 @@ export class InstanceProber {
     this.#discovery = new Discovery({ ownRegion: vantage?.region ?? "", relay: this.#relay });
   }
 
-  /** Empty: an instance is healthy. Normally it costs one request, to the instance that passed last. Never rejects. */
+  /**
+   * Resolves with an empty string if an instance is healthy. Normally it costs one request, to the instance
+   * that passed last. Never rejects.
+   */
   async problemOf(
     group: RegionalGroup,
     timeoutMs: SpanMs,
@@ -55,7 +58,7 @@ export class InstanceProber {
     }
   }
 
-  /** The address of the instance that passed last, or of any; null: there is none. */
+  /** The address of the instance that passed last, or of any. Null if there is none. */
   addressOf(group: RegionalGroup): InstanceAddress | null {
     const instances = this.#discovery.find(group).instances ?? [];
     const instance = instances.find(({ url }) => url === this.#healthy.get(groupKey(group))) ?? instances[0];

@@ -47,7 +47,7 @@ export class HttpProber implements Prober {
 
   readonly #instances: InstanceProber;
 
-  /** `vantage`: of an agent, which reaches private instances through their edges. */
+  /** An agent passes its `vantage` to reach private instances through their edges. */
   constructor(vantage: Vantage | null = null) {
     this.#instances = new InstanceProber(vantage);
   }
@@ -69,7 +69,10 @@ export class HttpProber implements Prober {
     };
   }
 
-  /** Empty: the whole answer arrived in time, with a status of 200 to 399. Never rejects. */
+  /**
+   * Resolves with an empty string if the whole response arrived in time, with a status of 200 to 399. Never
+   * rejects.
+   */
   #look(url: string, timeoutMs: SpanMs, onAccepted: () => void): Promise<string> {
     return new Promise((resolve) => {
       let looking: ClientRequest | null = null;

@@ -5,7 +5,7 @@ import { post } from "../../host/network/post.ts";
 import type { AlertSink } from "../../ports/messenger.ts";
 
 const severities = { page: "critical", look: "warning", note: "info" } as const;
-/** An alert that is not repeated ends by itself after this time: the sender posts more often. */
+/** An alert that is not resent expires after this time, so the sender posts more often. */
 const standsForMs = 180_000;
 
 export function openAlertmanager(options: { readonly url: string }): AlertSink {

@@ -1,4 +1,7 @@
-/** Text as text in HTML and in the markup of Slack, which knows no other escapes: a name cannot become a link or a mention. */
+/**
+ * Escapes text for HTML and for Slack's markup, which has no other escapes, so that a name cannot become a
+ * link or a mention.
+ */
 export function escapeMarkup(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
 }

@@ -47,7 +47,8 @@ export function openMail(options: MailOptions): Messenger {
         connectionTimeout: timeoutMs,
         greetingTimeout: timeoutMs,
         socketTimeout: timeoutMs,
-        // The relay of a host has often signed its certificate itself. It would take the mail without TLS too, but no password.
+        // A host's relay often has a self-signed certificate. It would also accept the mail without TLS, but
+        // not a password.
         tls: { secureContext: systemTrustStore(), rejectUnauthorized: isSecure || user !== undefined },
         ...(user !== undefined && password && { auth: { user, pass: password.text } }),
       });

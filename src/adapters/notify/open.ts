@@ -1,4 +1,4 @@
-/** From a notifier of the topology to what sends its messages. */
+/** Creates the sender for a notifier in the topology. */
 import type { Channel } from "../../core/model/notification.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
 import { openAlertmanager } from "./alertmanager.ts";

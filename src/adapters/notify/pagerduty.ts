@@ -1,8 +1,9 @@
 /**
- * Notices as events of PagerDuty (Events API v2). One alarm is one alert there, until it grows: PagerDuty wakes nobody for news of an
- * alert that is acknowledged, so that is another one. All of them are acknowledged and end together, but for those before the last ten:
- * they end as others begin, since PagerDuty takes only so many events a minute.
- * A webhook (v3) says who has acknowledged the alert there. Its signature proves that it is from PagerDuty.
+ * Sends notifications as PagerDuty events (Events API v2). One Holdfast alert is one PagerDuty alert until it
+ * grows. PagerDuty does not page for an update to an acknowledged alert, so growth opens another one. All are
+ * acknowledged and resolved together, except those before the last ten, which are resolved as new ones open
+ * because PagerDuty limits events per minute. A signed webhook (v3) reports who acknowledged the alert in
+ * PagerDuty.
  */
 
 import { createHmac, timingSafeEqual } from "node:crypto";
@@ -53,7 +54,7 @@ export function openPagerduty(options: {
   };
 }
 
-/** One for each alert that it concerns. */
+/** Returns one notification for each affected PagerDuty alert. */
 function noticesOf(notice: NotificationMessage): readonly NotificationMessage[] {
   const { about, alert: last = 1 } = notice;
   const oldest = Math.max(1, last - alertsMax + 1);
@@ -88,7 +89,7 @@ function keyOf(topology: string, alarm: string, alert = 1): string {
   return `holdfast-${topology}-${alarm}${alert > 1 ? `-${alert}` : ""}`;
 }
 
-/** While a secret is changed there, each message has a signature of the old one and of the new one. */
+/** While PagerDuty rotates a secret, each webhook is signed with both the old and the new one. */
 function isSigned({ body, headers }: IncomingWebhook, secrets: readonly string[]): boolean {
   const given = (headers.get("x-pagerduty-signature") ?? "").split(",").map((one) => Buffer.from(one.trim()));
   return secrets.some((secret) => {
@@ -111,7 +112,8 @@ function heard({ body, topology, alarm }: IncomingWebhook): SinkFeedback {
   if (!read.success || alarm === null) return { kind: "nothing-to-do" };
   const { agent, data, occurred_at: at } = read.data.event;
   const title = data.title ?? "";
-  // It is repeated for 20 minutes. The next alarm may have the same title, and this one may have grown since.
+  // PagerDuty retries a webhook for 20 minutes. The next alert may have the same title, and this one may have
+  // grown since.
   const joined = Object.values(alarm.conditions).map(({ since, joinedAt = since }) => joinedAt);
   const since = alarm.lapsed ? Math.max(...joined) : alarm.openedAt;
   if (Date.parse(at) + clocksDifferMs < since) return { kind: "nothing-to-do" };
@@ -125,6 +127,6 @@ function heard({ body, topology, alarm }: IncomingWebhook): SinkFeedback {
   return isOurs ? { kind: "acknowledged", by: agent?.summary ?? "" } : { kind: "nothing-to-do" };
 }
 
-/** Of a text that a title may have shortened. */
+/** How many characters are compared, since a title may truncate the text. */
 const comparedMax = 100;
 const clocksDifferMs = 60_000;

@@ -1,4 +1,4 @@
-/** A secret of another service, from a file that is read each time: it may have been changed. */
+/** Reads an external service's secret from its file on every use, because it may have been rotated. */
 import { readTextFile } from "../../host/files/text-file.ts";
 
 export type Secret =

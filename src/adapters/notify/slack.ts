@@ -1,4 +1,7 @@
-/** Notices for an incoming webhook of Slack, and of the chats that take the same (Mattermost, Rocket.Chat, Google Chat, Discord with `/slack`). */
+/**
+ * Sends notifications to an incoming webhook of Slack or a compatible chat (Mattermost, Rocket.Chat, Google
+ * Chat, Discord with `/slack`).
+ */
 import type { NotificationMessage } from "../../core/model/notification.ts";
 import { post } from "../../host/network/post.ts";
 import type { Messenger } from "../../ports/messenger.ts";
@@ -48,7 +51,7 @@ export function messageOf({ about, isServed, title, lines, link, acknowledge = [
     ...acknowledge.map(({ region, url }) => `<${url}|Acknowledge at ${escapeMarkup(region)}>`),
     ...(link === "" ? [] : [`<${link}|Open the console>`]),
   ];
-  // Good news of an open alarm.
+  // Yellow marks good news about an alert that is still open.
   const head = `${isServed ? "\u{1F7E1}" : signs[about]} ${title}`;
   const room = Math.max(0, shownMax - [head, ...links].join("\n").length);
   const body = lines

@@ -1,6 +1,6 @@
 /**
- * Notices as plain JSON, to any program. With a secret they are signed: HMAC-SHA256 over the time, a dot and the body, so that a
- * receiver can refuse what is forged or old.
+ * Sends notifications as plain JSON to any program. With a secret they are signed: HMAC-SHA256 over the time,
+ * a dot and the body, so that a receiver can refuse forged or old requests.
  */
 import { createHmac } from "node:crypto";
 import { post } from "../../host/network/post.ts";

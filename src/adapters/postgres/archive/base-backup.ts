@@ -14,7 +14,7 @@ import { type BackupSink, manifestFile, streamBaseBackup } from "../replication/
 import { ReplicationConnection } from "../replication/replication.ts";
 
 const pieceBytes = 16 * 2 ** 20;
-/** Pieces on their way, which bounds the memory. */
+/** The number of concurrent uploads, which bounds memory use. */
 const atATime = 4;
 /** A standby gets 25 s in all to replay a new checkpoint. Then the primary is copied. */
 const standbyAttempts = 8;
@@ -141,7 +141,7 @@ class PieceSink implements BackupSink {
   #bytes = 0;
   readonly #open = new Set<Promise<void>>();
   #failure: unknown = null;
-  /** Another agent has begun one in the same second. */
+  /** Whether another agent has started a backup in the same second. */
   #isShared = false;
 
   constructor(place: Objects, folder: string, signal: AbortSignal) {

@@ -1,6 +1,7 @@
 /**
- * Lets a data store begin with restored data, after the loss of every member: the data takes the place of a member's empty folder, with the
- * mark of a cluster that waits to be adopted. Its agent makes it the first primary, and the other members copy it.
+ * Bootstraps a data store from restored data after the loss of every member. The data replaces a member's
+ * empty directory, marked as a cluster that awaits adoption. Its agent makes it the first primary, and the
+ * other members clone it.
  */
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -20,7 +21,7 @@ import type { MemberFileState } from "../server/storage/member-file.ts";
 import type { Restored } from "./restore.ts";
 import { makeMemberData, moveIntoDataDir } from "./restored.ts";
 
-/** Rejects if the member has data, or ever had some: then nothing may begin anew. Its agent may run. */
+/** Rejects if the member has or ever had data, which forbids a bootstrap. Its agent may be running. */
 export async function requireEmpty(member: Member): Promise<void> {
   const state = stateDirectoryOf(member);
   const { floor = 0, incarnation = null } = JSON.parse(
@@ -37,7 +38,7 @@ export async function requireEmpty(member: Member): Promise<void> {
     );
 }
 
-/** Takes `data` out of the restored server's folder. */
+/** Takes `data` out of the restored server's directory. */
 export async function bootstrapFromRestored(
   {
     server,

@@ -93,7 +93,10 @@ export function backupsInLineage(
   );
 }
 
-/** Ids of the timelines that may have led at `moment`, and whose end the data of today lacks: a restore has gone back, or none has followed. */
+/**
+ * Returns the IDs of the timelines that may have been active at `moment`, and whose end the current data
+ * lacks, because a restore went back in time or no timeline followed.
+ */
 export function abandonedTimelines({ timelines }: Catalogue, moment: WallMs): readonly string[] {
   const all = [...timelines];
   const { systemId, major } = all.at(-1)?.[1] ?? {};
@@ -154,7 +157,7 @@ export interface UnrecordedBackup {
   readonly pieces: readonly string[];
   /** Of the newest piece. */
   readonly storedAt: WallMs;
-  /** Its last file is there. False: it is being taken, or was interrupted. */
+  /** Whether its last file exists. If not, the backup is in progress or was interrupted. */
   readonly isWhole: boolean;
 }
 

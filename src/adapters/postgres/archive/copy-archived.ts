@@ -1,6 +1,6 @@
 /**
- * A copy for a new standby out of the archive: its last base backup, and all WAL since. The standby replays that, and gets from its primary
- * what is newer.
+ * Seeds a new standby from the archive's last base backup and all later WAL. The standby replays that, and
+ * streams the rest from its primary.
  */
 
 import { join } from "node:path";
@@ -15,10 +15,10 @@ import { ConfinedWal } from "./confined-wal.ts";
 import { fetchBase } from "./fetch-base.ts";
 import { planRestore, type RestorePlan } from "./plan-restore.ts";
 
-/** A place that this host reaches. */
+/** A destination that this host reaches. */
 export interface ReachableDestination {
   readonly objects: Objects;
-  /** On a disk of this host: no link between regions has to carry the copy. */
+  /** Whether the destination is on this host's disk, so that the copy uses no link between regions. */
   readonly isHere: boolean;
 }
 
@@ -33,8 +33,9 @@ export function reachableDestinations(
 }
 
 /**
- * The copy that is better than one of the primary: on this host, unless its replay would take longer than another copy; or anywhere, if the
- * primary could not be copied (`isOnly`). null: there is none.
+ * Finds an archived backup that is preferable to cloning the primary: one on this host, unless its replay
+ * would take longer than another copy, or any if the primary could not be cloned (`isOnly`). Returns null if
+ * there is none.
  */
 export async function findArchivedCopy(
   places: readonly ReachableDestination[],

@@ -13,7 +13,7 @@ export interface FetchRequest {
   readonly place: Objects;
   readonly backup: ArchivedBackup;
   readonly sink: DirectorySink;
-  /** What an earlier call has written of it: the file at which it was, and how much of that is whole. */
+  /** The progress of an earlier call: the file that it reached, and how many of its bytes are complete. */
   readonly done: { readonly file: number; readonly bytes: number };
   readonly withManifest: boolean;
   /** After each piece: the bytes of the backup that are done, and where a later call goes on. */
@@ -48,7 +48,7 @@ export async function fetchBase(request: FetchRequest, signal: AbortSignal): Pro
   }
 }
 
-/** Some are fetched ahead. */
+/** Prefetches a few items. */
 async function* inOrder<T, R>(all: readonly T[], fetch: (one: T) => Promise<R>): AsyncGenerator<R> {
   const open: Promise<R>[] = [];
   let next = 0;

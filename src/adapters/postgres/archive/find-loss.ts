@@ -1,4 +1,7 @@
-/** Notices, from names alone, that others have removed what a restore of the newest data needs: a lifecycle rule, a job that cleans up. */
+/**
+ * Detects, from object names alone, that a lifecycle rule or a cleanup job has deleted something that a
+ * restore of the newest data needs.
+ */
 import { setTimeout as pause } from "node:timers/promises";
 import { recordName } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup, ArchivedUpTo } from "../../../core/model/archive.ts";

@@ -24,13 +24,13 @@ import { readArchived, type Segment } from "./segments.ts";
 
 export interface RecoveryStop {
   readonly lsn: Lsn;
-  /** Of the record there. */
+  /** The end of the record at this position. */
   readonly end: Lsn;
   /** Whether the record there is still replayed. */
   readonly isIncluded: boolean;
-  /** Of the last commit before it, ISO 8601; null: none is near. */
+  /** The time of the last commit before the stop, in ISO 8601. Null if there is none nearby. */
   readonly lastCommitAt: string | null;
-  /** Of the first commit after that moment. Absent: there is none. */
+  /** The position of the first commit after the target time, if there is one. */
   readonly nextCommit?: Lsn;
   /** The last two commits that are near, the later one first. */
   readonly commits: readonly { readonly lsn: Lsn; readonly at: WallMs }[];
@@ -39,7 +39,7 @@ export interface RecoveryStop {
 /** Clocks of hosts and of a store of objects may differ by so much. */
 const clockErrorMs = 600_000;
 
-/** `to`: null: the end. `atLeast`: where the data becomes consistent. */
+/** A null `to` means the end of the archive. `atLeast` is where the data becomes consistent. */
 export async function findRecoveryStop(
   place: Objects,
   segments: readonly Segment[],
@@ -134,7 +134,7 @@ async function isBefore(
   return hasCommit;
 }
 
-/** `loaded`: where a segment begins -> what is there of it. */
+/** `loaded` maps the start of each segment to its available bytes. */
 function sourceOf(loaded: ReadonlyMap<Lsn, Buffer>, segmentBytes: number): WalSource {
   return {
     segmentBytes,

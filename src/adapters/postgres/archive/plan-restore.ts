@@ -1,7 +1,8 @@
 /**
  * Chooses what a data store is restored from: the base backup, the timeline, and where its recovery stops.
  *
- * RESTORE-7. A moment is restored from the history that led at that moment, also if a restore in place or a major upgrade has left it since.
+ * RESTORE-7. A moment is restored from the history that was active at that moment, also if a restore in place
+ * or a major upgrade has left it since.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { segmentName } from "../../../core/archive/layout.ts";
@@ -32,23 +33,29 @@ export interface RestorePlan {
   /** Name of each history file -> its content. */
   readonly histories: ReadonlyMap<string, string>;
   readonly stop: RecoveryStop;
-  /** null: the end of the archive. */
+  /** The target time, or null for the end of the archive. */
   readonly to: WallMs | null;
-  /** The archive goes beyond that moment. False: nothing was written since, or it is not archived yet. */
+  /**
+   * Whether the archive extends beyond the target time. If not, nothing was written since, or it is not
+   * archived yet.
+   */
   readonly isProven: boolean;
-  /** The last sign, up to that moment, that this history led. */
+  /** The latest time, up to the target, at which this history is known to have been active. */
   readonly ledAt: WallMs;
-  /** Its timeline then. */
+  /** The history's timeline at `ledAt`. */
   readonly ledIn: number;
-  /** The data of today does not descend from it, and nothing more of it will be archived. */
+  /** True if the current data does not descend from this history, and nothing more of it will be archived. */
   readonly isLeft: boolean;
-  /** The timeline of its next commit; infinite: it has none. */
+  /** The timeline of its next commit, or Infinity if it has none. */
   readonly goesOnIn: number;
-  /** The major version at the end of the archive. Absent: that of `backup`. */
+  /** The major version at the end of the archive. Defaults to that of `backup`. */
   readonly latestMajor?: number | undefined;
 }
 
-/** `to`: null: the end. Rejects with HOLDFAST_RESTORE_IMPOSSIBLE and what is possible. */
+/**
+ * A null `to` means the end of the archive. Rejects with HOLDFAST_RESTORE_IMPOSSIBLE, which says what can be
+ * restored.
+ */
 export async function planRestore(
   place: Objects,
   to: WallMs | null,
@@ -84,7 +91,10 @@ async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal):
   return { ...plan, latestMajor: catalogue.timelines.get(newest)?.major };
 }
 
-/** A place that took nothing for a while may have missed a whole timeline, which has left no trace but its number. */
+/**
+ * A destination that received nothing for a while may have missed a whole timeline, which has left no trace
+ * but its number.
+ */
 function requireWitnessed({ title }: Objects, { timelines }: Catalogue, plan: RestorePlan): void {
   const { to, backup, ledAt, ledIn, goesOnIn } = plan;
   const knownAt = ledAt + 1;
@@ -104,7 +114,7 @@ function requireWitnessed({ title }: Objects, { timelines }: Catalogue, plan: Re
   );
 }
 
-/** By the history that leads to the timeline `id`. */
+/** Plans the restore along the history of the timeline `id`. */
 async function planOnWay(
   place: Objects,
   catalogue: Catalogue,
@@ -131,7 +141,8 @@ async function planOnWay(
     // What is missing later does not matter.
     if (stop.isIncluded && gap) throw withWayOut(gap, stop);
     const next = stop.nextCommit === undefined ? undefined : timelineAt(lineage, stop.nextCommit);
-    // The one on which it stops: the restored data would else descend from a timeline that it never reached.
+    // Use the timeline on which recovery stops. Otherwise the restored data would descend from a timeline
+    // that it never reached.
     const timeline = timelineAt(lineage, stop.lsn) ?? backup.timeline;
     const replayed = segments.slice(0, segments.findIndex(({ end }) => stop.end <= end) + 1);
     return {
@@ -162,7 +173,10 @@ function askedOn(timeline: number, segment: Segment, segmentBytes: number): Segm
   return own < segment.name ? { ...segment, name: own } : segment;
 }
 
-/** The first commit of a timeline does not count: restored data makes it while the former primary still leads. */
+/**
+ * The first commit of a timeline does not count: restored data makes it while the former primary is still
+ * active.
+ */
 function lastLed(
   backup: ArchivedBackup,
   { commits: [last, before] }: RecoveryStop,

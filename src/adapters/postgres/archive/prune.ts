@@ -11,8 +11,9 @@ const dayMs = 24 * 3_600_000;
 const abandonedMs = 3_600_000;
 
 /**
- * Resolves with the backups that are left and lead to the newest timeline. If the place refuses a deletion, it is tried again the
- * next time. Object Lock refuses none: it adds a delete marker, and keeps the version.
+ * Resolves with the backups that are left and lead to the newest timeline. If the destination refuses a
+ * deletion, it is tried again the next time. Object Lock refuses none: it adds a delete marker, and keeps the
+ * version.
  *
  * Monthly backups beyond `keepMs` are not in the result, because the WAL after them is removed.
  *
@@ -64,7 +65,7 @@ export async function pruneArchive(
       if (wal === null || monthlyWal.has(name)) continue;
       // Names are in the order of the WAL.
       if (followed.has(timeline) ? needed - (needed % segmentBytes) < wal.to : oldAt <= storedAt) break;
-      // Then it keeps the later ones too.
+      // A destination that refuses this deletion would refuse the later ones too.
       if (!(await place.remove(name, signal))) break;
     }
   }

@@ -1,7 +1,8 @@
 /**
- * Proves that an archive can be restored: to a moment chosen beforehand, in a folder of its own, with a transaction that must be there and
- * one that must not. Then every table is read, every page is checked, and every index too where `amcheck` is installed. What that
- * restore did not need is checked from listings, and a sample of it is read.
+ * Proves that an archive can be restored: to a moment chosen beforehand, in a directory of its own, with a
+ * transaction that must be there and one that must not. Then every table is read, every page is checked, and
+ * every index too where `amcheck` is installed. What that restore did not need is checked from listings, and
+ * a sample of it is read.
  */
 import { rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
@@ -24,7 +25,7 @@ export interface RestoreTestRequest {
   readonly to: WallMs;
   /** Committed before that moment, and begun after it. */
   readonly xids: { readonly before: string; readonly after: string };
-  /** See `verifyArchive`. Absent: every backup is checked. */
+  /** See `verifyArchive`. If omitted, every backup is checked. */
   readonly since?: WallMs;
   /** Removed afterwards. Its parent must exist. */
   readonly folder: string;

@@ -1,7 +1,9 @@
 /**
- * Restores a data store from an archive into a folder, and starts a server of its own on it, which nobody can reach but through its socket.
+ * Restores a data store from an archive into a directory, and starts a separate server on it that is
+ * reachable only through its socket.
  *
- * RESTORE-3. An interrupted restore goes on where it was: the copy at the file that was not whole, the recovery from its last checkpoint.
+ * RESTORE-3. An interrupted restore resumes: the copy at the incomplete file, and the recovery from its last
+ * checkpoint.
  */
 
 import { existsSync } from "node:fs";
@@ -34,14 +36,14 @@ import { WalFeed } from "./wal-feed.ts";
 export interface RestoreRequest {
   readonly place: Objects;
   readonly plan: RestorePlan;
-  /** Gets `data`, and beside it what the restore needs. */
+  /** The directory for `data` and the restore's working files. */
   readonly folder: string;
   /** The data store whose libraries the recovery preloads. */
   readonly store?: DataStore | undefined;
   readonly binDir: string | undefined;
   readonly runAs: string | undefined;
   readonly clock: ClockReadings;
-  /** Of the last trial restore. Absent: none is known. */
+  /** The rates of the last restore test, if known. */
   readonly rates?: RestoreRates | undefined;
   /** No member runs on this host, so the restore may saturate the disk. */
   readonly isAlone?: boolean;
@@ -50,7 +52,7 @@ export interface RestoreRequest {
 }
 
 export interface Restored {
-  /** It runs, and goes on when this process has ended. */
+  /** The running server, which outlives this process. */
   readonly server: ScratchServer;
   readonly copyMs: SpanMs;
   readonly recoveryMs: SpanMs;
@@ -67,7 +69,7 @@ interface Journal {
   readonly file: number;
   readonly bytes: number;
   readonly isCopied: boolean;
-  /** Life of this host: the recovery is not durable, and goes on only where no power cut was. */
+  /** This host's boot ID. The recovery is not durable, so it resumes only if there was no power loss. */
   readonly boot: string;
 }
 
@@ -83,7 +85,7 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   const account = findOsUser(request.runAs);
   const binaries = await findBinaries({ binDir: request.binDir, account, major: backup.major });
   const begin = clock.now();
-  // PostgreSQL's user has to pass through what is made above it.
+  // PostgreSQL's user must be able to traverse the parent directories.
   await mkdir(dirname(folder), { recursive: true, mode: 0o711 });
   const barrier = findInaccessibleParent(folder, account);
   if (barrier !== null)
@@ -93,7 +95,7 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
     );
   await makePrivateDirectory(folder, account);
   const dataDir = join(folder, "data");
-  // One that a killed restore has left.
+  // Kill any server that a killed restore has left running.
   if (existsSync(dataDir)) await killTree(treePathsOf(dataDir), signal);
   await copyBase(request, dataDir, account, signal);
   const copied = clock.now();
@@ -112,7 +114,8 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
       recovery_target_lsn: formatLsn(stop.lsn),
       recovery_target_inclusive: stop.isIncluded ? "on" : "off",
       recovery_target_action: "promote",
-      // Nobody reads before it is over, and it needs no settings as high as its primary's.
+      // No client reads during recovery, and without hot standby the settings need not be as high as the
+      // primary's.
       hot_standby: "off",
       // It is a copy: after a power cut it is restored again.
       ...{ fsync: "off", full_page_writes: "off", shared_buffers: "256MB", checkpoint_timeout: "1h" },
@@ -179,7 +182,7 @@ function reporter(
   };
 }
 
-/** Nothing is changed or ended in a folder that no restore has made. */
+/** Ensures that nothing is changed or killed in a directory that no restore has created. */
 async function requireOwn(folder: string): Promise<void> {
   const names = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return [] as string[];
@@ -263,7 +266,8 @@ async function copyBase(
 
 async function readJournal(path: string): Promise<Journal | null> {
   const text = await readFile(path, "utf8").catch(() => "null");
-  // A power cut may leave it empty. It is ours then, and nothing goes on.
+  // A power loss may leave the journal empty. The directory then still belongs to a restore, but nothing is
+  // resumed.
   const found = JSON.parse(text.replaceAll("\0", "") || '{"schema":1}') as Journal | null;
   return found?.schema === 1 ? found : null;
 }

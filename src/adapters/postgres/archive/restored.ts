@@ -1,8 +1,8 @@
 /**
- * Restored data beside that of a member, until the member begins with it (`core/machine/restore.ts`).
+ * Stages restored data next to a member's data, until the member starts on it (`core/machine/restore.ts`).
  *
- * RESTORE-6. What the member had is kept as a whole, on the same disk, until a person removes it. Each move is written down before it
- *     begins, and goes on where it was.
+ * RESTORE-6. The member's previous data is kept in full, on the same disk, until an operator removes it. Each
+ * move is recorded before it starts, and resumes after an interruption.
  */
 
 import { execFile } from "node:child_process";
@@ -64,10 +64,10 @@ type Phase = "begun" | "ready" | "aside" | "in";
 
 interface Restored {
   readonly schema: 1;
-  /** Of the person who asked. */
+  /** The ID of the operator's request. */
   readonly request: string;
   readonly phase: Phase;
-  /** For people. */
+  /** A description for operators. */
   readonly what: string;
   readonly data: string;
   /** Where the member's own data goes. */
@@ -80,7 +80,7 @@ function readRestored(stateDir: string): Restored | null {
   return readMarker(markOf(stateDir), "it records the progress of a restore");
 }
 
-/** As an inspection tells it. */
+/** Returns the staged restore as an inspection reports it. */
 export function stagedRestoreOf(stateDir: string): Pick<MemberInspection, "restored"> {
   const mark = readRestored(stateDir);
   if (mark === null) return {};
@@ -92,18 +92,18 @@ export interface InPlaceRequest extends Omit<RestoreRequest, "folder" | "plan" |
   readonly member: Member;
   readonly request: string;
   readonly passwords: { readonly admin: string; readonly replicator: string };
-  /** null: what the last restore has set aside. */
+  /** Null selects the data that the last restore set aside. */
   readonly from: Pick<RestoreRequest, "plan" | "place"> | null;
-  /** Absent: data of another major version is refused. */
+  /** If omitted, data of another major version is refused. */
   readonly versionChange?: Omit<VersionChange, "from" | "to">;
-  /** The epoch that began with the last restore. Absent: the lease does not say. */
+  /** The epoch that began with the last restore. Omitted if the lease does not record it. */
   readonly restoredAt?: Epoch | undefined;
 }
 
 /** On the disk of the data, where neither backups nor rewinds copy it. */
 const folderOf = ({ dataDir }: Member) => join(dataDir, retainedDirectoryName, "pgsql_tmp.restored");
 
-/** Makes what is above that folder, for PostgreSQL's user. */
+/** Creates the staging directory's parents for PostgreSQL's user. */
 export async function prepareDirectory(member: Member, runAs: string | undefined): Promise<string> {
   const account = findOsUser(runAs);
   await mkdir(dirname(member.dataDir), { recursive: true, mode: 0o755 });
@@ -114,7 +114,7 @@ export async function prepareDirectory(member: Member, runAs: string | undefined
   return folderOf(member);
 }
 
-/** Restores data beside that of a member, which goes on. After an interruption it goes on too. */
+/** Restores data next to that of a member, which keeps running. Resumes after an interruption. */
 export async function stageRestore(order: InPlaceRequest, signal: AbortSignal): Promise<void> {
   const { member, request, clock, from } = order;
   const stateDir = stateDirectoryOf(member);
@@ -182,7 +182,9 @@ export async function addHistories({ dataDir }: Member, data: string, account: O
       );
 }
 
-/** They may have been changed since. Those of other roles the agent renews once it can log in. */
+/**
+ * The passwords may have changed since the backup. The agent renews those of other roles once it can log in.
+ */
 async function setPasswords(
   server: ScratchServer,
   { admin, replicator }: InPlaceRequest["passwords"],
@@ -248,7 +250,7 @@ async function recoverKept(
   throw new HoldfastError("HOLDFAST_RESTORE_FAILED", `PostgreSQL did not recover ${data}: ${because}`);
 }
 
-/** Removes restored data that nobody waits for any more. What a restore has set aside stays. */
+/** Removes restored data that is no longer needed. What a restore has set aside stays. */
 export async function dropRestored(member: Member): Promise<void> {
   const folder = folderOf(member);
   // A restore that was killed may have left its server.
@@ -312,8 +314,8 @@ export async function activateStagedRestore(
 }
 
 /**
- * Sets data aside again that was to come back, before its member, which did not begin with it, gets a new copy: nobody else has it. No server
- * runs on it.
+ * Sets retained data aside again if its member never started on it and is about to be cloned, because it
+ * exists nowhere else. No server runs on it.
  */
 export async function returnRetainedData(member: Member, account: OsUser): Promise<void> {
   const stateDir = stateDirectoryOf(member);
@@ -329,7 +331,7 @@ export async function returnRetainedData(member: Member, account: OsUser): Promi
 
 const run = promisify(execFile);
 
-/** Moves restored data to the place of a member, which has none. */
+/** Moves restored data into the data directory of a member that has no data. */
 export async function moveIntoDataDir(from: string, dataDir: string): Promise<void> {
   const wal = await findLinkedWal(dataDir);
   const restored = join(from, "pg_wal");
@@ -338,7 +340,7 @@ export async function moveIntoDataDir(from: string, dataDir: string): Promise<vo
     const source = await realpath(restored);
     await run("cp", ["-a", `${source}/.`, wal]);
     await syncDirectory(wal);
-    // A link leaves first: while it is there, so is all that it leads to.
+    // Remove a link first, so that its target is complete for as long as the link exists.
     await rm(restored, { recursive: true });
     await rm(source, { recursive: true, force: true });
   }

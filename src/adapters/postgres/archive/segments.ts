@@ -11,7 +11,7 @@ export interface Segment {
   /** PostgreSQL's name for it. */
   readonly name: string;
   readonly begin: Lsn;
-  /** Up to where it is there. */
+  /** The position up to which the segment is archived. */
   readonly end: Lsn;
   readonly objects: readonly { readonly stored: string; readonly from: Lsn; readonly to: Lsn }[];
   /** When the last of it was stored: not before its last commit. */
@@ -21,7 +21,9 @@ export interface Segment {
 interface Segments {
   /** Without a gap. */
   readonly segments: readonly Segment[];
-  /** What is missing after them, although something later is there; null: nothing. */
+  /**
+   * Describes WAL that is missing after these segments although later WAL exists. Null if there is no gap.
+   */
   readonly gap: HoldfastError | null;
 }
 
@@ -105,7 +107,10 @@ export async function readArchived(
   return bytes;
 }
 
-/** Since a restore was planned, the whole segment may have taken the place of its parts. null: nothing else is there. */
+/**
+ * Since a restore was planned, the whole segment may have taken the place of its parts. Returns null if there
+ * are no other objects.
+ */
 async function lookAgain(
   place: Objects,
   segment: Segment,

@@ -1,13 +1,17 @@
 /**
- * Copies the WAL of a data store into a place of its archive, from whichever member is on this host.
+ * Ships a data store's WAL to an archive destination, from the member on this host.
  *
- * - `upTo` rises only when everything before it is safe there. Whoever goes on from there leaves no gap, and what two agents store
- *   twice is the same.
- * - With a key that may only write, nothing is looked at first: SHIP-2 to SHIP-4 do not hold there.
- * SHIP-1. The record and the history of a timeline are there before its WAL.
- * SHIP-2. A place that has lost what it had is an error, and gets nothing: its disk may not be mounted.
- * SHIP-3. Nothing is written beside the archive of another cluster that lives: a restore would take the newer of the two.
- * SHIP-4. Data that returns to a history which it had left goes on with what the place has of it: no member may have that WAL any more.
+ * - `upTo` advances only when all earlier WAL is safely stored. An agent that continues from there leaves no
+ *   gap, and two agents that store the same object store the same content.
+ * - With a write-only key nothing is read first, so SHIP-2 to SHIP-4 do not hold.
+ *
+ * SHIP-1. A timeline's record and history are stored before its WAL.
+ * SHIP-2. A destination that has lost its contents is an error, and receives nothing: its disk may not be
+ * mounted.
+ * SHIP-3. Nothing is written next to the archive of another live cluster: a restore would choose the newer of
+ * the two.
+ * SHIP-4. Data that returns to a history that it had left continues from what the destination has of it,
+ * since that WAL may no longer be on any member.
  */
 
 import { readFile } from "node:fs/promises";
@@ -47,13 +51,16 @@ import {
 import { readLocalWal, readWal } from "./wal-bytes.ts";
 import { unlessWriteOnly } from "./write-only.ts";
 
-/** For a member that does not answer, and may have WAL that no other has. Meanwhile nothing newer is archived. */
+/**
+ * For a member that does not respond, and may have WAL that no other has. Meanwhile nothing newer is
+ * archived.
+ */
 const patienceMs = 600_000;
-/** Also a cluster in which nobody writes archives a mark every hour. */
+/** Even an idle cluster archives a mark every hour. */
 const quietMs = 2 * 3_600_000;
-/** So that the position is told now and then. */
+/** Limits each call, so that the position is reported regularly. */
 const bytesPerCall = 64 * 2 ** 20;
-/** Of the parts of a segment: one every five seconds. */
+/** How many parts of a segment are removed at once. One part is stored every five seconds. */
 const removedAtATime = 32;
 /** Primaries in a row that may turn out to have had no successor. */
 const lineageMax = 8;
@@ -61,9 +68,9 @@ const lineageMax = 8;
 export class WalShipper {
   readonly #server: Server;
   readonly #wall: () => WallMs;
-  /** Titles of places and their timelines that are known to be there. */
+  /** The timelines that are known to exist, each with the title of its destination. */
   readonly #begun = new Set<string>();
-  /** Title of a place -> where it waits for such a member. */
+  /** By destination title, the position at which shipping waits for an unresponsive member. */
   readonly #stuck = new Map<string, { readonly position: Lsn; readonly since: WallMs }>();
 
   constructor(server: Server, wall: () => WallMs) {
@@ -94,7 +101,7 @@ export class WalShipper {
     const startOf = (lsn: Lsn) => lsn - (lsn % segmentBytes);
     const newest = idOf(last);
     let { upTo } = request;
-    // Another cluster has its own folder, and begins anew.
+    // Another cluster has its own directory, and begins anew.
     if (upTo !== null && !upTo.timeline.startsWith(`${systemId}-`)) upTo = null;
     if (upTo === null) {
       const found = await unlessWriteOnly(place, lastIn(place, systemId, segmentBytes, signal), signal);
@@ -162,7 +169,7 @@ export class WalShipper {
       );
   }
 
-  /** SHIP-1, SHIP-2. `parent`: undefined if the place should have the timeline already. */
+  /** SHIP-1, SHIP-2. `parent`: undefined if the destination should have the timeline already. */
   async #begin(
     { place, writer }: ShipRequest,
     { timeline }: TimelineRange,
@@ -218,7 +225,8 @@ export class WalShipper {
     const goal = Math.min(end, upTo.position + bytesPerCall);
     let at = upTo.position;
     while (at < goal) {
-      // A later one may be there first, and stay behind a gap if the host is lost or the disk is full: only a backlog is worth that.
+      // With parallel uploads, a later segment may arrive first and remain after a gap if the host is lost or
+      // the disk is full. Only a backlog justifies that risk.
       const most = bytesPerCall < end - at ? concurrentUploads : 1;
       const pieces: { readonly from: Lsn; readonly to: Lsn }[] = [];
       for (let next = at; next < goal && pieces.length < most; next = pieces.at(-1)?.to as number) {
@@ -284,7 +292,10 @@ export class WalShipper {
       );
   }
 
-  /** Those of a segment that is whole now, whoever has stored them. Where one may not be removed, the others may not either. */
+  /**
+   * Removes the parts of a segment that is now complete, whichever agent stored them. If one cannot be
+   * removed, neither can the others.
+   */
   async #removeParts(
     place: Objects,
     segment: string,
@@ -303,7 +314,10 @@ export class WalShipper {
     }
   }
 
-  /** Whether members that do not answer were waited for long enough: they may be lost, and with them WAL that only they had. */
+  /**
+   * Whether members that do not respond were waited for long enough: they may be lost, and with them WAL that
+   * only they had.
+   */
   #isGivenUp({ title }: Objects, position: Lsn): boolean {
     const now = this.#wall();
     const before = this.#stuck.get(title);

@@ -1,4 +1,4 @@
-/** What a place has already, for a shipper that comes to it from another history, or remembers nothing. */
+/** Finds what a destination already has, for a shipper that comes from another history or has no state. */
 
 import {
   plainName,
@@ -17,12 +17,12 @@ import { parseHistory, type TimelineRange } from "../replication/local-timeline.
 import { readTimelines } from "./catalogue.ts";
 import { unlessWriteOnly } from "./write-only.ts";
 
-/** Segments on their way at a time. Each is packed by one of the four threads that also do all that the agent does with files. */
+/** Each upload is packed by one of the four threads that also do all of the agent's file I/O. */
 export const concurrentUploads = 2;
 
 /**
- * The primary that the archive followed had no successor, or the data was restored to an earlier moment: it goes back to where the history of
- * today has left that one's, over as many timelines as came since.
+ * Called when the primary that the archive followed had no successor, or after a PITR. Goes back to where the
+ * current history diverged from that primary's, across any number of timelines.
  */
 export async function abandonTimeline(
   place: Objects,
@@ -79,7 +79,10 @@ export function lossOf({ title }: Objects): HoldfastError {
   );
 }
 
-/** Up to where a place has WAL that nobody remembers, as after the loss of the control store, and from where on without a gap; null: it has none. */
+/**
+ * Finds where a destination's WAL ends, and from where it has no gap, when no record says so, as after the
+ * loss of the control store. Returns null if it has no WAL.
+ */
 export async function lastIn(
   place: Objects,
   systemId: string,
@@ -91,12 +94,12 @@ export async function lastIn(
   if (timeline === undefined) return null;
   const objects = await listWal(place, timeline, 0, segmentBytes, signal);
   const starts = objects.map(({ from }) => from - (from % segmentBytes)).sort((a, b) => b - a);
-  // The last ones were on their way together, and need not all have arrived.
+  // The last segments were uploaded concurrently, and some may not have arrived.
   const from = Math.max(starts.at(-1) ?? 0, (starts[0] ?? 0) - concurrentUploads * segmentBytes);
   return { upTo: { timeline, position: withoutGap(objects, from).at(-1)?.to ?? from }, from };
 }
 
-/** The end of the whole segments that the place has from `upTo` on, without a gap. */
+/** The end of the whole segments that the destination has from `upTo` on, without a gap. */
 export async function completeSegmentsEnd(
   place: Objects,
   { timeline, position }: ArchivedUpTo,
@@ -108,7 +111,10 @@ export async function completeSegmentsEnd(
   return end - (end % segmentBytes);
 }
 
-/** The id under which the place has a timeline that leaves `parent` just so; null: it has none. */
+/**
+ * Returns the ID of the destination's timeline that forks from `parent` in exactly this way, or null if there
+ * is none.
+ */
 export async function findChild(
   place: Objects,
   parent: string,

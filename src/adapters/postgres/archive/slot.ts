@@ -12,7 +12,7 @@ import type { Server } from "../server/server.ts";
 import { archiveSlot } from "../server/settings/slot-settings.ts";
 
 interface Row {
-  /** null: it keeps nothing. */
+  /** Null if the slot retains nothing. */
   readonly from: string | null;
   readonly status: string | null;
   readonly kept: string | null;

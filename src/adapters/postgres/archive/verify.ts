@@ -1,6 +1,6 @@
 /**
- * Checks what a restore could need of an archive, and reports what is missing, truncated, swapped or altered. A place that does not respond
- * is an error and never damage.
+ * Checks what a restore could need of an archive, and reports what is missing, truncated, swapped or altered.
+ * A destination that does not respond is an error and never damage.
  */
 import { createHash } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
@@ -23,7 +23,7 @@ import { readArchived, type Segment, segmentsFrom, settlesWithinMs } from "./seg
 
 export interface Verified {
   readonly backups: number;
-  /** Of base backups, downloaded and found intact. */
+  /** The bytes of base backups that were downloaded and found intact. */
   readonly bytes: number;
   /** Downloaded and found intact. */
   readonly segments: number;
@@ -46,7 +46,10 @@ export const routineSample: Sample = { objects: 32, random: Math.random };
 const atATime = 4;
 const takenAgainMs = 900_000;
 
-/** `since`: backups that ended before it, and their WAL, are not read. `sample`: absent: everything is downloaded. */
+/**
+ * `since`: backups that ended before it, and their WAL, are not read. Without `sample`, everything is
+ * downloaded.
+ */
 export async function verifyArchive(
   place: Objects,
   onProgress: (text: string) => void,
@@ -124,7 +127,7 @@ export async function verifyArchive(
   }
   const monthly = await listMonthly(place, signal);
   const wal = new Map<string | undefined, Segment>();
-  // RESTORE-7. What was left may end before the WAL of its last backup had come.
+  // RESTORE-7. An abandoned timeline may end before the WAL of its last backup was archived.
   for (const last of [id, ...abandonedTimelines(catalogue, since)]) {
     const onWay = backupsInLineage(catalogue, last).filter((one) => backups.includes(one));
     const way = lineageOf(catalogue, last);

@@ -12,7 +12,7 @@ const pageBytes = 8192;
 const connectWithinMs = 3000;
 const readWithinMs = 20_000;
 
-/** `length` bytes from `lsn` on, which lie in one segment; null: no member has them. */
+/** `length` bytes from `lsn` on, which lie in one segment. Returns null if no member has them. */
 export async function readWal(
   server: Server,
   timeline: number,
@@ -43,7 +43,7 @@ export async function readWal(
       if (!["58P01", "22023", "08P01"].includes(String(code))) failures.push(error);
     }
   }
-  // One that does not answer may have it.
+  // A member that does not respond may have the WAL.
   if (failures.length > 0) throw failures[0];
   return null;
 }

@@ -1,7 +1,7 @@
-/** Goes on without a look into a place, where its key may only write. */
+/** Skips reads of a destination whose key is write-only. */
 import type { Objects } from "../../../ports/objects.ts";
 
-/** null: `look` has failed because of that. Every other failure is passed on. */
+/** Returns null if `look` failed because the key is write-only. Rethrows any other failure. */
 export async function unlessWriteOnly<T>(
   place: Objects,
   look: Promise<T>,

@@ -1,12 +1,13 @@
 /**
- * The folder of a data store's backups. `NAME/data` is the data from PostgreSQL, `NAME/backup.json` says how it was taken, and
- * `NAME/test.json` has the result of its last restore test.
+ * The directory of a data store's backups. `NAME/data` is the data from PostgreSQL, `NAME/backup.json` says
+ * how it was taken, and `NAME/test.json` has the result of its last restore test.
  *
- * - SHELF-1. A name of digits stands for a complete backup. While a backup is made or removed, its name begins with a dot.
- * - SHELF-2. A name with a dot contains the id of the process that works on it. Once that process is gone, any other may remove
- *     the folder.
- * - SHELF-3. The last backup that passed its test is never removed, and neither is the one that was tested last: its failure
- *     may still have to be investigated.
+ * - SHELF-1. A name of digits stands for a complete backup. While a backup is made or removed, its name
+ *   begins with a dot.
+ * - SHELF-2. A name with a dot contains the id of the process that works on it. Once that process is gone,
+ *   any other may remove the directory.
+ * - SHELF-3. The last backup that passed its test is never removed, and neither is the one that was tested
+ *   last: its failure may still have to be investigated.
  */
 import { mkdir, readdir, readFile, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -22,7 +23,7 @@ export const recordFile = "backup.json";
 export const testFile = "test.json";
 export const dataDirectory = "data";
 
-/** The owner of the folder is the current user. PostgreSQL's user needs no access. */
+/** The owner of the directory is the current user. PostgreSQL's user needs no access. */
 export const backupOwner: OsUser = { name: "", uid: -1, gid: -1, switches: false };
 
 const namePattern = /^\d{8}T\d{6}Z$/;
@@ -37,7 +38,7 @@ export function unfinishedName(what: "taking" | "testing" | "removing", name = "
   return `.${name === "" ? "" : `${name}.`}${what}-${process.pid}`;
 }
 
-/** From oldest to newest; empty if the folder does not exist yet. */
+/** From oldest to newest; empty if the directory does not exist yet. */
 export async function listBackups(folder: string): Promise<readonly StoredBackup[]> {
   const names = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return [];
@@ -70,7 +71,10 @@ export async function findBackup(folder: string, wanted: string): Promise<Stored
   );
 }
 
-/** SHELF-3: the backups to remove when the newest `keep` complete ones stay. Unreadable ones are left to people. */
+/**
+ * SHELF-3: the backups to remove when the newest `keep` complete ones stay. Unreadable ones are left to
+ * operators.
+ */
 export function backupsToPrune(kept: readonly StoredBackup[], keep: number): readonly StoredBackup[] {
   const whole = kept.filter(({ record }) => record !== null);
   const proven = whole.findLast(({ test }) => test?.outcome === "passed");
@@ -78,7 +82,7 @@ export function backupsToPrune(kept: readonly StoredBackup[], keep: number): rea
   return whole.slice(0, Math.max(0, whole.length - keep)).filter((one) => one !== proven && one !== last);
 }
 
-/** SHELF-1. Files that people have put there move to `NAME.kept`. */
+/** SHELF-1. Files that operators have put there move to `NAME.kept`. */
 export async function removeBackup(folder: string, name: string): Promise<void> {
   for (const other of await readdir(join(folder, name))) {
     if ([recordFile, testFile, dataDirectory].includes(other)) continue;
@@ -101,12 +105,12 @@ export async function clearUnfinished(folder: string, signal: AbortSignal): Prom
   }
 }
 
-/** Makes a folder that PostgreSQL's user can pass through, but not list. */
+/** Makes a directory that PostgreSQL's user can pass through, but not list. */
 export async function makeBackupDirectory(folder: string): Promise<void> {
   await mkdir(folder, { recursive: true, mode: 0o711 });
 }
 
-/** null: the file is missing, is not JSON, or has another schema. */
+/** Returns null if the file is missing, is not JSON, or has another schema. */
 async function readWritten<T extends { readonly schema: 1 }>(path: string): Promise<T | null> {
   try {
     const written = JSON.parse(await readFile(path, "utf8")) as T;

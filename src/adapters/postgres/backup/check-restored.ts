@@ -89,7 +89,7 @@ const createIndexCheck = `set session_replication_role = replica;
 
 const indexesPerSession = 50;
 
-/** Only where PostgreSQL's packages brought `amcheck` along. */
+/** Runs only if the PostgreSQL installation includes `amcheck`. */
 async function checkIndexes(server: ScratchServer, signal: AbortSignal): Promise<readonly BackupDamage[]> {
   const ask = (database: string, text: string) =>
     server.ask<"name">(database, text, statementTimeoutMs, signal);

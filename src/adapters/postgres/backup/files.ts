@@ -19,7 +19,7 @@ export interface Tree {
   readonly files: readonly string[];
 }
 
-/** All files and folders below `root`, as relative paths. */
+/** All files and directories below `root`, as relative paths. */
 export async function treeOf(root: string): Promise<Tree> {
   const folders = [""];
   const files: string[] = [];
@@ -79,7 +79,7 @@ export async function copyChecked(request: {
   return { bytes, damages };
 }
 
-/** Why a file differs from its entry; empty: it does not. */
+/** Why a file differs from its entry, or an empty string if it matches. */
 async function copyFile(
   from: string,
   to: string,

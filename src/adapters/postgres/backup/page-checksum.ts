@@ -39,7 +39,10 @@ export function pageChecksum(page: Buffer, block: number): number {
   return ((all >>> 0) % 65_535) + 1;
 }
 
-/** Checks all tables, indexes and their forks below a data folder. Reports one damage per file, with its first bad page. */
+/**
+ * Checks all tables, indexes and their forks below a data directory. Reports one damage per file, with its
+ * first bad page.
+ */
 export async function checkPages(
   dataDir: string,
   signal: AbortSignal,

@@ -1,6 +1,6 @@
 /**
- * The restore test: reads a backup, compares it with its manifest, restores it into a scratch folder, recovers it with a
- * separate PostgreSQL server, and checks its tables, indexes and pages.
+ * The restore test: reads a backup, compares it with its manifest, restores it into a scratch directory,
+ * recovers it with a separate PostgreSQL server, and checks its tables, indexes and pages.
  *
  * - A backup is recorded as passed only after it was really restored.
  * - RESTORE-2. A test that could not run is an error, and is never recorded as a failure of the backup.
@@ -40,7 +40,10 @@ import { ScratchServer } from "./scratch-server.ts";
 
 export interface TestRequest {
   readonly backup: StoredBackup;
-  /** The folder in which the test makes a temporary folder for the restored data. Its disk needs room for all of it. */
+  /**
+   * The directory in which the test makes a temporary directory for the restored data. Its disk needs room
+   * for all of it.
+   */
   readonly scratch: string;
   /** The data store whose libraries the recovery preloads. */
   readonly store?: DataStore | undefined;

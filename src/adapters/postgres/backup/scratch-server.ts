@@ -28,7 +28,7 @@ import { loginTo, type readerRole } from "./reader.ts";
 import { confineWalIn } from "./wal-tablespaces.ts";
 
 export interface ScratchContext {
-  /** A folder that is removed with the test. */
+  /** A directory that is removed with the test. */
   readonly place: string;
   readonly dataDir: string;
   readonly binaries: Binaries;
@@ -68,7 +68,7 @@ export class ScratchServer implements AsyncDisposable {
   /** Replaces the member's configuration, which is not meant for a server beside the real ones. */
   static async prepare(
     place: ScratchContext,
-    /** Settings of a recovery from an archive. Absent: it recovers the backup's own WAL. */
+    /** Settings of a recovery from an archive. If omitted, it recovers the backup's own WAL. */
     recovery?: Readonly<Record<string, string>>,
   ): Promise<ScratchServer> {
     const { dataDir, account } = place;
@@ -92,7 +92,8 @@ export class ScratchServer implements AsyncDisposable {
       max_worker_processes: "0",
       max_logical_replication_workers: "0",
       autovacuum: "off",
-      // It is killed in the end: segments in /dev/shm would stay until the host boots, and files go with its folder.
+      // It is killed in the end: segments in /dev/shm would stay until the host boots, and files go with its
+      // directory.
       dynamic_shared_memory_type: "mmap",
       // A backup has its tablespaces in place of their links, which a server accepts only with this setting.
       allow_in_place_tablespaces: "on",
@@ -110,7 +111,10 @@ export class ScratchServer implements AsyncDisposable {
     return new ScratchServer(place, socketDir, prepared);
   }
 
-  /** Why the server ended; empty: it is consistent and accepts connections. */
+  /**
+   * Resolves with why the server exited, or with an empty string once it is consistent and accepts
+   * connections.
+   */
   async start(signal: AbortSignal): Promise<string> {
     const { place, dataDir, binaries, account, tablespaces } = this.#place;
     const { child, logFrom } = launch({

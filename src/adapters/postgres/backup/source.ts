@@ -26,20 +26,23 @@ export interface SourceRequest {
   readonly members: readonly Member[];
   /** A standby on this host, or else in its region, is preferred, so that the copy uses no link between regions. */
   readonly region: string;
-  /** Absent: a standby is preferred. */
+  /** If omitted, a standby is preferred. */
   readonly onlyPrimary?: boolean;
   readonly password: string;
   readonly database: string;
-  /** Absent: this host has no certificates, and speaks plain text. */
+  /** Omitted if this host has no certificates, and speaks plain text. */
   readonly tls?: BackupTls | undefined;
 }
 
 export interface BackupTls {
-  /** Of a member. */
+  /** A member's TLS credentials. */
   readonly credentials: Credentials;
   /** Every process speaks TLS: nothing is copied in plain text. */
   readonly isRequired: boolean;
-  /** People gave PostgreSQL certificates of their own (`ssl`), whose authority is not known here: TLS, and no check of them. */
+  /**
+   * Whether operators gave PostgreSQL their own certificates (`ssl`). Their CA is unknown here, so TLS is
+   * used without verification.
+   */
   readonly isTheirs: boolean;
 }
 
@@ -98,7 +101,7 @@ function isDataCorrupted(error: unknown): boolean {
   );
 }
 
-/** Asks all members at once. Rejects with HOLDFAST_BACKUP_NO_SOURCE and the answer of each member. */
+/** Asks all members at once. Rejects with HOLDFAST_BACKUP_NO_SOURCE and the response of each member. */
 export async function findSource(
   request: SourceRequest,
   signal: AbortSignal,
@@ -150,7 +153,10 @@ async function openTo(
   });
 }
 
-/** Text: why the member cannot be the source. `databases`: where to look for Holdfast's tables, in this order (CANARY-1). */
+/**
+ * Returns the source, or why the member cannot be the source. `databases`: where to look for Holdfast's
+ * tables, in this order (CANARY-1).
+ */
 async function ask(
   request: SourceRequest,
   member: Member,

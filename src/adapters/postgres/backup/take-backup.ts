@@ -1,4 +1,6 @@
-/** Takes a base backup of a data store into its own folder: complete, synced and described, or not at all. */
+/**
+ * Takes a base backup of a data store into its own directory: complete, synced and described, or not at all.
+ */
 import { mkdir, readFile, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { BackupRecord, ListedFile, StoredBackup } from "../../../core/model/database/backup.ts";
@@ -28,7 +30,7 @@ import { readManifest } from "./manifest.ts";
 import { type BackupTls, copyFromIntactSource, describeDamage, type Source } from "./source.ts";
 
 export interface TakeBackupRequest {
-  /** A folder for this data store alone. */
+  /** A directory for this data store alone. */
   readonly folder: string;
   readonly topology: string;
   readonly store: DataStore;

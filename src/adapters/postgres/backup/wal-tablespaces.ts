@@ -21,9 +21,9 @@ export interface WalEdit {
 
 /** A record that creates a tablespace is shorter than a page, so it reaches at most one page into the next segment. */
 export interface Neighbors {
-  /** The last page of the previous segment; empty: it is not replayed. */
+  /** The last page of the previous segment. Empty if it is not replayed. */
   readonly before: Buffer;
-  /** The first page of the next segment; empty: it is not replayed. */
+  /** The first page of the next segment. Empty if it is not replayed. */
   readonly after: Buffer;
 }
 
