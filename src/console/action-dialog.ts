@@ -1,4 +1,6 @@
-/** An act of a person: its effect first, then the reason, then the button that says what it does. */
+/**
+ * The dialog for an operator action: first its effect, then the reason, then a button that names the action.
+ */
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { RequestRecord } from "../core/model/record.ts";
@@ -13,19 +15,22 @@ export interface Action {
   /** "Switch orders over to eu-central" */
   readonly title: string;
   readonly effect: Content;
-  /** Of the button: "Switch over". */
+  /** The button's label, such as "Switch over". */
   readonly verb: string;
-  /** The same on the command line. */
+  /** Returns the equivalent CLI command. */
   readonly command: (why: string) => string;
-  /** What must be typed before something that cannot be undone; absent: nothing. */
+  /** The text that the user must type before an irreversible action, if any. */
   readonly typed?: string;
-  /** As it was when the dialog was opened: once somebody else leads, the act makes no sense any more. Absent: it always does. */
+  /**
+   * The data store when the dialog was opened. The action is obsolete once its primary changes. Omitted if
+   * that does not matter.
+   */
   readonly about?: DataStoreView;
-  /** Id of the loss that it is about: the same once that no longer stands. */
+  /** The ID of the loss concerned. The action is obsolete once that loss is no longer open. */
   readonly loss?: string;
-  /** It acknowledges the alarm, which only the first one does. */
+  /** Set if the action acknowledges the alert, which only the first user can do. */
   readonly isAcknowledging?: true;
-  /** Absent: yes. */
+  /** A reason is required by default. */
   readonly isReasonNeeded?: false;
   /** Resolves with the request to follow, with what to tell, or with null when it is done. */
   readonly run: (given: {
@@ -37,12 +42,12 @@ export interface Action {
 
 let open: (act: Action) => void = () => {};
 
-/** Shows the dialog of an act. */
+/** Shows the dialog of an action. */
 export function openAction(act: Action): void {
   open(act);
 }
 
-/** Begins an act. Not there while the agent is silent, which could not do it (`.silent`). */
+/** Starts an action. Hidden while the agent is unresponsive and could not perform it (`.silent`). */
 export function ActionButton(props: {
   readonly act: () => Action;
   readonly class?: string;
@@ -51,12 +56,12 @@ export function ActionButton(props: {
   return html`<button class=${`order ${props.class ?? ""}`} onClick=${() => openAction(props.act())}>${props.children}</button>`;
 }
 
-/** Where this browser keeps the name of a person without an account. */
+/** Where this browser keeps the name of a user without an account. */
 export const nameKey = "holdfast-name";
 const followEveryMs = 300;
 const isOver = ({ status }: RequestRecord) => status !== "pending" && status !== "running";
 
-/** Resolves with the request once it is over, or nobody watches it any more. */
+/** Resolves with the request once it is over, or is no longer watched. */
 export async function followRequest(
   first: RequestRecord,
   isWatched: (record: RequestRecord) => boolean = () => true,
@@ -64,13 +69,13 @@ export async function followRequest(
   let record = first;
   while (!isOver(record) && isWatched(record)) {
     await pause(followEveryMs);
-    // In a failover answers may be missing: the act goes on all the same.
+    // Responses may be lost during a failover, but the action continues.
     record = await apiGet<RequestRecord>(`/v1/requests/${record.id}`).catch(() => record);
   }
   return record;
 }
 
-/** Empty: what the dialog says is still so. */
+/** Returns an empty string if the dialog is still accurate. */
 function whatChanged({ name, epoch, primary }: DataStoreView, view: StatusView | null): string {
   const now = view?.dataStores.find((store) => store.name === name);
   if (!now || (now.epoch === epoch && now.primary?.member === primary?.member)) return "";
@@ -87,11 +92,11 @@ function newsFor({ about, loss, isAcknowledging }: Action, view: StatusView | nu
   return loss === undefined || standing.includes(loss) ? "" : "this loss was settled, or has changed";
 }
 
-/** What the dialog says of its act. Without a tone it is under way. */
+/** What the dialog says of its action. Without a tone it is under way. */
 interface Outcome {
   readonly text: Content;
   readonly tone?: "good" | "bad";
-  /** It was not taken, or nobody knows: it may be sent again. */
+  /** Set if the action was refused or its outcome is unknown, so that it may be sent again. */
   readonly isRefused?: true;
 }
 
@@ -102,11 +107,11 @@ export function ActionDialog(): VNode {
   open = (act) => show({ act, id: crypto.getRandomValues(new Uint32Array(4)).join("-") });
   // Once its form is there, which gets the focus.
   useLayoutEffect(() => void (shown && dialog.current?.showModal()), [shown]);
-  // A form for each act: who begins another one must not see the outcome of the last.
+  // Each action gets a new form, so that it does not show the previous action's outcome.
   return html`<dialog ref=${dialog} aria-labelledby="act-title">${shown && html`<${Form} key=${shown.id} ...${shown} name=${me?.name} />`}</dialog>`;
 }
 
-/** `id`: the act is done once, however often it is sent. `name`: of the account, if the person has one. */
+/** `id` is the action's idempotency key. `name` is the user's account name, if there is one. */
 function Form(props: { readonly act: Action; readonly id: string; readonly name?: string }): VNode {
   const { act, id, name } = props;
   const form = useRef<HTMLFormElement>(null);

@@ -1,4 +1,4 @@
-/** What a person can order, each with its predicted effect and the same as a command. */
+/** What an operator can order, each with its predicted effect and the same as a command. */
 
 import type { VNode } from "preact";
 import type { ProposalView } from "../core/model/access/users.ts";
@@ -18,7 +18,7 @@ import { send } from "./api-client.ts";
 import { quoted } from "./components.ts";
 import { html } from "./html.ts";
 
-/** For the epoch that the person has seen. `line`: the same on the command line. */
+/** The request applies to the epoch that the user has seen. `line` is the equivalent CLI command. */
 function requested(
   about: DataStoreView,
   kind: RequestRecord["kind"],
@@ -139,7 +139,7 @@ export function drain({ services }: StatusView, region: string): Action {
   };
 }
 
-/** Empty: there is none to name. */
+/** Returns an empty list if there are no services. */
 function named(services: readonly ServiceView[]): readonly string[] {
   return services.length === 0 ? [] : [describeNames(services.map(({ name }) => name))];
 }
@@ -162,7 +162,7 @@ function ordered(region: string, percent: number, forMs: number): Action["run"] 
   };
 }
 
-/** What may lose data, or changes who is trusted, takes two people. */
+/** An action that may lose data, or changes who is trusted, needs two users. */
 export function confirmation({ id, act, by, why }: ProposalView): Action {
   return {
     title: `Confirm as the second user: ${act}`,
@@ -172,7 +172,7 @@ export function confirmation({ id, act, by, why }: ProposalView): Action {
     command: () => `holdfast auth confirm ${id}`,
     run: async () => {
       const path = `/v1/proposals/${encodeURIComponent(id)}`;
-      // It answers what the act answers.
+      // The response is that of the confirmed action.
       const answer = await send<{ readonly token?: string | null } | RequestRecord>("POST", path, {});
       if ("status" in answer) return answer;
       return answer.token ? `Done. Give this token to its owner; it is shown once: ${answer.token}` : null;
@@ -180,7 +180,7 @@ export function confirmation({ id, act, by, why }: ProposalView): Action {
   };
 }
 
-/** `id`: of the loss. */
+/** `id` identifies the loss. */
 export function settlement(id: string, text: string): Action {
   return {
     title: "Settle the loss of writes",

@@ -1,10 +1,10 @@
-/** Asks the agent's API, with the token of the person who looks. */
+/** Calls the agent's API with the current user's token. */
 import type { Problem } from "../core/model/status.ts";
 
 const tokenKey = "holdfast-token";
 const timeoutMs = 8_000;
 
-/** What the agent refused, in its own words; `status` 0: no answer. */
+/** A refusal with the agent's own message. A `status` of 0 means no response. */
 export class ApiError extends Error {
   readonly status: number;
   readonly advice: string;
@@ -16,7 +16,10 @@ export class ApiError extends Error {
   }
 }
 
-/** `holdfast console` hands the token over behind the `#`, which browsers never send. False: it is not there. */
+/**
+ * `holdfast console` hands the token over behind the `#`, which browsers never send. Returns false if the URL
+ * has none.
+ */
 export function consumeUrlToken(): boolean {
   const given = /[#&]token=([^&]+)/.exec(location.hash)?.[1];
   if (given === undefined) return false;
@@ -37,7 +40,7 @@ export async function apiGet<T>(path: string): Promise<T> {
   return (await call(path, {})).json() as Promise<T>;
 }
 
-/** For what is asked again and again. An answer that says the same as the last one is that very object, and is not parsed. */
+/** For polled paths. An unchanged response is not parsed, and yields the same object as before. */
 export function cachedGet<T>(path: string): () => Promise<T> {
   let last: { readonly text: string; readonly answer: T } | null = null;
   return async () => {
@@ -47,7 +50,7 @@ export function cachedGet<T>(path: string): () => Promise<T> {
   };
 }
 
-/** null: the agent had nothing to answer. `key`: the same key is done once, however often it is sent. */
+/** Resolves with null if the response has no body. `key` is the idempotency key. */
 export async function send<T>(method: "POST" | "PUT", path: string, body: unknown, key?: string): Promise<T> {
   const headers = { "content-type": "application/json", ...(key && { "idempotency-key": key }) };
   const text = await (await call(path, { method, body: JSON.stringify(body), headers })).text();

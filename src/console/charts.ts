@@ -1,4 +1,7 @@
-/** The last hour of a data store: who led in which epoch, and how far each copy was behind. */
+/**
+ * The last hour of a data store: which member was primary in which epoch, and how far each standby was
+ * behind.
+ */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { describeSize, describeSpan } from "../core/model/primitives/describe.ts";
@@ -9,7 +12,7 @@ import { memo } from "./memo.ts";
 
 interface Measures {
   readonly width: number;
-  /** Of the names. */
+  /** The width of the name column. */
   readonly left: number;
   readonly nameMax: number;
 }
@@ -51,7 +54,7 @@ function coloursFor({ store, recent }: Props): (member: string) => string {
   return (member) => `lane-${sorted.indexOf(member) % 4}`;
 }
 
-/** Who led, from when to when. Each change has a sample of its own. */
+/** Returns which member was primary, from when to when. Each change has a sample of its own. */
 export function termsOf(samples: Samples, store: string) {
   let isLed = false;
   const terms: { member: string; epoch: number; from: number; to: number }[] = [];
@@ -68,7 +71,7 @@ export function termsOf(samples: Samples, store: string) {
   return terms;
 }
 
-/** One lane for each member that led, and a bar for each epoch. */
+/** One lane for each member that was primary, and a bar for each epoch. */
 export const PrimaryChart = memo(function PrimaryChart(props: Props): VNode {
   const { store, recent } = props;
   const colourOf = coloursFor(props);
@@ -95,12 +98,12 @@ export const PrimaryChart = memo(function PrimaryChart(props: Props): VNode {
 const plotHeight = 110;
 
 type Copy = Samples[number]["stores"][string]["behind"][string];
-/** One way in which copies are behind their primary. */
+/** One way in which standbys are behind their primary. */
 interface Lag {
   readonly title: string;
-  /** null: not known. */
+  /** Returns null if the lag is unknown. */
   readonly of: (copy: Copy) => number | null;
-  /** Less than this is under way at any time. */
+  /** Lag below this value is normal. */
   readonly little: number;
   readonly describe: (value: number) => string;
 }

@@ -1,4 +1,6 @@
-/** What is looked at again and again for a service: its journeys, and what it needs of others, each with its last day. */
+/**
+ * A service's periodic checks, each with its last day of results: synthetic checks and external dependencies.
+ */
 import type { VNode } from "preact";
 import { describeSpan } from "../core/model/primitives/describe.ts";
 import type { CheckSlot, CheckView, DependencyView } from "../core/model/review/checks.ts";
@@ -9,7 +11,7 @@ import { html } from "./html.ts";
 export function Checks(props: {
   readonly journeys: readonly SyntheticCheckView[];
   readonly dependencies: readonly DependencyView[];
-  /** Of this service. */
+  /** The history of this service's checks. */
   readonly history: readonly CheckView[];
 }): VNode | null {
   const { journeys, dependencies, history } = props;

@@ -1,4 +1,4 @@
-/** Data stores: who leads, how far the copies are behind, now and over the last hour. */
+/** Data stores: which member is primary, and how far the standbys are behind, now and over the last hour. */
 
 import type { VNode } from "preact";
 import type { ArchiveView } from "../core/model/archive.ts";
@@ -40,7 +40,7 @@ function Store(props: {
 }): VNode {
   const { store, view, recent } = props;
   const { archives = [], isStoreLost = false } = view;
-  // What another agent said of its member may be over.
+  // Another agent's report on its member may be outdated.
   const heard = reportingRegions(hostViews(view));
   const { name, epoch, phase, primary, durable, members, holding, takeover, early, stalled } = store;
   const waits =

@@ -1,4 +1,4 @@
-/** What waits for a person: each choice with its price, the safe one first. */
+/** What waits for an operator: each choice with its price, the safe one first. */
 import type { VNode } from "preact";
 import { liveRegions } from "../core/model/liveness.ts";
 import { describeNames, withoutCommand } from "../core/model/primitives/describe.ts";
@@ -22,7 +22,7 @@ export function Decisions(props: {
   const { view, account } = props;
   const adviceOn = ({ name, asks }: DataStoreView) =>
     asks ? undefined : account.now.find(({ key }) => key === `writes-stopped/${name}`)?.advice;
-  // Without the control store nobody can decide, and the banner leads to a region that has it.
+  // Without the control store no decision is possible, and the banner links to a region that has it.
   const waiting = view.isStoreLost
     ? []
     : view.dataStores.filter((store) => lacksPrimary(store) || store.asks);
@@ -81,7 +81,7 @@ function Away({
   )}</ul>`;
 }
 
-/** What the copies that are left may lack. */
+/** What the standbys that are left may lack. */
 export function priceOf({ regions }: StatusView, { members, asks }: DataStoreView): string {
   const left = members.filter(({ region }) => liveRegions(regions).includes(region));
   const behind = left.flatMap(({ lagBytes }) => lagBytes ?? []);

@@ -1,4 +1,4 @@
-/** Rehearsals: how long ago each kind of failure was played, what came of it, and how to play it again. */
+/** Drills: when each kind of failure was last rehearsed, the result, and how to rehearse it again. */
 import type { VNode } from "preact";
 import { describeSpan } from "../core/model/primitives/describe.ts";
 import { type DrillObjective, type DrillRecord, isSimulated } from "../core/model/review/drill.ts";

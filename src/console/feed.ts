@@ -1,4 +1,7 @@
-/** What the agent tells while the page is open: its status as it changes, and what it has seen in the last hour. */
+/**
+ * What the agent streams while the page is open: its status as it changes, and what it has seen in the last
+ * hour.
+ */
 import { liveRegions } from "../core/model/liveness.ts";
 import type { OutlookView, RecentView } from "../core/model/review/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
@@ -9,13 +12,13 @@ import { storeConsoles } from "./other-consoles.ts";
 
 export interface Feed {
   readonly view: StatusView | null;
-  /** When the agent said `view`, by `performance.now()`. */
+  /** When the agent sent `view`, by `performance.now()`. */
   readonly at: number;
   /** `view` was old when it arrived. */
   readonly isSlow: boolean;
   readonly recent: RecentView | null;
   readonly outlook: OutlookView | null;
-  /** Why nothing arrives; empty: it does. */
+  /** Why no updates arrive, or an empty string if they do. */
   readonly problem: string;
   /** The token is missing or wrong. */
   readonly isRefused: boolean;
@@ -49,7 +52,7 @@ export function useFeed(): Feed {
   return feed;
 }
 
-/** An agent tells something each second; a silent one is left. */
+/** An agent sends an event every second. A connection that is silent for this long is closed. */
 const silentMs = 5_000;
 const againMs = 1_000;
 const restEveryMs = 5_000;
@@ -57,7 +60,7 @@ let restAskedAt = Number.NEGATIVE_INFINITY;
 
 let connection: AbortController | null = null;
 
-/** Also after a new token: the connection of before ends. */
+/** Also called after a token change. Closes the previous connection. */
 export function connect(): void {
   connection?.abort();
   const mine = new AbortController();
@@ -82,7 +85,10 @@ async function keepListening(signal: AbortSignal): Promise<void> {
 /** From the agent's clock to `performance.now()`, by the status that came quickest. */
 let offsetMs = Number.POSITIVE_INFINITY;
 
-/** A status was said after it was asked for, and before it came: that corrects the offset when a clock is set. */
+/**
+ * A status was produced after it was requested and before it arrived. These bounds correct the offset when a
+ * clock is set.
+ */
 function whenSaid({ saidAt }: StatusView, askedAt: number): number {
   const now = performance.now();
   if (saidAt === undefined) return now;
@@ -91,7 +97,7 @@ function whenSaid({ saidAt }: StatusView, askedAt: number): number {
   return saidAt + offsetMs;
 }
 
-/** Returns when the line has fallen behind: a new connection leaves out all that waits on it. */
+/** Returns when the stream has fallen behind, because a new connection skips the backlog. */
 async function listen(signal: AbortSignal): Promise<void> {
   const askedAt = performance.now();
   const silence = new AbortController();
@@ -122,7 +128,7 @@ async function listen(signal: AbortSignal): Promise<void> {
       const isSlow = lateMs < performance.now() - at;
       change({ view, at, isSlow, problem: "", isRefused: false });
       const hasMoved = before !== null && rolesOf(before) !== rolesOf(view);
-      // The status comes first: before it, the rest would be in its way.
+      // Fetch the rest only after the status, which it would otherwise delay.
       if (hasMoved || restAskedAt + restEveryMs <= performance.now()) void askRest();
       if (isSlow) return silence.abort();
     }
@@ -131,7 +137,7 @@ async function listen(signal: AbortSignal): Promise<void> {
   }
 }
 
-/** Who leads, who would, and who is there: the rest follows from it. */
+/** Summarizes the primaries, their successors and the live regions. Everything else follows from these. */
 function rolesOf({ dataStores, regions }: StatusView): string {
   const leaders = dataStores.map(({ primary, epoch, takeover }) => [primary?.member, epoch, takeover?.text]);
   return [...leaders, ...liveRegions(regions)].join();
@@ -147,6 +153,6 @@ async function askRest(): Promise<void> {
     if (feed.view) storeConsoles(feed.view);
     if (recent !== feed.recent || outlook !== feed.outlook) change({ recent, outlook });
   } catch {
-    // The connection to the events says why.
+    // The event stream reports the error.
   }
 }

@@ -1,4 +1,4 @@
-/** Who looks: by the identity provider, or by a token. */
+/** Authenticates the user through the identity provider, or by a token. */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { CurrentUser, IdentityProvider } from "../core/model/access/users.ts";
@@ -9,10 +9,13 @@ import { useQuery } from "./use-query.ts";
 
 /** The agent asks the provider several times. */
 const loginTimeoutMs = 20_000;
-/** Where somebody was before the login. */
+/** Stores the page that the user was on before the login. */
 const placeKey = "holdfast-place";
 
-/** The answer of the identity provider, which does not stay in the address; empty: the browser has not just come back from there. */
+/**
+ * Returns the identity provider's response and removes it from the URL. Returns an empty string if the
+ * browser has not just returned from the provider.
+ */
 export function consumeLoginResponse(): string {
   const { search, pathname } = location;
   const given = new URLSearchParams(search);
@@ -21,7 +24,7 @@ export function consumeLoginResponse(): string {
   return search;
 }
 
-/** Resolves with why the login failed; empty: it did not. */
+/** Resolves with why the login failed, or an empty string on success. */
 export async function endLogin(answer: string): Promise<string> {
   try {
     const signal = AbortSignal.timeout(loginTimeoutMs);
@@ -33,9 +36,9 @@ export async function endLogin(answer: string): Promise<string> {
   }
 }
 
-/** `refusal`: why nobody is let in; empty: there was neither a token nor a login. */
+/** `refusal` says why access was denied. It is empty if there was neither a token nor a login. */
 export function LoginPage({ refusal }: { readonly refusal: string }): VNode {
-  // Without it there is still the token.
+  // Without a provider, a token still works.
   const provider = useQuery<{ readonly provider: IdentityProvider | null }>("/v1/login").answer?.provider;
   const [problem, setProblem] = useState("");
   const enter = (event: Event) => {
@@ -71,10 +74,10 @@ export function LoginPage({ refusal }: { readonly refusal: string }): VNode {
   </section>`;
 }
 
-/** Of the last token; empty: of a login. */
+/** Caches the user of the last token. An empty token stands for a login session. */
 let known: { readonly token: string; readonly me: Promise<CurrentUser | null> } | null = null;
 
-/** null: a token of processes, or an agent that knows no people. */
+/** Returns null for the processes' shared token, or if the agent has no users. */
 export function useMe(): CurrentUser | null {
   const [me, setMe] = useState<CurrentUser | null>(null);
   useEffect(() => {
@@ -85,7 +88,7 @@ export function useMe(): CurrentUser | null {
   return me;
 }
 
-/** The name of the person, and the way out for those who came in with a login. */
+/** Shows the user's name, and a logout button for a login session. */
 export function UserMenu(): VNode | null {
   const me = useMe();
   if (me === null) return null;

@@ -1,4 +1,7 @@
-/** Versions of rows that lost against another region's, in data that every region writes: what was lost, and what becomes of it. */
+/**
+ * Versions of rows that lost against another region's, in an active-active data store: what was lost, and
+ * what becomes of it.
+ */
 import type { VNode } from "preact";
 import type { LostVersion } from "../core/model/database/active-active.ts";
 import { type Action, ActionButton } from "./action-dialog.ts";

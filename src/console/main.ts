@@ -1,4 +1,4 @@
-/** The console, one page for people on call: the file that the browser starts with. */
+/** The console, one page for operators on call: the file that the browser starts with. */
 import { render, type VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { describeSpan } from "../core/model/primitives/describe.ts";
@@ -29,7 +29,7 @@ const pages = {
 } as const;
 const names = Object.keys(pages) as readonly (keyof typeof pages)[];
 
-/** An address that somebody typed may have a lone %. */
+/** An address that a user typed may have a lone %. */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text);
@@ -107,7 +107,7 @@ function Isolation({ feed }: { readonly feed: Feed }): VNode | null {
 
 const draw = () => render(html`<${App} />`, document.body);
 addEventListener("hashchange", () => {
-  // Somebody has opened a new address from "holdfast console" in this tab.
+  // The user has opened a new address from "holdfast console" in this tab.
   if (consumeUrlToken()) connect();
   draw();
 });

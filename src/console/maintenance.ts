@@ -44,7 +44,7 @@ export function beginMaintenance(view: StatusView, region: string): Action {
 /** One a second. */
 const triesMax = 30;
 
-/** Null: nothing is left to allow, or it would not help. */
+/** Returns null if nothing is left to allow, or it would not help. */
 export function allowAloneAction(view: StatusView, region: string, drain: DrainView): Action | null {
   const needs = shutdownBlockers(view, region);
   if (drain.maintenance?.alone || needs.length === 0 || !needs.every(({ isWaivable }) => isWaivable))

@@ -1,4 +1,4 @@
-/** The regions as a drawing: who takes the writes, where copies flow, and which link is bad. */
+/** A map of the regions: which accept writes, where replication flows, and which links are bad. */
 import type { VNode } from "preact";
 import type { RegionName } from "../core/model/id.ts";
 import { type Liveness, livenessOf, reportingRegions } from "../core/model/liveness.ts";
@@ -8,7 +8,7 @@ import { html } from "./html.ts";
 const width = 1000;
 const boxWidth = 180;
 const boxHeight = 58;
-/** More names would lie across one another: then only copies that do not flow have theirs. */
+/** More labels would overlap, so beyond this only broken flows are labelled. */
 const namedFlowsMax = 6;
 
 /** Boxes of more regions would lie over one another: they stand in rows. */
@@ -94,9 +94,9 @@ function between(a: Place = { x: 0, y: 0 }, b: Place = { x: 0, y: 0 }): readonly
 interface Flow {
   readonly from: RegionName;
   readonly to: RegionName;
-  /** What to say of a copy that is not known to flow; empty: it flows. */
+  /** The label for a standby that is not known to stream, or an empty string if it streams. */
   readonly broken: string;
-  /** Of the data stores. */
+  /** The names of the data stores. */
   readonly names: readonly string[];
 }
 

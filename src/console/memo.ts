@@ -1,9 +1,12 @@
-/** Most of what an agent tells is what it told before: the same values stay, and what shows them is not drawn again. */
+/**
+ * Most of an agent's updates repeat earlier data. Unchanged values are reused, so that their components are
+ * not rendered again.
+ */
 import { Component, type ComponentChildren, type ComponentType, h, type VNode } from "preact";
 
 /**
- * `now`, in which each part that equals the one before is that very object: then `===` tells what has changed.
- * Both are parsed JSON, and `now` belongs to nobody else yet.
+ * Returns `now` with each unchanged part replaced by the previous object, so that `===` detects changes. Both
+ * are parsed JSON, and `now` must not be shared yet.
  */
 export function reuseUnchanged<T>(before: unknown, now: T): T {
   if (before === now || !isObject(before) || !isObject(now)) return now;

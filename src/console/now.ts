@@ -149,7 +149,7 @@ const namedMax = 6;
 
 /** The effects of a problem: their subjects, and on request their texts. */
 function Effects({ effects }: { readonly effects: NonNullable<Todo["effects"]> }): VNode | null {
-  // A lost region may have hundreds: they are drawn for those who look.
+  // A lost region may have hundreds: they are rendered only when expanded.
   const [isOpen, setOpen] = useState(false);
   if (effects.length === 0) return null;
   const names = [...new Set(effects.map(({ subject }) => subject))];

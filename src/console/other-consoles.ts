@@ -29,7 +29,10 @@ function keptPlaces(): readonly Place[] {
   return JSON.parse(localStorage.getItem(placesKey) ?? "[]") as readonly Place[];
 }
 
-/** `withToken`: only where the agent has just named the addresses. Old ones may belong to somebody else by now. */
+/**
+ * `withToken`: only where the agent has just named the addresses. Old ones may belong to a third party by
+ * now.
+ */
 export function OtherConsoles(props: {
   readonly places: readonly Place[];
   readonly withToken: boolean;
@@ -40,13 +43,13 @@ export function OtherConsoles(props: {
   )}`;
 }
 
-/** Until the agent says something. `problem`: why it has not yet; empty: it may still. */
+/** Shown until the agent responds. `problem` says why it has not, and is empty while it still may. */
 export function Waiting(props: { readonly isLoggingIn: boolean; readonly problem: string }): VNode {
   const { isLoggingIn, problem } = props;
   useSeconds();
   const [since] = useState(() => performance.now());
   const seconds = Math.floor((performance.now() - since) / 1_000);
-  // Not at once: the first look into the storage makes the page wait.
+  // Delayed, because the first access to browser storage blocks the page.
   const places = seconds > 0 ? keptPlaces() : [];
   return html`<section aria-label="Waiting">
     <h1>Asking the agent at ${location.host}\u2026</h1>

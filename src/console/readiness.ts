@@ -1,4 +1,4 @@
-/** What each failure would bring now, and what would make it less, or show that it is so. */
+/** Shows the current impact of each failure, and how to reduce or verify it. */
 import type { VNode } from "preact";
 import {
   alreadyLostSuffix,

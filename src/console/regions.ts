@@ -25,7 +25,7 @@ import {
 export function Regions({ feed, view }: { readonly feed: Feed; readonly view: StatusView }): VNode {
   useSeconds();
   const { outlook } = feed;
-  // What a silent agent heard now is long ago.
+  // An unresponsive agent's data keeps aging.
   const oldMs = isLate(feed) ? performance.now() - feed.at : 0;
   return html`<table class="rows regions">
     <thead><tr><th>Region</th><th>Now</th><th>If it fails now</th><th><span class="hidden">Act</span></th></tr></thead>
@@ -59,7 +59,7 @@ export function Regions({ feed, view }: { readonly feed: Feed; readonly view: St
   </table>`;
 }
 
-/** What people can order for a region. */
+/** What operators can order for a region. */
 function Orders(props: { readonly view: StatusView; readonly region: RegionView }): VNode {
   const { view, region } = props;
   const { name, drains = [] } = region;

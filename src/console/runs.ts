@@ -1,4 +1,4 @@
-/** Plans that are carried out: started, followed and answered by a person. */
+/** Plan runs, which an operator starts, follows and responds to. */
 import type { VNode } from "preact";
 import type { PlanView } from "../core/model/plan.ts";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
@@ -67,7 +67,7 @@ export function answerAction(
   };
 }
 
-/** While no step asks: a plan that goes wrong must not have to come to its next question. */
+/** Offered while no step has a question, so that a failing plan can be stopped before its next one. */
 export function stopAction({ id, plan }: Pick<RunView, "id" | "plan">, answer: "undo" | "stop"): Action {
   return {
     title: `${verbs[answer]}: ${plan}`,
@@ -86,7 +86,7 @@ const tones: Readonly<Record<string, Tone>> = {
   ...{ asks: "bad", skipped: "warn" },
 };
 
-/** On the first page: what is under way, and what waits for somebody. */
+/** On the first page: what is under way, and what waits for a user. */
 export function OpenRuns({ runs }: { readonly runs: readonly RunSummary[] }): VNode {
   return html`${runs.map(
     ({ id, plan, by, asks }) => html`<div class="decision" key=${id}>

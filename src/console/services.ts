@@ -119,7 +119,7 @@ function LevelButtons({ service }: { readonly service: ServiceView }): VNode {
   </select>`;
 }
 
-/** `isFailing`: a journey of it, or something that it needs of others. */
+/** `isFailing` is true if one of the service's synthetic checks or dependencies fails. */
 function toneOf({ isDown, down = [], level, mode, unled }: ServiceView, isFailing: boolean): Tone {
   if (isDown || unled) return "bad";
   return isFailing || down.length > 0 || level > 0 || mode !== "rw" ? "warn" : "good";

@@ -1,4 +1,7 @@
-/** The data planes beside this agent: which routing table each uses, how much it answers, and what it cannot do. */
+/**
+ * The data planes beside this agent: which routing table each uses, how much traffic it serves, and what it
+ * cannot do.
+ */
 import type { VNode } from "preact";
 import type { StatusView } from "../core/model/status.ts";
 import type { PlaneView, RoutersView } from "../core/model/traffic/data-plane.ts";
@@ -7,7 +10,7 @@ import { html } from "./html.ts";
 import { useQuery } from "./use-query.ts";
 
 type Counts = NonNullable<PlaneView["counts"]>;
-/** By name, a second, the largest first. */
+/** Rates per second by name, largest first. */
 type Rates = ReadonlyMap<string, number>;
 
 const requests = (kind: "answered" | "failed") => (counts: Counts) =>

@@ -1,4 +1,4 @@
-/** What the agent answers to one question, asked again while the page is open. */
+/** Polls one path of the agent's API while the page is open. */
 import { useEffect, useState } from "preact/hooks";
 import { cachedGet } from "./api-client.ts";
 
@@ -7,13 +7,16 @@ const lookEveryMs = 3_000;
 interface Heard<T> {
   readonly answer: T | null;
   readonly problem: string;
-  /** The answer before, and how much earlier it came. */
+  /** The previous response, and how much earlier it arrived. */
   readonly before: T | null;
   readonly sinceMs: number;
 }
 const nothing = { answer: null, problem: "", before: null, sinceMs: 0 };
 
-/** What was heard last stays while the agent is silent. `isCounter`: the same answer again is news too. */
+/**
+ * Keeps the last response while the agent is unresponsive. With `isCounter`, an identical response also
+ * counts as an update.
+ */
 export function useQuery<T>(path: string, isCounter = false): Heard<T> {
   const [state, setState] = useState<Heard<T>>(nothing);
   useEffect(() => {

@@ -1,4 +1,4 @@
-/** `holdfast acknowledge`: tell the others that you take care of the open alarm. */
+/** `holdfast acknowledge`: tell other operators that you are handling the open alert. */
 import type { Command } from "commander";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { userName } from "../../host/accounts.ts";
@@ -11,7 +11,7 @@ export function register(program: Command): void {
       const connection = connect(options);
       const by = userName();
       const first = await connection.ask(async (client) => {
-        // The acknowledgement does not depend on it.
+        // The acknowledgement does not depend on the status.
         const before = await client.status().catch((error: unknown) => {
           if (error instanceof HoldfastError && error.code === "HOLDFAST_AGENT_UNREACHABLE") throw error;
         });

@@ -1,4 +1,7 @@
-/** `holdfast adopt`: make a running PostgreSQL cluster the first primary of a data store, in its own folder. */
+/**
+ * `holdfast adopt`: make a running PostgreSQL cluster the first primary of a data store, in its own
+ * directory.
+ */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, Option } from "commander";
@@ -120,7 +123,7 @@ async function run(name: string, options: Options): Promise<void> {
   }
   const found = await inspectCluster({
     member,
-    // A cluster that was given back went home.
+    // A released cluster is back in its original directory.
     dataDir: options.dataDir ?? adoption?.former.dataDir ?? member.dataDir,
     superuser: options.superuser,
     runAs: options.pgUser,

@@ -1,4 +1,4 @@
-/** `holdfast apply`: bring a topology to all regions, one after the other, while they run. */
+/** `holdfast apply`: roll out a topology to all regions, one after the other, while they run. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
@@ -37,7 +37,7 @@ interface Options extends ConnectOptions {
   readonly reason?: string;
 }
 
-/** Enough to look at a service. Without a terminal nobody is there to confirm. */
+/** Long enough to check a service. Without a terminal, there is no operator to confirm. */
 const confirmWithinMs = 600_000;
 
 export function register(program: Command): void {
@@ -147,7 +147,7 @@ async function apply(file: string, options: Options): Promise<void> {
     );
   if (plan.refused.length > 0) return reportError("\nnothing was changed", exit.refused);
   if (options.dryRun) return;
-  // Also if the plan goes into a file or a pager.
+  // Prompt even if the plan is written to a file or a pager.
   const hasPerson = canAsk() && file !== "-" && !options.json;
   if (hasPerson && !options.yes) {
     const answer = await promptUser("\nApply it? [y/N] ");
@@ -173,7 +173,10 @@ async function apply(file: string, options: Options): Promise<void> {
   else if (options.json) printJson(view.rollout);
 }
 
-/** The documents that say something of data. All agents read them at once, so they get no more than they need. */
+/**
+ * Keeps only the documents that concern data. All agents parse them at the same time, so they get no more
+ * than they need.
+ */
 function dataIn(text: string): string {
   const others = /^kind:\s*["']?(Service|Edge|Router|DnsZone|Notification|Plan|Guardrail)\b/m;
   return text
@@ -182,13 +185,16 @@ function dataIn(text: string): string {
     .join("");
 }
 
-/** null: an older agent, which cannot say it, a person who may not ask, or no answer. The plan is good without. */
+/**
+ * Returns null if the agent is too old, the user lacks permission, or there is no response. The plan does not
+ * depend on the result.
+ */
 async function lacksOf(client: AgentClient, text: string): Promise<UnmetRequirements | null> {
   const view = await orNotYet(client.changeTopology({ act: "try", text }));
   return view?.lacks ?? null;
 }
 
-/** Tells each step until the end. `wantsBack`: it is a success if it was taken back. */
+/** Prints each step until the rollout finishes. With `wantsBack`, a rollback counts as success. */
 async function follow(
   connection: Connection,
   number: number,
@@ -199,7 +205,7 @@ async function follow(
   const say = (text: string) => {
     if (!options.json) process.stdout.write(`${text}\n`);
   };
-  // Who confirms it or takes it back wants to know the end alone.
+  // An operator who confirms or rolls back needs only the result.
   let reached = options.confirm || wantsBack ? Number.POSITIVE_INFINITY : 0;
   let heardAt = Date.now();
   for (;;) {
@@ -256,14 +262,14 @@ async function isRolledBack(connection: Connection, number: number): Promise<boo
   return running.length > 0 && !running.includes(number);
 }
 
-/** What a member could not have of its topology, such as an extension that its host lacks: it goes on without. */
+/** Prints what a member could not apply and runs without, such as an extension that its host lacks. */
 async function tellRefused(connection: Connection): Promise<void> {
   const status = await orNotYet(connection.ask((client) => client.status()));
   for (const { refused } of status?.dataStores.flatMap(({ members }) => members) ?? [])
     if (refused) process.stderr.write(`warning: ${refused}\n`);
 }
 
-/** Whether every region has had it for long enough, and a person must say the last word. */
+/** Whether every region has run the topology for long enough, and an operator must now confirm it. */
 function awaitsPerson({ reached, regions, confirmWithinMs, confirmedBy, isWell }: RolloutView): boolean {
   return reached === regions.length && isWell && 0 < confirmWithinMs && confirmedBy === "";
 }
@@ -279,7 +285,10 @@ function lastSentence({ number, ended }: RolloutView): string {
 
 const isYes = (answer: string | null) => /^y(es)?$/i.test(answer ?? "");
 
-/** Anything but an answer is asked again: a slip of the finger must not take a topology back. null: the person has left. */
+/**
+ * Asks again after invalid input, so that a typo cannot roll back a topology. Returns null if the operator
+ * quits the prompt.
+ */
 async function asksToKeep(left: string): Promise<boolean | null> {
   for (;;) {
     const answer = await promptUser(

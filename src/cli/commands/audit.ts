@@ -1,4 +1,4 @@
-/** `holdfast audit`: what people and agents did, and whether anybody changed the record of it. */
+/** `holdfast audit`: show what users and agents did, and whether the audit log was altered. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { type Copy, findLaggingCopies, parseAuditEntry, verifyAuditCopies } from "../../core/auth/chain.ts";
@@ -104,7 +104,7 @@ function tell({ at, who, how, act, on, outcome, why, epoch, evidence }: AuditEnt
   ];
   const told = [why, because].filter((one) => one).join("; ");
   const what = `${act}${on ? ` (${on})` : ""}${more.length > 0 ? `, ${more.join(", ")}` : ""}${told ? `: ${told}` : ""}`;
-  // Anybody may write a reason: it must not look like an entry of its own.
+  // A reason is user input, and must not be able to look like a separate entry.
   return `${new Date(at).toISOString()}  ${paint(ink, word.padEnd(7))} ${paint("bold", visible(name))}: ${visible(what)}`;
 }
 

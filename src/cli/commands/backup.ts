@@ -303,7 +303,7 @@ async function keepsBackups(topology: Topology, policy: BackupPolicy): Promise<b
   return (await localRegions(topology, secretsOfHost))?.has(hostOf(policy)) ?? true;
 }
 
-/** This host cannot know them. */
+/** This host cannot list backups that another host stores. */
 function keptElsewhere(policy: BackupPolicy): Verdict {
   const fits = `the host of ${hostOf(policy)}, which stores the backups`;
   return {

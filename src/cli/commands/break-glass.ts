@@ -1,4 +1,4 @@
-/** `holdfast break-glass`: act as an admin in an emergency, when nobody can log in. */
+/** `holdfast break-glass`: act as an admin in an emergency, when no user can log in. */
 import { type Command, Option } from "commander";
 import { formatDuration } from "../../core/model/primitives/describe.ts";
 import { userName } from "../../host/accounts.ts";
@@ -43,7 +43,7 @@ export function register(program: Command): void {
         return void process.stdout.write("all emergency access is revoked\n");
       }
       saveEmergency(connection.login, { token, until });
-      // It is saved in the folder of root then.
+      // With sudo, the token is saved in root's directory.
       const how = process.env.SUDO_USER ? " Run those commands with sudo too." : "";
       process.stdout.write(
         `for ${formatDuration(options.for)} (until ${new Date(until).toISOString()}) your commands have admin rights, and need no confirmation by a second user.${how} All users see this emergency access in "holdfast status". When you are done: holdfast auth break-glass --end\n`,

@@ -1,4 +1,4 @@
-/** `holdfast confirm`: be the second person for an act that takes two. */
+/** `holdfast confirm`: confirm an action that needs a second user. */
 import type { Command } from "commander";
 import type { RequestRecord } from "../../core/model/record.ts";
 import { agentCommand, connect } from "../connect.ts";

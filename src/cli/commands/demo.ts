@@ -1,4 +1,4 @@
-/** `holdfast demo`: three regions, a service, load, and whatever you take away from it. */
+/** `holdfast demo`: three regions, a service, load, and faults of your choice. */
 
 import { existsSync, readdirSync, rmdirSync } from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -148,7 +148,10 @@ export function register(program: Command): void {
     .action(run);
 }
 
-/** While a table is gone, edges hold and repeat every request: at the usual rates that leaves two cores no time for the restore. */
+/**
+ * While a table is gone, edges hold and retry every request: at the usual rates that leaves two cores no time
+ * for the restore.
+ */
 function ratesOf(options: Options, command: Command): { readonly orders: number; readonly reads: number } {
   const rate = (name: "orders" | "reads") =>
     options.fault === "drop-table" && command.getOptionValueSource(name) === "default"
@@ -239,7 +242,10 @@ async function run(options: Options, command: Command): Promise<void> {
   }
 }
 
-/** A demo writes into its folder, and over its state file, and removes that at the end: neither may be anybody's. */
+/**
+ * A demo writes to its directory, and overwrites and finally deletes its state file, so neither may already
+ * be in use.
+ */
 function whyOccupied({ folder, state }: Options): string | null {
   const there = folder === undefined ? [] : listIfAny(resolve(folder));
   if (there === null) return `${folder} is not a directory; choose an empty or new directory`;
@@ -255,11 +261,11 @@ function removeIfEmpty(folder: string): void {
   try {
     rmdirSync(folder);
   } catch {
-    // Somebody keeps files there, or another demo does.
+    // A user or another demo keeps files there.
   }
 }
 
-/** null: it is no folder. */
+/** Returns null if the path is not a directory. */
 function listIfAny(path: string): readonly string[] | null {
   try {
     return readdirSync(path).sort();

@@ -1,4 +1,7 @@
-/** `holdfast dev`: a service of your own in three regions of this machine, and the truth about what a lost region does to it. */
+/**
+ * `holdfast dev`: run your own service in three regions on this machine, and see how the loss of a region
+ * affects it.
+ */
 
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
@@ -117,7 +120,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
     return reportError("name the command that starts your service: holdfast dev -- npm start", exit.usage);
   const missing = options.dump?.find((file) => !existsSync(file));
   if (missing !== undefined) return reportError(`there is no file ${missing}`, exit.invalid);
-  // That of a host, in /etc, is for another service.
+  // Ignore the host's topology in /etc, which describes another service.
   const own = existsSync(defaultFile) ? requireTopology(defaultFile) : undefined;
   const withDisks = options.fault === "disk-hang";
   const noDisks = withDisks ? whyNoHungDisk() : null;
@@ -245,13 +248,13 @@ function describe({ survived, headline, findings }: Verdict): string {
   ].join("\n");
 }
 
-/** Of some width, since a finding may be three sentences. */
+/** Wraps the text, since a finding may have three sentences. */
 function inLines(text: string): readonly string[] {
   const width = Math.max(60, Math.min(120, process.stdout.columns || 120) - 6);
   return text.match(new RegExp(`\\S.{0,${width - 1}}(?=\\s|$)`, "g")) ?? [text];
 }
 
-/** null: the wanted one is in use. */
+/** Returns null if the requested port is in use. */
 async function freePort(wanted: number | undefined): Promise<number | null> {
   const ports = wanted === undefined ? Array.from({ length: 20 }, (_, at) => portsFrom + at) : [wanted];
   for (const port of ports) if (await isFree(port)) return port;

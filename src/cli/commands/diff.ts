@@ -32,7 +32,7 @@ export function register(program: Command): void {
           'name two files, or one with --running; "holdfast config diff --running" uses the file of this host',
           exit.usage,
         );
-      // One folder for both: the same relative path is the same path, wherever the two versions lie.
+      // One directory for both: the same relative path is the same path, wherever the two versions lie.
       const baseDir = baseDirOf(afterFile);
       const before = requireTopology(beforeFile, { ...options, baseDir });
       const after = requireTopology(afterFile, { ...options, baseDir });
@@ -56,7 +56,7 @@ function report(
 /** What a region runs, compared with the file. */
 interface Drift {
   readonly region: string;
-  /** null: its agent did not answer. */
+  /** Null if the region's agent did not respond. */
   readonly source: "applied" | "file" | null;
   readonly number: number;
   readonly because: string;

@@ -32,7 +32,7 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** Shorter, and 99 of 100 are all; longer, and nobody waits for it. */
+/** A shorter run has too few samples to cover 99 of 100 cases, and users would not wait for a longer one. */
 const spanMs = { min: 3000, max: 3_600_000 };
 
 interface DnsOptions {
@@ -95,7 +95,7 @@ export function register(program: Command): void {
 }
 
 async function runDns(file: string, own: DnsOptions, command: Command): Promise<void> {
-  // Options that both commands have are taken by the one above.
+  // The parent command consumes the options that both commands have.
   const options: DnsOptions = { ...own, ...command.optsWithGlobals() };
   const loaded = runningTopology(file, options);
   const { topology } = loaded;
@@ -137,7 +137,7 @@ async function run(file: string, options: Options): Promise<void> {
     pause(options.for),
   ]);
   const host = loop();
-  // fsync, and programs that are asked for their version, hold this process up: everything else first.
+  // fsync and the programs' version checks block this process, so they run last.
   const disks = await diskLines(topology, here, id);
   const lines = [
     ...store,

@@ -1,4 +1,4 @@
-/** `holdfast drain`: lead requests out of a region, as a whole, in part, or of one service. */
+/** `holdfast drain`: route requests away from a region, fully, partly, or for one service. */
 import type { Command } from "commander";
 import type { StatusView } from "../../core/model/status.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";

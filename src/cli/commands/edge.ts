@@ -101,7 +101,10 @@ function ownIn(topology: Topology, { region, edge }: Options) {
   return topology.edges.find((one) => hostOf(one) === region && (edge === undefined || one.name === edge));
 }
 
-/** Where another authority issues: its files are read again when they change. undefined: an agent brings the next certificate. */
+/**
+ * Returns the files of an external CA, which are reloaded when they change. Returns undefined if an agent
+ * delivers the next certificate.
+ */
 function certificateFiles(topology: Topology, options: Options): TrustTexts | undefined {
   const own = ownIn(topology, options);
   const folder = trustDirectoryOf(options.secretsDir);
@@ -115,7 +118,7 @@ function certificateFiles(topology: Topology, options: Options): TrustTexts | un
   return { leaf, authorities: authorities as string, revoked: revoked as string };
 }
 
-/** What the edge shows until its agent brings it another one. */
+/** Returns the certificate that the edge presents until its agent sends another. */
 async function firstCertificate(topology: Topology, options: Options) {
   const { secretsDir } = options;
   const own = ownIn(topology, options);

@@ -1,4 +1,6 @@
-/** `holdfast evidence`: one folder for auditors, signed, that opens and can be checked without Holdfast. */
+/**
+ * `holdfast evidence`: one directory for auditors, signed, that opens and can be checked without Holdfast.
+ */
 import { createPublicKey, verify } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -103,7 +105,7 @@ function check(folder: string): void {
   const flaws: string[] = [];
   try {
     const key = createPublicKey(file("key.pem"));
-    // A parser of keys passes over some changes.
+    // The key parser ignores some modifications.
     if (key.export({ type: "spki", format: "pem" }) !== file("key.pem").toString())
       flaws.push("key.pem was changed");
     if (!verify(null, text, key, file(signature))) flaws.push(`${sums} does not match its signature`);

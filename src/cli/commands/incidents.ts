@@ -28,7 +28,7 @@ export function register(program: Command): void {
     .option("--json", "print as JSON")
     .action(async (id: string | undefined, options: ConnectOptions) => {
       const connection = connect(options);
-      // All that is known of an alarm is in its review.
+      // All that is known about an alert is in its review.
       if (id !== undefined && /^alarm-\d{10}$/.test(id))
         return await printReview(connection, id, options.json === true);
       const answer = await connection.ask((client) =>
@@ -53,7 +53,7 @@ function list(incidents: readonly Summary[]): string {
   return lines.join("");
 }
 
-/** What the first span of a change is called. Nothing is detected in one that somebody has planned. */
+/** The label of a change's first span. A planned change has no detection phase. */
 const firstSpans: Partial<Record<IncidentRecord["kind"], string>> = {
   bootstrap: "waited  ",
   failover: "detected",

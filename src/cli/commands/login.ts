@@ -26,7 +26,7 @@ export function register(program: Command): void {
     .action(async (options: Options) => {
       const connection = connect(options, "nobody");
       const token = options.withToken ? await fromInput() : await atProvider(connection, options);
-      // A token that nobody knows must not replace the one that works.
+      // An unknown token must not replace a working one.
       const tried = `${connection.login}.new`;
       saveLogin(tried, token);
       const trial = await orReportError(() => connect({ ...options, tokenFile: tried, isTokenNamed: true }));
@@ -34,14 +34,14 @@ export function register(program: Command): void {
       const me = await trial?.ask((client) => client.me());
       if (!me) return;
       saveLogin(connection.login, token);
-      // It went first, and may have been ended by others.
+      // The break-glass session would take precedence, and other users may have closed it.
       endEmergency(connection.login);
       process.stdout.write(`${describeIdentity(me)}\n`);
     });
 }
 
 async function fromInput(): Promise<string> {
-  // People copy it from a header too.
+  // Users may copy the token from an Authorization header.
   const token = (await text(process.stdin)).trim().replace(/^Bearer\s+/i, "");
   if (/^[!-~]+$/.test(token)) return token;
   const found = token === "" ? "is empty" : "contains more than a token";

@@ -42,7 +42,7 @@ export function register(program: Command): void {
     });
 }
 
-/** `because`: why the database of the region does not say; empty: it does. */
+/** `because` says why the region's database gave no result, and is empty on success. */
 async function versionsIn(client: AgentClient) {
   try {
     return { versions: await client.lostVersions(), because: "" };
@@ -87,7 +87,7 @@ export async function decide(
   process.stdout.write(`${id} is ${bringsBack ? "written again" : "settled: the row stays as it is"}\n`);
 }
 
-/** As several regions have it: a decision counts wherever it was made. */
+/** Merges the regions' lists. A decision counts wherever it was made. */
 function together(all: readonly LostVersion[]): readonly LostVersion[] {
   const found = new Map<string, LostVersion>();
   for (const one of all) {

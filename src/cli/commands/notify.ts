@@ -1,4 +1,4 @@
-/** `holdfast notify`: send a test message, and say whether it arrived. */
+/** `holdfast notify`: send a test notification, and say whether it arrived. */
 import type { Command } from "commander";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";

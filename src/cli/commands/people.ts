@@ -1,4 +1,4 @@
-/** `holdfast people`: who may do what. */
+/** `holdfast people`: manage users and their permissions. */
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { tokenForMaxMs } from "../../core/auth/directory.ts";
 import {
@@ -162,7 +162,7 @@ async function send(options: ConnectOptions, change: UsersChange): Promise<void>
   if (change.act === "add") await warnOfFormerTokens(connection, change.name);
 }
 
-/** People are added again when they have lost their token. */
+/** Users are added again when they have lost their token. */
 async function warnOfFormerTokens(connection: Connection, name: string): Promise<void> {
   const view = await orNotYet(connection.ask((client) => client.people()));
   const tokens = view?.accounts.find((account) => account.name === name)?.tokens ?? [];
@@ -172,7 +172,7 @@ async function warnOfFormerTokens(connection: Connection, name: string): Promise
     );
 }
 
-/** A limit to a name with a slip in it allows nothing. It may also be that of a service to come. */
+/** A limit with a misspelled name allows nothing. But the name may also belong to a future service. */
 async function warnOfUnknown(
   connection: Connection,
   { services, regions }: Pick<Grant, "services" | "regions">,

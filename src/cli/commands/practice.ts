@@ -1,4 +1,4 @@
-/** `holdfast practice`: an outage in a demo, for a person who finds out what it is and ends it. */
+/** `holdfast practice`: an outage in a demo, for an operator to diagnose and resolve. */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -96,7 +96,10 @@ async function run(number: string | undefined, options: { readonly json?: string
   }
 }
 
-/** What people did in the console or on the command line, from the audit of the first agent that answers. */
+/**
+ * What operators did in the console or on the command line, from the audit log of the first agent that
+ * responds.
+ */
 async function ordersSince(
   agents: readonly { readonly host: string; readonly port: number }[],
   token: string,

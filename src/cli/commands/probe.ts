@@ -1,4 +1,7 @@
-/** `holdfast probe`: what people reach of a topology from here, wherever that is; no agent is asked, and none is needed. */
+/**
+ * `holdfast probe`: check which of a topology's entry points clients can reach from this machine. It needs no
+ * agent.
+ */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
 import { HttpProber, type ProbeKind, probeListener, queryDnsServer } from "../../adapters/adapters.ts";
@@ -33,11 +36,11 @@ interface Options {
 
 type Sample = Awaited<ReturnType<typeof probeListener>>;
 
-/** A way in, and how it is tried. */
+/** An entry point, and its probe. */
 interface Entrance {
   readonly region: string;
   readonly what: string;
-  /** Places outside the network of the topology cannot reach it, and are not meant to. */
+  /** Clients outside the network of the topology cannot reach it, and are not meant to. */
   readonly isPrivate: boolean;
   readonly look: () => Promise<Sample>;
 }
@@ -87,7 +90,7 @@ async function run(file: string, options: Options): Promise<void> {
     const isInside = await surroundings.isInside();
     const sightOf = (seen: Seen): Told => {
       if (seen.isPrivate && !isInside && !seen.last?.ok) return "private";
-      // Asked once, one answer is all that there is.
+      // Without --watch, there is only one sample.
       return options.watch ? seen.window.sight : seen.last?.ok ? "up" : "down";
     };
     const isCutOff =

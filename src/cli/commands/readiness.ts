@@ -54,7 +54,7 @@ async function run(options: Options): Promise<void> {
   exitWith(isEnough ? exit.ok : exit.objectivesNotMet);
 }
 
-/** A text: why the file has none. */
+/** Returns the report, or an error message. */
 async function reviewIn(file: string): Promise<ReadinessView | string> {
   const { readinessResponse } = await import("../../agent/api/review-routes.ts");
   try {

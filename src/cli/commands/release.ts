@@ -88,11 +88,11 @@ async function run(dataStore: string, options: Options): Promise<void> {
   );
 }
 
-/** Disarms the fencer. While it is armed or has fired, it ends any server that runs without a lease. */
+/** Disarms the fencer. While it is armed or has fired, it kills any server that runs without a lease. */
 async function letLive(member: Member, { stateDir }: Options): Promise<void> {
   const fencer = new FencerClient({ socketPath: fencerSocket({ stateDir }, member.name) });
   try {
-    // The fencer refuses while it is ending a server.
+    // The fencer refuses while it is killing a server.
     for (let tries = 0; tries < disarmsMax; tries++) {
       const { epoch } = await fencer.state(answersWithinMs);
       if (await fencer.disarm({ epoch })) return;

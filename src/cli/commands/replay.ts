@@ -35,9 +35,9 @@ async function replayFile(file: string, options: Options): Promise<void> {
   let replay: Replay = emptyReplay;
   let number = 0;
   let torn = "";
-  /** Steps before the first state: a file that was turned over begins in the middle. */
+  /** Steps before the first state: a rotated file begins in the middle. */
   let headless = 0;
-  /** Steps of another version that are left out: one before them came out otherwise. */
+  /** Steps of another version that are skipped because an earlier step had a different result. */
   let skipped = 0;
   let skipping = false;
   const others = new Set<string>();
@@ -46,14 +46,14 @@ async function replayFile(file: string, options: Options): Promise<void> {
       number++;
       if (torn !== "") return invalid(torn);
       if (line === "") continue;
-      // Lines are missing here: the next state begins a new story.
+      // Lines are missing here: the replay restarts at the next state.
       if (line.startsWith('{"kind":"journal-gap"')) {
         replay = { ...replay, state: null };
         continue;
       }
       const decoded = decodeEntry(line);
       if (decoded.kind === "malformed") {
-        // The last line may be half written: the agent was ended in the middle of it.
+        // The last line may be half written: the agent was killed in the middle of it.
         torn = `${file}:${number}: ${decoded.because}`;
         continue;
       }
@@ -120,7 +120,7 @@ function runEntry(replay: Replay, entry: RecordingEntry): Replayed | { readonly 
   }
 }
 
-/** Journals that were turned over are packed. */
+/** Rotated journals are compressed. */
 function linesOf(file: string): NodeJS.ReadableStream {
   const bytes = createReadStream(file);
   if (!file.endsWith(".gz")) return bytes;

@@ -22,7 +22,7 @@ const ways = {
   ...{ beside: "--beside", inPlace: "--in-place", asFirst: "--as-first", back: "--back" },
   ...{ table: "--table", schema: "--schema", database: "--database", end: "--end", verify: "--verify" },
 };
-/** The clock that a person has read may be ahead of this host's. */
+/** The operator's clock may be ahead of this host's. */
 const aheadMaxMs = 5 * 60_000;
 
 export function register(program: Command): void {
@@ -110,7 +110,7 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   );
   if (one && other) return reportError(`${one[1]} and ${other[1]} cannot be combined`, exit.usage);
   const copied = options.table?.join(", ") ?? options.schema ?? options.database;
-  // They would be carried out.
+  // These options would take effect despite --plan.
   if (options.plan && one && (copied !== undefined || options.end || options.back))
     return reportError(
       `--plan needs --to, and cannot be combined with ${one[1]}: nothing was done`,

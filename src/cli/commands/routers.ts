@@ -22,7 +22,7 @@ interface ConfigOptions {
 
 interface RegionAnswer {
   readonly region: string;
-  /** null: the agent did not answer, see `because`. */
+  /** Null if the agent did not respond. See `because`. */
   readonly view: RoutersView | null;
   readonly because: string;
 }
@@ -116,7 +116,7 @@ function linesOf(plane: PlaneView, newest: Newest | null, withAbilities: boolean
   const also = (text: string) => lines.push(`    ${text}`);
   if (plane.because !== "") also(plane.because);
   if (plane.mended > 0) also(`drift corrected ${plane.mended} times, most recently: ${plane.mendedLast}`);
-  // As the agent tells them, which may be of another version.
+  // Print the abilities that the agent reports, since it may run another version.
   for (const [name, { can, how }] of Object.entries(plane.abilities)) {
     if (withAbilities || can !== "yes") also(`${paint("dim", `${can.padEnd(6)} ${name.padEnd(8)}`)} ${how}`);
   }

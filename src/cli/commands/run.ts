@@ -99,7 +99,7 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
   // As in a container, SIGINT skips the handover, or cuts it short.
   const interrupt = new AbortController();
   process.on("SIGINT", () => interrupt.abort());
-  // Closing the terminal ends nothing, and neither does a line that it no longer takes.
+  // Neither closing the terminal nor a failed write to it stops the processes.
   process.on("SIGHUP", () => undefined);
   process.stderr.on("error", () => undefined);
   try {

@@ -101,7 +101,7 @@ async function status(options: ConnectOptions): Promise<void> {
   else exitWith(waitsFor.length === 0 ? exit.ok : exit.failed);
 }
 
-/** Of no use to a reader. */
+/** Removes the sealed value, which is of no use to a reader. */
 function unsealed<T extends { readonly last: { readonly sealed: string } | null }>({ last, ...view }: T) {
   const { sealed: _, ...told } = last ?? { sealed: "" };
   return { ...view, last: last && told };
@@ -196,7 +196,7 @@ async function ask(
   if (because !== "") process.stderr.write(`nothing changed: ${because}\n`);
 }
 
-/** Why the old secret cannot be retired yet; empty: it can. */
+/** Why the old secret cannot be retired yet, or an empty string if it can. */
 function whyNotYet(name: SecretName, survey: Survey, { force }: ChangeOptions): string {
   if (force) return "";
   if (name === "app" || roleOf(name) !== null) {

@@ -8,7 +8,7 @@ import { columns } from "../output/columns.ts";
 
 interface RegionSessions {
   readonly region: string;
-  /** null: the agent gave no list, see `because`. */
+  /** Null if the agent gave no list, see `because`. */
   readonly members: readonly MemberSessions[] | null;
   readonly because: string;
 }
@@ -26,7 +26,7 @@ async function list(options: ConnectOptions): Promise<void> {
     client.sessions().then(
       (members) => ({ members, because: "" }),
       (error: unknown) => {
-        // An older agent answers, and knows no sessions.
+        // An older agent responds, but cannot list sessions.
         if (error instanceof HoldfastError && error.code !== "HOLDFAST_AGENT_UNREACHABLE")
           return { members: null, because: error.message };
         throw error;

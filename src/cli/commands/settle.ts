@@ -1,4 +1,4 @@
-/** `holdfast settle`: say that a person has dealt with writes that a failover has lost. */
+/** `holdfast settle`: say that an operator has dealt with writes that a failover has lost. */
 import type { Command } from "commander";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";

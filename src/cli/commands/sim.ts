@@ -66,7 +66,10 @@ function planOf(seed: number, { liveness, profile }: Options): Plan {
   return liveness ? livenessPlan(seed, profile) : planFor(seed, false, profile);
 }
 
-/** With the version that kept it: another one may decide otherwise, and break nothing. */
+/**
+ * Includes the version that saved the plan, because another version may decide differently and violate
+ * nothing.
+ */
 type KeptPlan = Plan & { readonly version?: string };
 
 function tellKept(file: string): void {

@@ -1,4 +1,4 @@
-/** `holdfast uninstall`: end everything that runs on this host, in order, and remove what Holdfast made. */
+/** `holdfast uninstall`: stop everything that runs on this host, in order, and remove what Holdfast made. */
 import type { Command } from "commander";
 import { absolutePath } from "../host-options.ts";
 import { hostOptions } from "../setup/host.ts";

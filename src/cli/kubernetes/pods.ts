@@ -24,7 +24,10 @@ export interface Pod {
     readonly zone: string | undefined;
     readonly ports: Ports;
     readonly clientPorts: Ports;
-    /** The only part of the volume that the edge's container may write; undefined: it needs files beside the agent's secrets. */
+    /**
+     * The only part of the volume that the edge's container may write. Undefined if it needs files beside the
+     * agent's secrets.
+     */
     readonly edgeDirectory: string | undefined;
     /** It must not get the region's Secret, which is for hosts with another role or name. */
     readonly ownSecret?: true | undefined;

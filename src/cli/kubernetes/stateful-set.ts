@@ -41,7 +41,7 @@ interface PodObject {
 
 export interface SetState {
   readonly host: string;
-  /** Of the pod template; null until Kubernetes has processed the last change. */
+  /** The revision of the pod template; null until Kubernetes has processed the last change. */
   readonly revision: string | null;
   /** Whether the template is the first one, or a pod has become ready with it. */
   readonly isRolledOut: boolean;

@@ -12,7 +12,7 @@ interface RegionValues {
   readonly pods: readonly Pod[];
   /** The text of holdfast.yaml. */
   readonly topology: string;
-  /** Absent: that of the existing file. */
+  /** Defaults to the image in the existing file. */
   readonly image: string | undefined;
 }
 

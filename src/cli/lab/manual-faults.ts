@@ -66,7 +66,7 @@ export function injectManualFault(name: FaultByHand, options: FaultOptions): voi
   }
 }
 
-/** Folder of the disk of the member in `region`. */
+/** The directory of the disk of the member in `region`. */
 function diskIn({ state }: FoundLab, region: string): string {
   const member = state?.members.find((one) => one.region === region);
   if (!member)

@@ -1,4 +1,4 @@
-/** The folder in which scenarios lie, a file each: those that come with Holdfast, or somebody's own. */
+/** The directory of scenario files, either Holdfast's or the user's own. */
 import { existsSync, readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import { packageDirectory } from "../../host/program-file.ts";

@@ -5,7 +5,7 @@ import type { HostDirectories } from "./host.ts";
 import { describeLastLogError } from "./last-log-error.ts";
 
 const lookEveryMs = 200;
-/** What comes sooner is not worth a line. */
+/** Shorter waits are not reported. */
 const saysAfterMs = 1000;
 
 export interface WaitOptions {

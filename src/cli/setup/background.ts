@@ -10,7 +10,7 @@ export const pidFile = (stateDir: string) => join(stateDir, "run.pid");
 
 export const logFileIn = (stateDir: string) => join(stateDir, "holdfast.log");
 
-/** Process id; null: none runs. */
+/** Returns the process ID, or null if none is running. */
 export function runningIn(stateDir: string): number | null {
   const file = pidFile(stateDir);
   const pid = existsSync(file) ? Number(readFileSync(file, "utf8")) : 0;
@@ -56,7 +56,7 @@ const endWithinMs = 120_000;
 /** Stops it with its PostgreSQL; after SIGTERM it first hands over. Resolves with an error message, or an empty string. */
 export async function stopRunning(pid: number, signal: "SIGINT" | "SIGTERM" = "SIGINT"): Promise<string> {
   process.kill(pid, signal);
-  // Ctrl-Z has stopped it, or a debugger: then it hears of nothing else.
+  // A process that Ctrl-Z or a debugger has stopped handles no other signal until it continues.
   process.kill(pid, "SIGCONT");
   if (await poll(50, endWithinMs, () => wordsOf(pid).length === 0)) return "";
   return `"holdfast server run" (process ${pid}) has not exited after ${endWithinMs / 1000} s: see its log, and try again`;

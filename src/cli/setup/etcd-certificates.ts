@@ -1,8 +1,8 @@
 /**
- * Certificates of the etcd that "holdfast init" sets up. Members, agents and nobody else have one.
+ * Certificates for the etcd that "holdfast init" sets up. Only its members and the agents have one.
  *
- * They have an authority of their own: etcd reads the authorities that it believes only when it starts, so it must not depend on one that
- * is replaced while everything runs.
+ * They have a separate CA. etcd reads its trusted CAs only at startup, so it must not depend on a CA that is
+ * rotated at runtime.
  */
 
 import { existsSync } from "node:fs";
@@ -14,7 +14,10 @@ import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 
-/** The names under which agents read them from the secrets folder, and the authority's key, with which each database host makes its own. */
+/**
+ * The names under which agents read them from the secrets directory, and the authority's key, with which each
+ * database host makes its own.
+ */
 const files = {
   authority: "etcd-ca.pem",
   authorityKey: "etcd-ca.key",
@@ -30,7 +33,9 @@ export async function makeEtcdAuthority(secretsDir: string, topology: Topology):
   replaceFile(join(secretsDir, files.authority), certificate, 0o644);
 }
 
-/** On each host, for its member and its agent. Without the authority's key the files were issued elsewhere, and stay. */
+/**
+ * On each host, for its member and its agent. Without the CA's key the files were issued elsewhere, and stay.
+ */
 export async function makeEtcdCertificate(
   secretsDir: string,
   topology: Topology,
@@ -42,7 +47,7 @@ export async function makeEtcdCertificate(
   writeSecretsBundle(secretsDir, await issueEtcdCertificate(secretsDir, topology, hostName, ownAddresses()));
 }
 
-/** Settings of a member. Empty: it speaks plain text. */
+/** Returns a member's TLS settings, or an empty list if it uses plain text. */
 export function etcdTlsSettings(secretsDir: string, url: string): readonly string[] {
   if (!url.startsWith("https:")) return [];
   const path = (name: string) => join(secretsDir, name);

@@ -68,7 +68,7 @@ export async function joinCluster(
   });
 }
 
-/** etcd never takes a member back. If nobody answers, this host may be the one that is missing. */
+/** etcd never readmits a removed member. If no member responds, this host may be the one that is missing. */
 async function checkIsMember(
   cluster: EtcdCluster,
   { peer }: LocalEtcdMember,

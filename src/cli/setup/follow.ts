@@ -34,7 +34,10 @@ export async function follow(
   }
 }
 
-/** A region that fails now has a successor. Where no data store has a copy, there is no more to wait for than the agents. */
+/**
+ * Whether every region has a successor if it fails now. If no data store has a replica, only the agents are
+ * awaited.
+ */
 export function isProtected(view: Pick<StatusView, "dataStores" | "regions">): boolean {
   const copied = view.dataStores.filter(({ members, partOf }) => 1 < members.length || partOf !== undefined);
   if (view.dataStores.some(({ primary }) => primary === null)) return false;

@@ -1,4 +1,7 @@
-/** Least privilege for a host: a separate account for the edge, and sandboxes for the units and PostgreSQL. Each step can be repeated. */
+/**
+ * Least privilege for a host: a separate account for the edge, and sandboxes for the units and PostgreSQL.
+ * Each step is idempotent.
+ */
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, realpathSync, rmSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -47,7 +50,7 @@ const lacksSetpriv = "this host lacks the program setpriv: install the package u
 /** For `init` and `join`, on a new host. The host works without it, so an obstacle is only a warning. */
 export function hardenNewHost(topology: Topology, hostName: string, host: HostDirectories): void {
   writeAllowList(host.configDir);
-  // As with the units, an installation in other folders leaves the system alone.
+  // As with the units, an installation in other directories leaves the system alone.
   if (host.configDir !== defaultConfigDir || serviceUserOf(host.stateDir) === null) return;
   const obstacles = harden(topology, hostName, host);
   if (obstacles.length === 0) finishHardening(topology, hostName, host);

@@ -72,21 +72,23 @@ export function filesIn(configDir: string) {
 /** Whether the host runs with least privilege (`harden.ts`). */
 export const isHardened = (configDir: string) => existsSync(filesIn(configDir).hardened);
 
-/** The name of this host, which is that of its region unless the region lists hosts; null: it has none yet. */
+/**
+ * The name of this host, which is that of its region unless the region lists hosts. Null if it has none yet.
+ */
 export function regionOf(configDir: string): string | null {
   const { region } = filesIn(configDir);
   if (!existsSync(region)) return null;
   return readEnvironment(region).REGION ?? null;
 }
 
-/** With the state folder, where commands find the topology that was applied. */
+/** With the state directory, where commands find the topology that was applied. */
 export function writeRegion({ configDir, stateDir }: HostDirectories, region: string): void {
   replaceFile(filesIn(configDir).region, `REGION=${region}\nHOLDFAST_STATE_DIR="${stateDir}"\n`, 0o644);
 }
 
 export const isRoot = () => process.getuid?.() === 0;
 
-/** Why this user cannot set the host up, with advice; empty: it can. */
+/** Why this user cannot set the host up, with advice. Empty if it can. */
 export function whyUnwritable({ configDir, stateDir }: HostDirectories): string {
   const closed = isRoot() ? undefined : [configDir, stateDir].find((folder) => !canWrite(folder));
   return closed === undefined
@@ -103,37 +105,44 @@ function canWrite(folder: string): boolean {
   }
 }
 
-/** Why a host that was set up cannot run without its state folder, with advice; empty: it has it. */
+/**
+ * Why a host that was set up cannot run without its state directory, with advice. Empty if the directory
+ * exists.
+ */
 export function missingStateProblem({ stateDir }: Pick<HostDirectories, "stateDir">): string {
   return existsSync(stateDir)
     ? ""
     : `the state directory ${stateDir} is missing: mount its disk, or name another directory with --state-dir; "holdfast init" and "holdfast join" make it on a new host`;
 }
 
-/** Creates the folders, and for root the user that owns them. Existing files stay as they are. */
+/** Creates the directories, and for root the user that owns them. Existing files stay as they are. */
 export function prepareHost({ configDir, stateDir, user }: HostOptions): void {
-  // With 077, as hardened hosts have it, the user who runs everything could not enter folders above its own.
+  // With the umask 077 of hardened hosts, the service user could not traverse its parent directories.
   process.umask(0o022);
   mkdirSync(configDir, { recursive: true, mode: 0o755 });
   mkdirSync(stateDir, { recursive: true, mode: 0o755 });
   if (!isRoot()) return;
   const owner = ensureUser(user, stateDir);
-  // A disk of another host has its numbers of users. What belongs to root there is not ours: the folder may hold anything.
+  // A disk from another host has that host's user IDs. Files owned by root are left alone, because the
+  // directory may contain anything.
   const former = lstatSync(stateDir).uid;
   if (former !== 0 && isOfElsewhere({ configDir, stateDir })) chownTree(stateDir, owner, former);
   chownSync(stateDir, owner.uid, owner.gid);
 }
 
-/** To be called after root has written files: they belong to the owner of the state folder, who runs everything. */
+/**
+ * To be called after root has written files: they belong to the owner of the state directory, who runs
+ * everything.
+ */
 export function chownToServiceUser({ configDir, stateDir }: HostDirectories): void {
   const owner = serviceUserOf(stateDir);
   if (owner === null) return;
-  // Data folders belong to PostgreSQL's user already, and may be large.
+  // Data directories belong to PostgreSQL's user already, and may be large.
   for (const folder of [join(stateDir, "invitations"), configDir, `${filesIn(configDir).secrets}/.`])
     chownTree(folder, owner);
 }
 
-/** `former`: only what belongs to that user; default: everything. */
+/** With `former`, changes only that user's files. By default, changes all files. */
 export function chownTree(path: string, owner: ServiceUser, former?: number): void {
   const found = lstatSync(path, { throwIfNoEntry: false });
   if (found === undefined || found.isSymbolicLink()) return;
@@ -142,8 +151,8 @@ export function chownTree(path: string, owner: ServiceUser, former?: number): vo
 }
 
 /**
- * With the user who runs everything: on a host that is set up already, the one of then. PostgreSQL's own user can also run a cluster
- * that was there before.
+ * Adds the service user. A host that is already set up keeps its existing one. PostgreSQL's own user can also
+ * run a preexisting cluster.
  */
 export function withUser<T extends HostArguments>(options: T): T & HostOptions {
   const users = readAccounts();
@@ -154,7 +163,7 @@ export function withUser<T extends HostArguments>(options: T): T & HostOptions {
   return { ...options, user: options.user ?? kept ?? usual };
 }
 
-/** State without the configuration of its host: its disk, or its folder, was moved here. */
+/** State without the configuration of its host: its disk, or its directory, was moved here. */
 function isOfElsewhere({ configDir, stateDir }: HostDirectories): boolean {
   return existsSync(stateDir) && readdirSync(stateDir).length > 0 && !existsSync(filesIn(configDir).region);
 }
@@ -188,7 +197,10 @@ export function ensureUser(name: string, home: string): ServiceUser {
   return findUser(name) as ServiceUser;
 }
 
-/** The owner of the folder, who runs the processes of a host when root starts them; null: this user does. */
+/**
+ * Returns the directory's owner, who runs a host's processes when root starts them. Returns null if the
+ * current user runs them.
+ */
 export function serviceUserOf(stateDir: string): ServiceUser | null {
   const { uid, gid } = lstatSync(stateDir);
   return isRoot() && uid !== 0 ? { uid, gid } : null;

@@ -60,7 +60,7 @@ export interface InitArguments extends HostArguments {
   readonly region?: readonly StarterRegion[];
   readonly witness?: readonly StarterRegion[];
   readonly here?: string;
-  /** null: there is none. */
+  /** The service's port, or null if there is no service. */
   readonly service?: number | null;
   readonly mode: PolicyMode;
   readonly etcd?: readonly string[];
@@ -184,7 +184,7 @@ async function compose(options: InitArguments): Promise<string> {
   });
 }
 
-/** What the options say otherwise than the topology that this host keeps; empty: nothing. */
+/** Describes how the options differ from this host's topology, or returns an empty string if they agree. */
 function whyOther({ name, regions }: Topology, options: InitArguments): string {
   if (options.name !== undefined && options.name !== name) return `describes ${name}, not ${options.name}`;
   for (const given of [...(options.region ?? []), ...(options.witness ?? [])]) {

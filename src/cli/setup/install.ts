@@ -1,4 +1,7 @@
-/** Installs the programs that a host lacks, with the package manager of its distribution, if the person wants it. */
+/**
+ * Installs the programs that a host lacks, with the package manager of its distribution, if the operator
+ * wants it.
+ */
 
 import { spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
@@ -13,7 +16,7 @@ import type { ExistingInstallation } from "./requirements.ts";
 import { isHostRunning } from "./start.ts";
 import { type HostSurvey, hasSystemd, surveyHost } from "./survey.ts";
 
-/** The survey of the host as it is then. */
+/** Returns the host's survey after the installation. */
 export async function surveyAndInstall(
   topology: Topology,
   hostName: string,
@@ -22,7 +25,7 @@ export async function surveyAndInstall(
   existing?: ExistingInstallation,
 ): Promise<HostSurvey> {
   let hasCurrentLists = false;
-  // PostgreSQL's package brings the user who runs everything.
+  // PostgreSQL's package creates the service user.
   const look = () =>
     surveyHost(topology, hostName, member, withUser(given), isHostRunning(given), existing, hasCurrentLists);
   const first = await look();
@@ -43,7 +46,7 @@ async function wants(command: string): Promise<boolean> {
 
 const clusterSettings = "/etc/postgresql-common/createcluster.d";
 
-/** Debian's packages begin with servers of their own, which nobody needs beside ours. */
+/** Debian's packages start their own servers, which are not needed next to Holdfast's. */
 function install([program = "", ...args]: readonly string[]): void {
   const hadEtcd = findProgram("etcd") !== null;
   const noCluster = join(clusterSettings, "holdfast.conf");

@@ -1,7 +1,8 @@
 /**
- * What Holdfast made on this host, and what stays there in any case.
+ * Lists the files that Holdfast created on this host, and those that are always kept.
  *
- * Only names that it gives itself are removed. Never a database, a diverged tail or a backup, nor a file that somebody else put there.
+ * Only files with Holdfast's own names are removed: never a database, a diverged tail, a backup or a third
+ * party's file.
  */
 import { existsSync, lstatSync, readdirSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -26,11 +27,14 @@ export interface InstalledFiles {
   /** Removed if nothing is left in them. */
   readonly folders: readonly string[];
   readonly kept: readonly PreservedItem[];
-  /** Data folders in which a PostgreSQL may run. */
+  /** Data directories in which a PostgreSQL may run. */
   readonly servers: readonly string[];
 }
 
-/** Names in the state folders of each kind, and in the secrets folder. Each folder may hold more: the topology can name any. */
+/**
+ * Names in the state directories of each kind, and in the secrets directory. Each directory may hold more:
+ * the topology can name any.
+ */
 const names = {
   host: /^(audit|etcd|history|invitations|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|rollback\.allow|run\.pid|holdfast\.log)$/,
   edge: /^(tables|evacuate|(names|trust|certificate|(relayed-)?instances)\.json|(own|acme-(https|sql))\.pem)$/,
@@ -42,16 +46,22 @@ const names = {
 /** What `replaceFile` leaves beside a file when its process is killed. */
 const unfinished = /\.[\da-z]{12}\.tmp$/;
 
-/** Of a data folder, a tablespace, a backup and WAL: a folder with one of them stays, whatever its name. */
+/**
+ * Matches the marker files of a data directory, a tablespace, a backup and WAL. A directory with one of them
+ * is kept, whatever its name.
+ */
 const ofData = /^(PG_VERSION|PG_\d+_\d+|backup_manifest|backup\.json|transactions\.json|[\dA-F]{24}(\..*)?)$/;
 
-/** So deep lies the mark of a backup in a folder of backups. A folder that stays in any case is searched no further: it may be huge. */
+/**
+ * The depth of a backup's marker file in a backup directory. A directory that is kept anyway is searched no
+ * deeper, because it may be huge.
+ */
 const levelsOfBackups = 3;
 
 /** It is there while the Debian package is installed, which then owns the files of `packageSettings`. */
 const filesOfPackage = "/var/lib/dpkg/info/holdfast.conffiles";
 
-/** Beside a data folder: passwords and keys, which its next agent writes again. */
+/** Beside a data directory: passwords and keys, which its next agent writes again. */
 const secretsOfMember = ["pgpass", "tls.pem", "socket"];
 
 /** `topology`: null if it cannot be read. */
@@ -71,7 +81,7 @@ export function installedFilesOf(
   const inState = listed(stateDir);
   const databases = new Set([
     ...members.map(({ dataDir }) => dataDir),
-    // Of a topology that was changed since.
+    // Data directories of an earlier topology.
     ...inState.filter((path) => existsSync(join(path, "PG_VERSION"))),
   ]);
   const backups = topology?.dataStores.flatMap(({ backups }) => backups?.folder ?? []) ?? [];
@@ -112,7 +122,7 @@ export function installedFilesOf(
     ...policyFilesIn(configDir).flatMap((file) => [file, inactive(file)]),
     files.network,
     join(configDir, "joining"),
-    // The certificates of another etcd are a person's.
+    // The certificates of an external etcd belong to the operator.
     ...ours(files.secrets, "secrets").filter(
       (path) => hasManagedEtcd(files.secrets) || !basename(path).startsWith("etcd-"),
     ),
@@ -154,11 +164,14 @@ export function installedFilesOf(
   };
 }
 
-/** The units have the usual folder for the configuration. */
+/** The units use the default configuration directory. */
 export const unitsOf = ({ configDir }: HostDirectories) =>
   configDir === defaultConfigDir ? installedUnits(unitDirectory) : [];
 
-/** People may give a database any name, also one of ours, or keep a tablespace or backups below it. Links are not followed, as by `rm`. */
+/**
+ * Operators may give a database any name, also one of ours, or keep a tablespace or backups below it. Links
+ * are not followed, as by `rm`.
+ */
 function holdsData(path: string, levels = Number.POSITIVE_INFINITY): boolean {
   try {
     if (levels === 0 || !lstatSync(path).isDirectory()) return false;

@@ -31,7 +31,10 @@ import { makeSecret, writeToken } from "./token.ts";
 /** The listener for invited hosts follows the agent's and the edge's. */
 const portAfterAgent = 2;
 
-/** The command for the new host, until when it works, and where this host's agent answers it. */
+/**
+ * Returns the command for the new host, its expiry time, and the address at which this host's agent listens
+ * for it.
+ */
 export async function invite(topology: Topology, region: string, own: string, options: HostDirectories) {
   const { stateDir } = options;
   const agent = hostNamed(topology, own)?.agent;

@@ -18,12 +18,18 @@ const answersWithinMs = 10_000;
 /** In the step `take`, the inviter issues all certificates of a witness, each in a new thread. That is slow on a busy host. */
 const issuesWithinMs = 60_000;
 
-/** Rejects with HOLDFAST_AGENT_UNREACHABLE or HOLDFAST_INVITER_UNKNOWN. Only the host that made the token gets the question. */
+/**
+ * Rejects with HOLDFAST_AGENT_UNREACHABLE or HOLDFAST_INVITER_UNKNOWN. Only the host that made the token gets
+ * the request.
+ */
 export function callInviter(token: Token, asked: Omit<JoinRequest, "secret">): Promise<JoinResponse> {
   return ask(token, asked, async (response) => JSON.parse(await text(response)) as JoinResponse);
 }
 
-/** Bytes a second that arrive from there. It has said what is needed, so it knows the question. */
+/**
+ * Measures the bytes per second from the inviter. An inviter that has reported the requirements supports this
+ * request.
+ */
 export function timeInviter(token: Token, guest: string): Promise<number> {
   return ask(token, { guest, step: "load" }, async (response) => {
     const beganAt = performance.now();
@@ -55,7 +61,8 @@ function ask<T>(
     const sent = request({
       ...{ host: address.host, port: address.port, method: "POST", path: "/join" },
       headers: { "content-type": "application/json", "content-length": Buffer.byteLength(body) },
-      // This host knows no authority yet: the token has the certificate's fingerprint, compared before anything is sent.
+      // This host knows no CA yet: the token has the certificate's fingerprint, compared before anything is
+      // sent.
       rejectUnauthorized: false,
       agent: false,
       signal: AbortSignal.timeout(withinMs),

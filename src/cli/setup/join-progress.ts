@@ -59,7 +59,7 @@ export async function followJoin(topology: Topology, own: string, folders: HostD
   }
 }
 
-/** null: nothing, or only the hosts that are `down`, which need an operator. */
+/** Returns null if nothing is awaited, or only the hosts that are `down`, which need an operator. */
 export function awaitedBy(own: string, view: View | null, down: readonly string[]): Awaited | null {
   if (view === null) return { kind: "agent", text: "the agent of this host does not respond yet" };
   const absent = absentAgents(view);

@@ -46,7 +46,7 @@ export interface JoinArguments extends HostArguments {
 /** etcd copies a few megabytes. */
 const voteWithinMs = 60_000;
 const respondWithinMs = 30_000;
-/** What comes sooner is not worth a line. */
+/** Shorter waits are not reported. */
 const quietMs = 1000;
 const repeatMs = 15_000;
 
@@ -64,7 +64,7 @@ export async function join(text: string | undefined, given: JoinArguments): Prom
   const host = token && !isKnown ? await acceptInvitation(token, given) : await knownHost(token, given);
   const options = withUser(given);
   const { topology, region } = host;
-  // It was on a disk that was lost.
+  // The state directory was on a disk that was lost.
   if (!existsSync(stateDir)) prepareHost(options);
   saveHostNetwork(configDir);
 
@@ -103,7 +103,10 @@ interface KnownHost extends ExistingInstallation {
   readonly region: string;
 }
 
-/** It is there until this host has all that it was promised: its name for the one that invited it. */
+/**
+ * Holds the ID by which the inviter knows this host, until this host has received everything from the
+ * invitation.
+ */
 const guestFile = (configDir: string) => pathOf(configDir, "joining");
 
 async function knownHost(token: Token | undefined, given: JoinArguments): Promise<KnownHost> {

@@ -1,6 +1,6 @@
 /**
- * The recovery kit: one file with all that a restore from nothing needs besides the archive. It is plain JSON, so that a person can take
- * keys out of it by hand.
+ * The recovery kit: one file with all that a restore from nothing needs besides the archive. It is plain
+ * JSON, so that an operator can take keys out of it by hand.
  */
 
 import { chownSync, existsSync, mkdirSync } from "node:fs";
@@ -30,11 +30,11 @@ export interface Kit {
   readonly by: string;
   /** Text of `holdfast.yaml`. */
   readonly topology: string;
-  /** Name in the secrets folder -> text. */
+  /** Name in the secrets directory -> text. */
   readonly secrets: Readonly<Record<string, string>>;
   /** Path -> text: `commands.yaml`, and keys of archives outside the secrets directory. */
   readonly files: Readonly<Record<string, string>>;
-  /** Absent: a version before 0.5.0 wrote the kit. */
+  /** Omitted if a version before 0.5.0 wrote the kit. */
   readonly requirements?: RequirementsByStore;
 }
 
@@ -136,7 +136,10 @@ function withAddresses(text: string, regions: readonly StarterRegion[]): string 
   return text.replace(whole, (host) => moved.get(host) ?? host);
 }
 
-/** Writes the secrets and keys of a kit. Files that are there stay. `runner`: whose processes read the keys; null: those of this user. */
+/**
+ * Writes the secrets and keys of a kit. Files that are there stay. `runner` is the user whose processes read
+ * the keys, or null for the current user.
+ */
 export function unpackKit(
   { secrets, files }: Pick<Kit, "secrets" | "files">,
   secretsDir: string,

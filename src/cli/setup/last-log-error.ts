@@ -1,4 +1,4 @@
-/** What the log of a host says last, for a command that has waited for its processes in vain. */
+/** Finds the last error in a host's log, for a command that timed out waiting for its processes. */
 import { spawnSync } from "node:child_process";
 import { logFileIn } from "./background.ts";
 import type { HostDirectories } from "./host.ts";
@@ -16,9 +16,9 @@ export function describeLastLogError(host: HostDirectories, units = "holdfast-*"
   return complaint === "" ? `its log says why (${command})` : `${complaint} (more: ${command})`;
 }
 
-/** Empty: it has no complaint. */
+/** Returns an empty string if the log has no error. */
 function lastComplaint({ configDir, stateDir }: HostDirectories, units: string): string {
-  // Not what systemd says of them.
+  // Exclude systemd's own messages about the units.
   const journal = ["-u", units, "_TRANSPORT=stdout", "-n", "200", "-o", "cat", "--no-pager"];
   const text =
     serviceManagerOf(configDir) === "systemd"
@@ -34,7 +34,9 @@ export function lastErrorIn(lines: readonly string[]): string {
   return found.length <= charactersMax ? found : `${found.slice(0, charactersMax)}...`;
 }
 
-/** Ours have `text`, those of etcd `msg`. Empty: it is none. */
+/**
+ * Holdfast's lines have `text`, and etcd's have `msg`. Returns an empty string if the line is not a warning.
+ */
 function warningIn(line: string): string {
   try {
     const { level = "", text, msg, error } = JSON.parse(line) as Readonly<Record<string, string>>;

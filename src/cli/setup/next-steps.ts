@@ -1,16 +1,18 @@
-/** What a person types after `holdfast init`, in the order in which no data store begins empty by mistake. */
+/**
+ * What an operator types after `holdfast init`, in the order in which no data store begins empty by mistake.
+ */
 import type { StatusView } from "../../core/model/status.ts";
 import type { FoundCluster } from "./survey.ts";
 
 interface NextSteps {
-  /** Data store that would begin empty; null: there is none. */
+  /** Data store that would begin empty, or null if there is none. */
   readonly store: string | null;
-  /** Of this host. */
+  /** The clusters on this host. */
   readonly clusters: readonly FoundCluster[];
   readonly invitations: readonly { readonly region: string; readonly command: string }[];
-  /** This host runs, so that it can answer the others. */
+  /** Whether this host is running, and so can respond to the others. */
   readonly isStarted: boolean;
-  /** Time of day at which the invitations end. */
+  /** Time of day at which the invitations expire. */
   readonly until: string;
 }
 
@@ -40,7 +42,9 @@ function beforeJoining(store: string, clusters: readonly FoundCluster[]): string
   return `${begins} To use a database that exists on this host, run this first:\n\n${adopting.join("\n")}`;
 }
 
-/** The first data store that would begin empty; null: there is none. `view`: null if no agent runs yet. */
+/**
+ * The first data store that would begin empty, or null if there is none. `view`: null if no agent runs yet.
+ */
 export function emptyStore(names: readonly string[], view: StatusView | null): string | null {
   const isEmpty = (name: string) => {
     const store = view?.dataStores.find((one) => one.name === name);

@@ -8,8 +8,8 @@ import type { Topology } from "../../core/model/topology.ts";
 import type { HostDirectories } from "./host.ts";
 
 /**
- * WALCOPY-4, for a host that joins as a new one: data that began again from its archive is the same cluster, and counts its epochs from 1.
- * Returns what was moved, for people.
+ * WALCOPY-4, for a host that joins as a new one: data that began again from its archive is the same cluster,
+ * and counts its epochs from 1. Returns what was moved, for operators.
  */
 export function setEarlierWalAside({ dataStores }: Topology, hostName: string): readonly string[] {
   return dataStores.flatMap(({ name, walCopy }) => {
@@ -21,7 +21,10 @@ export function setEarlierWalAside({ dataStores }: Topology, hostName: string): 
   });
 }
 
-/** Why a host without a topology cannot become `hostName`, with advice; empty: it can. `member`: of etcd, which is to run here. */
+/**
+ * Why a host without a topology cannot become `hostName`, with advice. Empty if it can. `member` is the etcd
+ * member that is to run here.
+ */
 export function previousInstallationProblem(
   { configDir, stateDir }: HostDirectories,
   topology: Topology,

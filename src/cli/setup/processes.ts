@@ -33,7 +33,7 @@ export interface HostProcess {
   readonly env: () => Readonly<Record<string, string>>;
   /** It is not started while this is false. */
   readonly isWanted?: () => boolean;
-  /** Absent: the host's user. */
+  /** Defaults to the host's user. */
   readonly account?: ServiceUser;
   /** Runs before each start, which follows also if it fails. */
   readonly prepare?: HostProcess;

@@ -11,15 +11,15 @@ export interface Need {
   readonly program: Program;
   /** Versions that the host has. */
   readonly installed: readonly string[];
-  /** Of the etcd cluster that the host joins. */
+  /** The version of the etcd cluster that the host joins. */
   readonly cluster?: string | undefined;
-  /** Of the PostgreSQL data that the host gets. */
+  /** The major version of the PostgreSQL data that the host gets. */
   readonly major?: number | undefined;
 }
 
 export interface Packages {
   readonly manager: Manager;
-  /** The version that it would install; null: none, or it has no lists of packages yet. */
+  /** The version that it would install. Null if there is none, or there are no package lists yet. */
   readonly offered: (name: string) => string | null;
   /** The lists were just updated, so a package that they lack does not exist. */
   readonly hasCurrentLists?: boolean;
@@ -58,7 +58,7 @@ export function findEtcd(cluster?: string): string | Need {
 
 export const etcdVersionOf = (path: string) => /^etcd Version: (\S+)/m.exec(outputOf(path, "--version"))?.[1];
 
-/** null: the distribution is not known. */
+/** Returns null if the distribution is not known. */
 export function findPackages(hasCurrentLists: boolean): Packages | null {
   if (findProgram("apt-get") !== null)
     return {

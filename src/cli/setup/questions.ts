@@ -31,7 +31,10 @@ export function parseRegion(text: string, votesOnly: boolean): StarterRegion {
 
 const hostRule = "write an IP address or a host name, without scheme and port, such as 10.1.0.5";
 
-/** The host as URLs have it: in lower case, IPv6 in its short form, without the dot of a zone. null: it is none. */
+/**
+ * The host as URLs have it: in lower case, IPv6 in its short form, without the dot of a zone. Returns null if
+ * the text is not a host.
+ */
 export function hostIn(text: string): string | null {
   const bare = text.replace(/^\[|\]$/g, "").replace(/(?<=[A-Za-z])\.$/, "");
   const url = `http://${bare.includes(":") ? `[${bare}]` : bare}`;
@@ -41,7 +44,10 @@ export function hostIn(text: string): string | null {
   return isIPv4(host) && host !== bare ? null : host;
 }
 
-/** Why these cannot be regions of one topology; empty: nothing is against it. All on one machine are a trial. */
+/**
+ * Returns why these regions cannot form one topology, or an empty string if they can. Regions that are all on
+ * one machine count as a trial.
+ */
 export function incompatibleRegionsReason(regions: readonly StarterRegion[]): string {
   const own = regions.filter(({ host }) => isLocal(host) || host === "localhost");
   const isTrial = own.length === regions.length && !own.some(({ host }) => isAnyAddress(host));
@@ -64,7 +70,10 @@ export function parseName(text: string): string {
   throw new InvalidArgumentError(nameRule);
 }
 
-/** The first region is that of this host. null: the person has ended the questions with Ctrl-C or Ctrl-D. */
+/**
+ * The first region is that of this host. Returns null if the operator cancels the questions with Ctrl-C or
+ * Ctrl-D.
+ */
 export async function ask(given: Partial<Answers>): Promise<Answers | null> {
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
   const gone = new AbortController();

@@ -9,12 +9,16 @@ import type { Address, Topology } from "../../core/model/topology.ts";
 
 const answersWithinMs = 3000;
 
-/** Why nothing answers at an address, with the code of the system, such as `ECONNREFUSED`; empty: something does. */
+/**
+ * Resolves with why an address does not respond, including the system's error code such as `ECONNREFUSED`. An
+ * empty string means that it responds.
+ */
 export type PortProbe = (address: Address) => Promise<string>;
 
 /**
- * A sentence for each host that answers at some of its ports and not at others, or whose name is unknown here. A host that answers nowhere
- * is off, or not set up yet, unless it is the one that has just answered: `inviter`.
+ * A sentence for each host that responds at some of its ports and not at others, or whose name is unknown
+ * here. A host that responds nowhere is off, or not set up yet, unless it is the one that has just responded:
+ * `inviter`.
  */
 export async function closedPorts(
   topology: Topology,
@@ -33,7 +37,7 @@ export async function closedPorts(
       const problems = await Promise.all(addresses.map(knockAt));
       if (problems.some((problem) => /ENOTFOUND|EAI_AGAIN/.test(problem)))
         return [`this host cannot resolve the address of ${host}: add it to your DNS server or /etc/hosts`];
-      // A host that refuses is there: nobody listens yet.
+      // A host that refuses the connection is reachable, but has no listener yet.
       const closed = addresses
         .filter((_, at) => !/^$|ECONNREFUSED|ECONNRESET/.test(problems[at] ?? ""))
         .map(({ port }) => port);
@@ -47,7 +51,7 @@ export async function closedPorts(
   return told.flat();
 }
 
-/** Empty: a member of etcd answers, or the control store is a file. */
+/** Resolves with an empty string if an etcd member responds, or the control store is a file. */
 export async function silentStore({ store }: Topology, knockAt: PortProbe = knockByTcp): Promise<string> {
   if (store.kind !== "etcd") return "";
   const problems = await Promise.all(store.endpoints.map((url) => knockAt(parseOrigin(url) as Address)));

@@ -21,7 +21,7 @@ import { hasSystemd } from "./survey.ts";
 
 export type ServiceManager = "systemd" | "holdfast";
 
-/** The units have the usual folder for the configuration. */
+/** The units use the default configuration directory. */
 export function serviceManagerOf(configDir: string): ServiceManager {
   return hasSystemd() && isRoot() && configDir === defaultConfigDir ? "systemd" : "holdfast";
 }

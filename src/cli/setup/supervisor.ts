@@ -1,7 +1,8 @@
 /**
- * Runs the processes of a host where no service manager does it, and restarts each that ends.
+ * Runs the processes of a host where no service manager does it, and restarts each that exits.
  *
- * In the end the agent goes first, then PostgreSQL, and the fencer after both: no primary is ever left without its guards.
+ * At shutdown the agent stops first, then PostgreSQL, and the fencer after both: no primary is ever left
+ * without its guards.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -15,14 +16,14 @@ const restartMs = { first: 100, longest: 5000 };
 const wantedEveryMs = 1000;
 /** A process that ran for so long had started well. */
 const wellMs = 10_000;
-/** How long a process may take to end after SIGTERM. */
+/** How long a process may take to exit after SIGTERM. */
 const endWithinMs = 5000;
 
 export interface Supervised {
   readonly processes: readonly HostProcess[];
-  /** Data folders of the PostgreSQL members that the agent starts. */
+  /** Data directories of the PostgreSQL members that the agent starts. */
   readonly dataDirs: readonly string[];
-  /** The user that they run as; null: that of this process. */
+  /** The user that they run as, or null for that of this process. */
   readonly runner: ServiceUser | null;
   readonly say: (text: string) => void;
   /** If set, the agent hands over its primaries before it stops, until `interrupt` aborts. */
@@ -88,7 +89,7 @@ export async function runOnce(
   handover?: Supervised["handover"],
 ): Promise<string> {
   if (prepare) await runOnce(prepare, runner, signal);
-  // In a session of its own, so that Ctrl-C reaches only the supervisor, which ends all in their order.
+  // In a session of its own, so that Ctrl-C reaches only the supervisor, which stops all processes in order.
   const child = spawn(command, args, {
     detached: true,
     stdio: ["ignore", "inherit", "inherit"],

@@ -25,10 +25,12 @@ export interface HostSurvey {
   readonly found: readonly string[];
   /** What must change before anything is set up; each is a sentence with its remedy. */
   readonly obstacles: readonly string[];
-  /** The one of them that names missing programs; empty: none is missing. */
+  /** The obstacle that names missing programs, or an empty string if none is missing. */
   readonly lacks: string;
   readonly clusters: readonly FoundCluster[];
-  /** What installs the missing programs, as words of a command; null: none is missing, or the distribution is not known. */
+  /**
+   * The command that installs the missing programs. Null if none is missing, or the distribution is unknown.
+   */
   readonly installer: readonly string[] | null;
 }
 
@@ -37,7 +39,7 @@ export interface FoundCluster {
   readonly name: string;
   readonly port: string;
   readonly dataDir: string;
-  /** Its package has made it, and nobody has used it. */
+  /** Whether the cluster was created by its package and never used. */
   readonly isEmpty: boolean;
 }
 
@@ -45,7 +47,8 @@ export interface FoundCluster {
 export const hasSystemd = () => existsSync("/run/systemd/system");
 
 /**
- * `member`: of etcd, which is to run here. `isRunning`: Holdfast already runs here, and uses its ports and its disk.
+ * `member` is the etcd member that is to run here. `isRunning`: Holdfast already runs here, and uses its
+ * ports and its disk.
  */
 export async function surveyHost(
   topology: Topology,
@@ -112,7 +115,10 @@ export async function surveyHost(
   return { found, obstacles, lacks, clusters: hasData ? findClusters() : [], installer };
 }
 
-/** Of a new member: an empty cluster with its first WAL, and the two WAL files that etcd reserves. */
+/**
+ * The disk space for a new member: an empty cluster with its first WAL, and the two WAL files that etcd
+ * reserves.
+ */
 const megabytes = { postgres: 100, etcd: 130 } as const;
 
 async function findTaken(
@@ -185,7 +191,7 @@ function findClusters(): readonly FoundCluster[] {
   });
 }
 
-/** PostgreSQL numbers what people create from 16384 on: databases are folders, tables are files. */
+/** PostgreSQL numbers user objects from 16384 on: databases are directories, tables are files. */
 export function isUnused(dataDir: string): boolean {
   const isOfPeople = (name: string) => 16_384 <= Number.parseInt(name, 10);
   try {
@@ -194,7 +200,7 @@ export function isUnused(dataDir: string): boolean {
       (name) => isOfPeople(name) || readdirSync(join(dataDir, "base", name)).some(isOfPeople),
     );
   } catch {
-    // Another user's: it may hold anything.
+    // The directory belongs to another user, and may contain anything.
     return false;
   }
 }

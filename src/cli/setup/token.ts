@@ -23,7 +23,7 @@ export interface Token {
 
 const form = 1;
 const sizes = { secret: 16, pin: 16, check: 4 } as const;
-/** So that a person knows the word when it turns up somewhere. */
+/** Lets users recognize a token wherever it turns up. */
 const prefix = "holdfast-";
 
 export const makeSecret = () => randomBytes(sizes.secret).toString("hex");
@@ -47,7 +47,7 @@ export function writeToken({ address, secret, pin }: Token): string {
   return prefix + Buffer.concat([body, sha256(body).subarray(0, sizes.check)]).toString("base64url");
 }
 
-/** null: it is no token, or not the whole of one, or mistyped. */
+/** Returns null if the text is not a token, or is truncated or mistyped. */
 export function readToken(text: string): Token | null {
   const word = text.trim();
   if (!word.startsWith(prefix)) return null;

@@ -34,7 +34,7 @@ export interface UninstallArguments {
   readonly stateDir?: string;
   readonly purge?: true;
   readonly dryRun?: true;
-  /** Also if data stores have no primary without this host. */
+  /** Uninstalls even if data stores have no primary without this host. */
   readonly force?: true;
   /** File for the package manager, which removes the rest when this program is gone. */
   readonly purgeList?: string;
@@ -46,7 +46,7 @@ const handOverWithinMs = { usual: 90_000, forced: 15_000 } as const;
 export async function uninstall(given: UninstallArguments): Promise<void> {
   const { configDir, purge, dryRun, purgeList } = given;
   const installed = installedPaths(unitDirectory);
-  // Its units may name a topology in another folder.
+  // Its units may name a topology in another directory.
   const own = configDir === defaultConfigDir ? installed : {};
   const host = { configDir, stateDir: given.stateDir ?? installed.stateDir ?? "/var/lib/holdfast" };
   if (configDir !== defaultConfigDir && host.stateDir === installed.stateDir)
@@ -61,7 +61,7 @@ export async function uninstall(given: UninstallArguments): Promise<void> {
   const topology = existsSync(file)
     ? await orReportError(() => effectiveTopology(file, host.stateDir).topology)
     : null;
-  // It may be unreadable: what runs ends all the same.
+  // The topology may be unreadable. Running processes are stopped regardless.
   process.exitCode = exit.ok;
   const units = inOrder(unitsOf(host));
   const belongings = installedFilesOf(host, topology, region);
@@ -73,7 +73,7 @@ export async function uninstall(given: UninstallArguments): Promise<void> {
   }
   const view = topology === null ? null : await statusOfAll(topology, filesIn(configDir).token);
   const isForced = given.force === true;
-  // A host on which all has ended already is needed by nobody.
+  // No other host depends on a host whose processes have all stopped.
   const hasProcesses = runningIn(host.stateDir) !== null || units.some((unit) => is("is-active", unit));
   const runsHere = view !== null && (hasProcesses || isAlive(view, hostScope(view, region)));
   const quorums = runsHere && topology ? await quorumsNeeded(topology, view, region, configDir) : [];
@@ -94,7 +94,7 @@ export async function uninstall(given: UninstallArguments): Promise<void> {
       `Nothing was stopped, since this host is needed: ${needs.join("; ")}. To stop it anyway: holdfast server uninstall --force`,
       exit.refused,
     );
-  // What fails later must not keep it from the package manager.
+  // Write the list now, so that the package manager gets it even if a later step fails.
   if (purgeList !== undefined) writeFileSync(purgeList, listFor(belongings), { mode: 0o600 });
   await endAll(units, dataDirs, host);
   if (purge && process.exitCode !== exit.ok)
@@ -104,7 +104,7 @@ export async function uninstall(given: UninstallArguments): Promise<void> {
   if (topology !== null) process.stdout.write(`\n${whatIsLeft(topology, region, view)}\n`);
 }
 
-/** `view`: from before; null: no agent had answered here. */
+/** `view` is the status from before the uninstall, or null if no agent responded. */
 function whatIsLeft({ name, regions }: Topology, region: string, view: StatusView | null): string {
   if (view === null) return `No host of ${name} runs, as far as this host can detect.`;
   const others = hostViews(view).filter((one) => one.name !== region && one.agentAlive);
@@ -128,7 +128,7 @@ function firstSteps(view: StatusView, region: string, needs: readonly string[]):
   ];
 }
 
-/** Without a majority of the agents or of etcd a primary ends elsewhere, too. */
+/** Without a majority of the agents or of etcd, primaries on other hosts stop too. */
 async function quorumsNeeded(
   topology: Topology,
   view: StatusView,
@@ -159,8 +159,8 @@ function tellPlan(
 }
 
 /**
- * A planned change loses no request. Returns why the data stores still need this host. One without a primary, as when the other hosts are gone
- * already, needs nobody.
+ * A planned change loses no request. Returns why the data stores still need this host. One without a primary,
+ * as when the other hosts are gone already, needs no host.
  */
 async function handOver(
   view: StatusView,
@@ -216,26 +216,26 @@ async function endAll(
   end(units.filter(isGuard));
 }
 
-/** By its word: `is-enabled` succeeds for a unit that only a timer starts, too. */
+/** Also checks the output, because `is-enabled` succeeds for a unit that only a timer starts. */
 function is(what: "is-active" | "is-enabled", unit: string): boolean {
   const { status, stdout } = spawnSync("systemctl", [what, unit], { encoding: "utf8" });
   return status === 0 && stdout.trim() !== "static";
 }
 
-/** Also without systemd, as in an image: then the links go that would start them. */
+/** Also works without a running systemd, as in an image, by removing the links that would start the units. */
 function end(units: readonly string[]): void {
   if (units.length === 0 || findProgram("systemctl") === null) return;
   const living = units.filter((unit) => is("is-enabled", unit) || is("is-active", unit));
   const asked = ["disable", ...(hasSystemd() ? ["--now"] : []), ...units];
   const { status, stderr } = spawnSync("systemctl", asked, { encoding: "utf8" });
-  // The others end all the same.
+  // The other units are stopped regardless.
   if (status !== 0) reportError(`systemctl ${asked.join(" ")}: ${stderr.trim()}`, exit.failed);
   else if (living.length > 0) printStep("ended", living.join(", "));
 }
 
 function removeAll({ made, folders }: InstalledFiles): void {
   for (const path of made) {
-    // Not what somebody has mounted below it.
+    // Leave file systems that are mounted below it alone.
     const { stderr } = spawnSync("rm", ["-rf", "--one-file-system", "--", path], { encoding: "utf8" });
     if (existsSync(path)) reportError(`could not remove ${path}: ${stderr.trim()}`, exit.failed);
     else printStep("removed", path);
@@ -245,7 +245,7 @@ function removeAll({ made, folders }: InstalledFiles): void {
       rmdirSync(folder);
       printStep("removed", folder);
     } catch {
-      // It holds what stays, or is a mount.
+      // The directory contains preserved files, or is a mount point.
     }
   if (hasSystemd()) spawnSync("systemctl", ["daemon-reload"]);
 }
