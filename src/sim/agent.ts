@@ -40,7 +40,7 @@ const spinsMax = 200;
 const inspectEvery = millis(inspectEveryMs);
 /** `RestartSec` of its unit, and the start of a process. */
 export const restartAfter = millis(600);
-/** Of an agent that has run for long, on a quiet machine. */
+/** The delays of a long-running agent on an idle machine. */
 const measuredBefore = { hours: [30], longestMs: 0 };
 /** How long the fencer's client waits for a response. */
 const fencerTimeout = millis(500);
@@ -58,7 +58,7 @@ interface Surroundings extends ProbedWorld {
   tellPeer(from: string, to: string, event: AgentEventBody): void;
   /** Whether a probe from `from` reaches the service in `region`. */
   serves(from: string, region: string): boolean;
-  /** Why a journey through the edge of `region` fails; empty: it passes. */
+  /** Returns why a synthetic check through the edge of `region` fails, or an empty string if it passes. */
   whyNotServing(region: string, dataStore: string): string;
   onPromised(): void;
   onRival(agent: Agent): void;
@@ -127,7 +127,7 @@ export class Agent {
     this.#guardedFor = null;
     this.#ordersUnderWay = 0;
     this.#onAnswered = [];
-    // Unlike the number of its lives, no copy of this agent has it too.
+    // Unlike the count of lives, this value is not shared with a clone of this agent.
     const boot = `${this.region}-${this.#kernel.acts}`;
     this.#findRival = createDuplicateAgentWatch(this.region, boot);
     const at = this.#host.monotonicMs();
@@ -174,7 +174,7 @@ export class Agent {
     this.process.deliver(() => this.#take(body));
   }
 
-  /** A question from another agent (LEASE-6). */
+  /** A request from another agent (LEASE-6). */
   ask(
     question: {
       readonly from: string;
@@ -221,7 +221,10 @@ export class Agent {
     attempt();
   }
 
-  /** What the store reports unasked. RIVAL-2: the agent ends beside an earlier one, and its service manager starts it again. */
+  /**
+   * Handles a watch event from the store. RIVAL-2: an agent that finds an earlier instance of itself exits,
+   * and its service manager restarts it.
+   */
   #hear(stored: Stored): void {
     const rival = this.#findRival({ kind: "record-changed", ...stored }, this.state?.own.beat ?? 0);
     if (rival !== null) this.#world.onRival(this);
@@ -469,7 +472,7 @@ export class Agent {
     });
   }
 
-  /** Sends an order to the fencer. `#guardedFor` changes only when the fencer has answered. */
+  /** Sends an order to the fencer. `#guardedFor` changes only when the fencer has responded. */
   #orderFencer(span: Micros, ask: (fencer: Fencer) => number | "disarmed" | null): void {
     const { fencer } = this.#site;
     if (!fencer) return;
@@ -491,7 +494,10 @@ export class Agent {
     });
   }
 
-  /** Like `src/agent/loop/perform.ts`: a member leads only while the fencer is armed, and starts as a standby only after it is disarmed. */
+  /**
+   * Like `src/agent/loop/perform.ts`: a member is primary only while the fencer is armed, and starts as a
+   * standby only after it is disarmed.
+   */
   #operate(life: number, command: Extract<Command, { kind: "member" }>): void {
     const { op } = command;
     const leads = op.kind === "promote" || op.kind === "initialize";

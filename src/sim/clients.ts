@@ -10,14 +10,14 @@ import type { Timeline } from "./timeline.ts";
 interface Surroundings {
   readonly kernel: Kernel;
   readonly network: Network;
-  /** The site that gets a write from `region`; null: no edge knows one. */
+  /** The site that gets a write from `region`, or null if no edge knows one. */
   writerFor(region: string): RegionParts | null;
   onAcknowledged(site: RegionParts, timeline: Timeline, position: number, releasedAt: Micros): void;
   /** SESSIONMOVE-3. */
   onMoved(told: Write, now: Write): void;
 }
 
-/** In the history of a member. */
+/** A write's position in a member's history. */
 export interface Write {
   readonly timeline: Timeline;
   readonly position: number;
@@ -44,7 +44,7 @@ export class Client {
   readonly #chance: Random;
   readonly #thinkMs: number;
   #session: Session | null = null;
-  /** The last write that its session was told of; null: there is none, or the session has ended. */
+  /** The last write that its session was told of, or null if there is none, or the session has ended. */
   #told: (Write & { readonly site: RegionParts }) | null = null;
   #turn = 0;
 

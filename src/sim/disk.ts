@@ -1,4 +1,4 @@
-/** The content of a member's disk: PostgreSQL's data folder, and Holdfast's own file beside it. */
+/** The content of a member's disk: PostgreSQL's data directory, and Holdfast's own file beside it. */
 import type { PageCorruption } from "../core/model/record.ts";
 import type { Timeline } from "./timeline.ts";
 
@@ -8,7 +8,7 @@ export interface Disk {
   /** The flushed position. */
   position: number;
   role: "standby" | "primary";
-  /** The epoch in which the member leads, if it is a primary. */
+  /** The member's epoch, if it is a primary. */
   ledEpoch: number;
   floor: number;
   /** The last publication of epoch `floor` that the member remembers. */
@@ -21,7 +21,10 @@ export interface Disk {
   acknowledgements: number;
   standbys: readonly string[];
   damage: PageCorruption | null;
-  /** End of the WAL that it received by itself, before it took over that of the WAL copy; null: all of it. */
+  /**
+   * End of the WAL that it received by itself, before it took over that of the WAL copy. Null if it received
+   * all of its WAL itself.
+   */
   ownEnd: number | null;
   /** Where the WAL begins that it has: more than 0 only for the copy of the WAL. */
   begins: number;

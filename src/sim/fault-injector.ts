@@ -399,8 +399,9 @@ export class FaultInjector {
   }
 
   /**
-   * What copies have confirmed since the last renewal is known to nobody. No real snapshot is as young as that. Nor does a primary write
-   * as much before its agent looks at it as it has lost. `standby`: whose snapshot it is; absent: the primary's.
+   * No agent knows what standbys have confirmed since the last renewal, but no real snapshot is that recent.
+   * Nor does a primary write as much as it has lost before its agent inspects it. `standby` names the
+   * snapshot's member, and is omitted for the primary.
    */
   #isKnownToBeOld({ incarnation, position }: Disk, standby?: string): boolean {
     const lease = this.#world.store.records.get(recordKeys.lease(storeName))?.record as LeaseRecord | null;
@@ -420,7 +421,7 @@ export class FaultInjector {
     return region ? this.#world.site(region) : null;
   }
 
-  /** Writes a person's request into the store, as the API does. */
+  /** Writes an operator's request into the store, as the API does. */
   ask(kind: RequestRecord["kind"], host: string | null): void {
     const world = this.#world;
     const member = host !== null && world.options.shape.layout ? world.site(host).postgres : null;

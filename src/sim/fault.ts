@@ -20,7 +20,7 @@ export interface Fault {
   readonly size: number;
 }
 
-/** What is not said is 0. */
+/** Omitted fields default to 0. */
 export function fault(kind: FaultKind, at: Micros, more: Partial<Omit<Fault, "kind" | "at">> = {}): Fault {
   return { kind, at, a: 0, b: 0, lasts: 0, size: 0, ...more };
 }

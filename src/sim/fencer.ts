@@ -45,7 +45,7 @@ export class Fencer {
     if (this.kind === "fired") this.#fire();
   }
 
-  /** True: the keepalive was accepted. */
+  /** Returns true if the keepalive was accepted. */
   keepAlive(epoch: number, deadlineMs: number): boolean {
     this.#look();
     if (epoch < this.epoch || epoch <= this.firedEpoch) return false;
@@ -60,7 +60,7 @@ export class Fencer {
     return true;
   }
 
-  /** True: the order was accepted. */
+  /** Returns true if the order was accepted. */
   disarm(epoch: number): boolean {
     this.#look();
     if (this.kind === "fired" && !this.#confirmed) return false;

@@ -85,7 +85,7 @@ function lostDiskPlan(chance: Random, world: WorldOptions): Plan {
     const kind = chance.pick(["kill-region", "kill-postgres", "pause-region", "wipe"] as const);
     faults.push(hit(kind, chance.chance(0.8) ? 0 : -1, chance.skewed(1, 12_000)));
   } else {
-    // One copy is behind and one is an old backup when the primary is lost.
+    // One standby is behind and one is an old backup when the primary is lost.
     for (const other of others.slice(1))
       faults.push({
         ...hit("delay", 0, -chance.between(500, 3000)),
@@ -129,7 +129,10 @@ function badPromotionPlan(chance: Random, world: WorldOptions): Plan {
   return { ...nothingPromised, world, faults, healAt: at + seconds(45) };
 }
 
-/** The store answers some agents and not others, and the holder is cut off. The promises of its peers must hold (LEASE-6). */
+/**
+ * The store responds to some agents and not others, and the holder is cut off. The promises of its peers must
+ * hold (LEASE-6).
+ */
 function deafPlan(chance: Random, world: WorldOptions): Plan {
   const at = seconds(14) + chance.below(seconds(2));
   const regions = world.shape.members + world.shape.witnesses;
@@ -147,8 +150,9 @@ function deafPlan(chance: Random, world: WorldOptions): Plan {
 }
 
 /**
- * A copy seals, follows again, and cannot report it, so that an agent may count on a seal that is no longer true (a mistake in
- * the basis). There are two witnesses, so that the others have a majority without this copy.
+ * A standby seals, follows again, and cannot report it, so that an agent may count on a seal that is no
+ * longer true (a mistake in the basis). There are two witnesses, so that the others have a majority without
+ * this standby.
  */
 function staleSealPlan(chance: Random, world: WorldOptions): Plan {
   const shape = { ...plainShape, profile: world.shape.profile, witnesses: 2 };
@@ -173,7 +177,9 @@ function staleSealPlan(chance: Random, world: WorldOptions): Plan {
   };
 }
 
-/** The copies of an asynchronous primary fall behind, and then the primary is lost, or they are (TRAP-1). */
+/**
+ * The standbys of an asynchronous primary fall behind, and then the primary is lost, or they are (TRAP-1).
+ */
 function asynchronousPlan(chance: Random, world: WorldOptions): Plan {
   const shape: Shape = {
     ...plainShape,
@@ -222,7 +228,8 @@ function handoverPlan(chance: Random, world: WorldOptions): Plan {
   const others = world.shape.members + world.shape.witnesses - 1;
   const faults: Fault[] = [fault("switchover", at, { a: 1 })];
   if (chance.chance(0.5) && others >= 2) {
-    // The third copy stops just before the orderly end, and the target just after it, so that the one that is left may be behind.
+    // The third member stops just before the clean shutdown, and the target just after it, so that the one
+    // that is left may be behind.
     const hit = at + millis(chance.between(-250, 60));
     const lasts = millis(chance.between(200, 2000));
     faults.push(fault("pause-agent", hit, { a: 2, lasts }));
@@ -273,7 +280,10 @@ function handoverPlan(chance: Random, world: WorldOptions): Plan {
   return { ...nothingPromised, world, faults, healAt: at + seconds(20) };
 }
 
-/** The store takes about as long as the time limit of a call, so that answers arrive late, or after the caller has given up. */
+/**
+ * The store takes about as long as the time limit of a call, so that responses arrive late, or after the
+ * caller has given up.
+ */
 function slowStorePlan(chance: Random, world: WorldOptions): Plan {
   const at = seconds(12);
   const faults: Fault[] = [];
@@ -290,7 +300,10 @@ function slowStorePlan(chance: Random, world: WorldOptions): Plan {
   return { ...nothingPromised, world, faults, healAt: at + seconds(26) };
 }
 
-/** The lease is deleted. No agent may treat it as expired (LEASE-2) or as never written, even if every copy is lost (FOLLOWER-5). */
+/**
+ * The lease is deleted. No agent may treat it as expired (LEASE-2) or as never written, even if every member
+ * is lost (FOLLOWER-5).
+ */
 function lostLeasePlan(chance: Random, world: WorldOptions): Plan {
   const at = seconds(12);
   const faults: Fault[] = [fault("lose-lease", at)];
@@ -319,7 +332,10 @@ function restartedAgentsPlan(chance: Random, world: WorldOptions): Plan {
   return { ...nothingPromised, world, faults, healAt: seconds(38) };
 }
 
-/** A standby leaves and returns, and then the store is restored to a state in between, so that its promise relies on too few copies. */
+/**
+ * A standby leaves and returns, and then the store is restored to a state in between, so that its promise
+ * relies on too few standbys.
+ */
 function restoredWithinEpochPlan(chance: Random, world: WorldOptions): Plan {
   const at = seconds(12);
   const lasts = seconds(chance.between(12, 25));
@@ -336,7 +352,10 @@ function restoredWithinEpochPlan(chance: Random, world: WorldOptions): Plan {
   };
 }
 
-/** A change of primary that the store forgets when it is restored from a backup. Its records about copies are no evidence any more. */
+/**
+ * A change of primary that the store forgets when it is restored from a backup. Its records about members are
+ * no evidence any more.
+ */
 function restoredStorePlan(chance: Random, world: WorldOptions): Plan {
   // Uses its own random stream, so that the draws of the other plans stay the same.
   const own = new Random(world.seed, "restored within an epoch");

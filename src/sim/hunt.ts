@@ -9,7 +9,7 @@ export interface HuntReport {
   /** In simulated hours. */
   readonly hours: number;
   readonly acknowledged: number;
-  /** Of primary. */
+  /** The number of changes of primary. */
   readonly changes: number;
   readonly inflicted: ReadonlyMap<string, number>;
   readonly sometimes: ReadonlyMap<string, number>;

@@ -76,7 +76,7 @@ export class Network {
     return Math.round(span) + 20;
   }
 
-  /** Calls `act` after the delay. False: the message is lost, and the receiver gets nothing. */
+  /** Calls `act` after the delay. Returns false if the message is lost, and the receiver gets nothing. */
   send(from: string, to: string, act: () => void): boolean {
     const index = this.#index(from, to);
     if (this.#cuts[index] !== 0) return false;

@@ -82,7 +82,10 @@ export class Oracle {
   /** Longest time between two acknowledgements. */
   longestGap: Micros = 0;
   committedEpochs = 0;
-  /** The last epoch for which a person accepted loss. SAFE-1 no longer covers the writes acknowledged before it. */
+  /**
+   * The last epoch for which an operator accepted loss. SAFE-1 no longer covers the writes acknowledged
+   * before it.
+   */
   lossAcceptedEpoch = 0;
   /** The last epoch that was claimed within the RPO of a data store that survives a zone. */
   rpoEpoch = 0;
@@ -298,7 +301,10 @@ export class Oracle {
       );
   }
 
-  /** PROOF-1: what the lease publishes is true: each acknowledged write beyond the position is on the stated number of copies. */
+  /**
+   * PROOF-1: what the lease publishes is true: each acknowledged write beyond the position is on the stated
+   * number of standbys.
+   */
   #checkDurable(lease: LeaseRecord): void {
     const store = this.#world.topology.dataStores[0];
     if (store?.replication !== "synchronous" || this.#world.options.ablation.synchronousSet) return;
@@ -307,7 +313,10 @@ export class Oracle {
     this.#checkCopies(lease, timeline, timeline.acknowledged);
   }
 
-  /** PROOF-1: with an unchanged set of copies, the position rises only to what the stated number of them has. */
+  /**
+   * PROOF-1: with an unchanged set of standbys, the position rises only to what the stated number of them
+   * has.
+   */
   #checkPosition(lease: LeaseRecord): void {
     const store = this.#world.topology.dataStores[0];
     const timeline = this.#timelineOf(lease.epoch);
@@ -341,7 +350,7 @@ export class Oracle {
   storeRestored = false;
   #wipes = 0;
 
-  /** A fault has wiped a disk, so the published copies may be wrong until the agents know. */
+  /** A fault has wiped a disk, so the published standbys may be wrong until the agents know. */
   onWiped(): void {
     this.#wipes++;
   }

@@ -9,13 +9,19 @@ export interface Plan {
   readonly faults: readonly Fault[];
   /** When the faults end and the liveness phase begins. */
   readonly healAt: number;
-  /** A region that breaks for good at that time, and how; null: everything is healed. */
+  /** A region that breaks for good at that time, and how, or null if everything is healed. */
   readonly broken: Fault | null;
-  /** Writes must resume within `span` after `after` (P1, P2); null: too many faults for such a promise. */
+  /**
+   * Writes must resume within `span` after `after` (P1, P2). Null if there are too many faults for such a
+   * promise.
+   */
   readonly resumesWithin: { readonly after: number; readonly span: number } | null;
-  /** Most changes of primary after the first start (SAFE-12); null: any number. */
+  /** Most changes of primary after the first start (SAFE-12), or null for any number. */
   readonly changesMax: number | null;
-  /** Until the faults end, the primary stays in its first region and no write is lost (CLAIM-3). Absent: it may leave. */
+  /**
+   * Until the faults end, the primary stays in its first region and no write is lost (CLAIM-3). If omitted,
+   * it may leave.
+   */
   readonly staysLocal?: boolean;
   /** The indexes of the regions whose faults never end (`liveness/plans.ts`). The field is absent in other plans. */
   readonly minority?: readonly number[];

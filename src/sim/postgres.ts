@@ -58,12 +58,12 @@ type LeadOp = Extract<MemberOp, { kind: "promote" }>;
 
 export class Postgres {
   readonly member: Pick<Member, "name" | "region">;
-  /** It has WAL and no data, and never leads. */
+  /** Whether this is a WAL copy, which has no data and never becomes primary. */
   readonly isWalCopy: boolean;
   readonly region: string;
   readonly process = new Process();
   readonly disk: Disk = emptyDisk();
-  /** True while the data folder is being rebuilt. */
+  /** True while the data directory is being rebuilt. */
   rejoining = false;
   /** Reads of the disk hang too, so PostgreSQL responds to no query. */
   isUnreadable = false;
@@ -135,7 +135,7 @@ export class Postgres {
     if (role === "standby") this.#connectSoon();
   }
 
-  /** A person lowers a coupled setting, which takes effect only when a primary starts as one. */
+  /** An operator lowers a coupled setting, which takes effect only when a primary starts as one. */
   lowerSettings(): void {
     this.#isLowered = true;
   }
@@ -214,7 +214,7 @@ export class Postgres {
     this.start("primary");
   }
 
-  /** A person restores an old backup: older data, for which there is no proof. */
+  /** An operator restores an old backup: older data, for which there is no proof. */
   restore(position: number): void {
     if (this.disk.incarnation === null) return;
     this.rollBack(position);
@@ -224,7 +224,7 @@ export class Postgres {
     this.disk.sealedPosition = 0;
   }
 
-  /** Erases the data folder. The floor and its publication are stored beside it and remain. */
+  /** Erases the data directory. The floor and its publication are stored beside it and remain. */
   eraseData(): void {
     const { floor, publication } = this.disk;
     Object.assign(this.disk, emptyDisk(), { floor, publication });
@@ -338,7 +338,7 @@ export class Postgres {
     const { life } = this.process;
     this.#cluster.kernel.after(receiverTimeout / 3, () => {
       const upstream = this.#receiver?.connection === connection ? this.#receiver.from : null;
-      // A standby that is paused, or whose disk hangs, does not answer.
+      // A standby that is paused, or whose disk hangs, does not respond.
       if (upstream && (this.process.stopped || this.diskHung)) {
         if (this.#cluster.kernel.now - this.#heardAt > receiverTimeout)
           upstream.#forget(this.name, connection);
@@ -491,7 +491,7 @@ export class Postgres {
     this.disconnect();
   }
 
-  /** Whether it has all that the copy of the WAL has, or its own WAL goes on there. */
+  /** Whether this member has all of the WAL copy's WAL, or the WAL copy continues this member's WAL. */
   couldTakeFrom({ disk: { timeline, position, begins } }: Postgres): boolean {
     const { disk } = this;
     if (!disk.timeline || !timeline) return false;
@@ -499,7 +499,10 @@ export class Postgres {
     return isPart || canFollow(timeline, position, disk.timeline, disk.position);
   }
 
-  /** Adds the WAL that `from` has more, up to `position`. Returns why it cannot; empty: it has. */
+  /**
+   * Appends the additional WAL of `from`, up to `position`. Returns the reason for a failure, or an empty
+   * string on success.
+   */
   takeWal(from: Postgres | undefined, position: number): string {
     const { disk } = this;
     if (!from?.isStandby || !from.process.running || !this.#cluster.network.both(this.region, from.region))

@@ -22,7 +22,7 @@ export interface RunResult {
   /** In virtual time. */
   readonly span: Micros;
   readonly acknowledged: number;
-  /** Of primary. */
+  /** The number of changes of primary. */
   readonly changes: number;
   /** Longest time between two acknowledged writes. */
   readonly longestGap: Micros;
@@ -31,7 +31,9 @@ export interface RunResult {
   readonly story: readonly StoryLine[];
 }
 
-/** Latest time after healing at which writes resume (`resumeWithin`) and all copies are back (`wholeWithin`). */
+/**
+ * Latest time after healing at which writes resume (`resumeWithin`) and all members are back (`wholeWithin`).
+ */
 const resumeWithin = seconds(60);
 const wholeWithin = seconds(180);
 
@@ -75,7 +77,7 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
   };
 }
 
-/** Mode `approve`: a person checks every few seconds, and approves. */
+/** Mode `approve`: an operator checks every few seconds, and approves. */
 function approveSoon(world: World, inflictor: FaultInjector): void {
   world.kernel.after(seconds(3), () => {
     const waits = world.siteList.some(({ agent }) => {
@@ -185,8 +187,8 @@ function leaseOf(world: World): LeaseRecord | null {
 }
 
 /**
- * A member that may lead, judged by the lease of the last committed primary and by the disks of the living members; empty: there
- * is no proof for any.
+ * A member that may become primary, judged by the lease of the last committed primary and by the disks of the
+ * living members. Empty if there is no proof for any.
  */
 function mayLead(world: World, lost: ReadonlySet<Site>): string {
   const lease = world.oracle.evidence;
@@ -220,7 +222,7 @@ function mayLead(world: World, lost: ReadonlySet<Site>): string {
   return "";
 }
 
-/** Whether any data is left to lead with, in a region that is not lost and where the data may be. */
+/** Whether any data is left for a primary, in a region that is not lost and where the data may be. */
 function isCopyLeft(world: World, lost: ReadonlySet<Site>): boolean {
   return livingMembers(world, lost).some(
     (member) => member.disk.incarnation !== null && isAllowed(world, member),

@@ -14,13 +14,13 @@ export interface Shape {
   /** Number of regions that only vote. */
   readonly witnesses: number;
   /**
-   * Number of witnesses, counted from the last, that are new in the topology file. An agent that has not restarted since uses the
-   * file without them. Absent: none.
+   * Number of witnesses, counted from the last, that are new in the topology file. An agent that has not
+   * restarted since uses the file without them. Defaults to none.
    */
   readonly newcomers?: number;
-  /** The lease profile of the file before: that of each agent until it restarts. Absent: the same. */
+  /** The lease profile of the file before: that of each agent until it restarts. Defaults to `profile`. */
   readonly profileBefore?: ProfileName;
-  /** Number of further regions that serve without an agent. Absent: none. */
+  /** Number of further regions that serve without an agent. Defaults to none. */
   readonly bystanders?: number;
   /** Whether Holdfast fails back by itself after a failover. */
   readonly failsBack?: boolean;
@@ -31,18 +31,24 @@ export interface Shape {
   /** Whether the last member's region is in a jurisdiction where the data may not be. */
   readonly foreignRegion: boolean;
   readonly edges: number;
-  /** Whether the last witness keeps the newest WAL. Absent: it does not. */
+  /** Whether the last witness keeps the newest WAL. Defaults to false. */
   readonly hasWalCopy?: boolean;
-  /** Absent: agents do not measure storage, like versions before 0.4.0. */
+  /** If omitted, agents do not measure storage, like versions before 0.4.0. */
   readonly storage?: StoragePolicy;
   /** Whether agents probe the ports of members, as from version 0.6.0. */
   readonly probesPorts?: boolean;
-  /** The zone of each host, by region, such as `["abc", "ab", "a"]`. All numbers above then count hosts. Absent: one host per region. */
+  /**
+   * The zone of each host, by region, such as `["abc", "ab", "a"]`. All numbers above then count hosts.
+   * Defaults to one host per region.
+   */
   readonly layout?: readonly string[];
-  /** Number of hosts, counted from the last of the first region, that an agent knows only after its restart. Absent: none. */
+  /**
+   * Number of hosts, counted from the last of the first region, that an agent knows only after its restart.
+   * Defaults to none.
+   */
   readonly addedHosts?: number;
   readonly survive?: "zone";
-  /** Why the second region does not suit the service (CLAIM-4). Absent: it does. */
+  /** Why the second region does not suit the service (CLAIM-4). Omitted if it does. */
   readonly unsuited?: "capacity" | "latency";
 }
 
@@ -94,7 +100,7 @@ function hostsFor(region: string, zones: string) {
   });
 }
 
-/** Of the two topology files that agents may have. */
+/** Returns the longer lease profile of the two topology files that agents may have. */
 export function longestLease({ profile, profileBefore = profile }: Shape): LeaseProfile {
   const [one, other] = [leaseProfiles[profile], leaseProfiles[profileBefore]];
   return one.leaseMs < other.leaseMs ? other : one;

@@ -1,7 +1,7 @@
 /**
- * The control store as agents see it: one linear history of records with revisions, compare-and-swap, a watch for each agent, and
- * every way to lose an answer. `embedded` behaves like SQLite on one machine, `etcd` like voters in every region with a changing
- * leader.
+ * The control store as agents see it: one linear history of records with revisions, compare-and-swap, a watch
+ * for each agent, and every way to lose a response. `embedded` behaves like SQLite on one machine, `etcd`
+ * like voters in every region with a changing leader.
  */
 import type { SharedRecord, WriteOutcome } from "../core/machine/event.ts";
 import type { Random } from "../core/model/primitives/random.ts";
@@ -52,7 +52,7 @@ export class SharedStore {
   leader: string;
   /** Earliest time of the next election (etcd), because votes are split or disks are slow. */
   electedFrom: Micros = 0;
-  /** Regions that the store does not answer. */
+  /** Regions to which the store does not respond. */
   readonly deaf = new Set<string>();
   /** Regions whose writes do not arrive, although they receive the changes of others. */
   readonly mute = new Set<string>();
@@ -241,7 +241,7 @@ export class SharedStore {
     region: string,
     swap: Swap,
     within: Micros,
-    /** True: the proposal has reached a voter. False: it still has to. */
+    /** Whether the proposal has already reached a voter. */
     arrived: boolean,
   ): void {
     this.#kernel.after(this.#chance.below(within), () => {

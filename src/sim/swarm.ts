@@ -13,7 +13,7 @@ import { plainShape, type Shape } from "./shapes.ts";
 import { withStorageFaults } from "./storage-plans.ts";
 import type { WorldOptions } from "./world.ts";
 
-/** `profile`: instead of the one that the seed has. */
+/** `profile` overrides the seed's own profile. */
 export function planFor(seed: number, tellStory = false, profile?: ProfileName): Plan {
   if (firstHostSeed <= seed) return hostPlan(seed, tellStory);
   const chance = new Random(seed, "plan");
@@ -38,7 +38,7 @@ export function planFor(seed: number, tellStory = false, profile?: ProfileName):
   if (plan.resumesWithin !== null) return plan;
   if (seed % 80 === 34) return withTwoLosses(plan);
   if (seed % 25 === 8) return withDamage(plan);
-  // A store from before the snapshot does not know that the copy had more (PROOF-7).
+  // A store from before the snapshot does not know that the member had more (PROOF-7).
   const isStorePutBack = plan.faults.some(({ kind }) => kind === "store-restored");
   if (seed % 25 === 3 && plan.changesMax === null && !isStorePutBack) return withSnapshots(plan);
   if ([12, 13].includes(seed % 50) && plan.changesMax === null && !isStorePutBack)
@@ -85,8 +85,8 @@ function withRestarts(plan: Plan): Plan {
 }
 
 /**
- * One member is lost and then the other, which leads alone meanwhile, in a plan of their own. The first is back while the second is away,
- * and has what the copy of the WAL has.
+ * One member is lost and then the other, which is the only member and primary meanwhile, in a plan of their
+ * own. The first is back while the second is away, and has what the copy of the WAL has.
  */
 function withTwoLosses(plan: Plan): Plan {
   const chance = new Random(plan.world.seed, "two losses");
@@ -169,7 +169,7 @@ function withResumed(plan: Plan): Plan {
   return { ...plan, faults: [...plan.faults, fault("resume", at, { size })] };
 }
 
-/** Adds damaged copies to a plan, from a random stream of their own. */
+/** Adds damaged members to a plan, from a random stream of their own. */
 function withDamage(plan: Plan): Plan {
   const { seed, shape } = plan.world;
   const chance = new Random(seed, "damage");

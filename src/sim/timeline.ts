@@ -16,7 +16,7 @@ export interface Timeline {
   readonly recent: [number, number][];
 }
 
-/** Whether a copy at `position` of `own` has the write at position `at` of `other`. */
+/** Whether a member at `position` of `own` has the write at position `at` of `other`. */
 export function holds(own: Timeline, position: number, other: Timeline, at: number): boolean {
   let limit = position;
   for (let line: Timeline | null = own; line !== null; line = line.parent) {
@@ -27,8 +27,9 @@ export function holds(own: Timeline, position: number, other: Timeline, at: numb
 }
 
 /**
- * The timeline that a copy at `position` is really on: it may know a newer one without having any of its data. The tests of the
- * adapter show with PostgreSQL itself that the files of such timelines are removed first.
+ * The timeline that a member at `position` is really on: it may know a newer one without having any of its
+ * data. The tests of the adapter show with PostgreSQL itself that the files of such timelines are removed
+ * first.
  */
 export function lineAt(timeline: Timeline, position: number): Timeline {
   let line = timeline;
@@ -36,7 +37,10 @@ export function lineAt(timeline: Timeline, position: number): Timeline {
   return line;
 }
 
-/** Whether a copy at `position` of `own` can continue with what `other` has up to `end`: it has no data of its own beyond the fork. */
+/**
+ * Whether a member at `position` of `own` can continue with what `other` has up to `end`: it has no data of
+ * its own beyond the fork.
+ */
 export function canFollow(own: Timeline, position: number, other: Timeline, end: number): boolean {
   let limit = end;
   for (let line: Timeline | null = other; line !== null; line = line.parent) {

@@ -36,12 +36,12 @@ export interface WorldOptions {
   readonly drift: number;
   /** Converts records to text and back, as in production, to find what JSON cannot express. */
   readonly asText?: boolean;
-  /** Between regions. Absent: 2 to 30 ms. */
+  /** Between regions. Defaults to 2 to 30 ms. */
   readonly oneWayMs?: number;
   readonly coverage?: Coverage;
-  /** Region whose agent looks to the others like version 0.1.0. Absent: none. */
+  /** Region whose agent looks to the others like version 0.1.0. Defaults to none. */
   readonly firstVersionIn?: string;
-  /** Absent: agents run the lease machine only. */
+  /** If omitted, agents run the lease machine only. */
   readonly createAgent?: (options: AgentOptions) => Agent;
 }
 
@@ -315,7 +315,7 @@ export class World {
     for (const act of this.onMoment) act(moment);
   }
 
-  /** A person's request, as the API would write it. */
+  /** An operator's request, as the API would write it. */
   request(record: SharedRecord & { readonly id: string }): void {
     this.store.put(recordKeys.request(record.id), record);
   }

@@ -1,10 +1,10 @@
 /**
- * Separate disks for members or regions, so that a lab can break them. Each is a file with ext4, mounted at the place of the
- * folder.
+ * Separate disks for members or regions, so that a lab can break them. Each is a file with ext4, mounted at
+ * the place of the directory.
  *
  * - LABDISK-1. A temporary disk fault ends by itself, through a process that outlives the lab.
- * - LABDISK-2. Mounts below a lab's folder belong to that lab, and so do processes whose arguments name such a mount. The command
- *       that removes the folder finds them there, without any record.
+ * - LABDISK-2. Mounts below a lab's directory belong to that lab, and so do processes whose arguments name
+ *   such a mount. The command that removes the directory finds them there, without any record.
  */
 
 import { type ChildProcess, spawn } from "node:child_process";
@@ -43,7 +43,7 @@ function mountNew(image: string, sizeMb: number, mountPoint: string): void {
   runTool("mount", ["-o", "loop", image, mountPoint]);
 }
 
-/** Folder of the file that contains the disk. */
+/** Directory of the file that contains the disk. */
 function underOf(mountPoint: string): string {
   return `${mountPoint}.under`;
 }
@@ -63,15 +63,18 @@ export type DiskFault =
   /** Reads, writes and syncs fail with an I/O error. Unsynced data is lost. */
   | { readonly kind: "disk-fails" };
 
-/** Which folders are on disks of their own: those of members, or everything of each region. */
+/** Which directories are on disks of their own: those of members, or everything of each region. */
 export interface LabDisks {
   readonly of: "members" | "regions";
   readonly canBeSlow: boolean;
-  /** Absent: small enough to fill in a moment. */
+  /** By default, the disk is small enough to fill in a moment. */
   readonly sizeMb?: number;
 }
 
-/** null: the faults need no disk. A power cut hits everything that a region stores, so it needs one disk per region. */
+/**
+ * Returns null if the faults need no disk. A power cut hits everything that a region stores, so it needs one
+ * disk per region.
+ */
 export function disksFor(faults: readonly { readonly fault: string }[]): LabDisks | null {
   const kinds = faults.map(({ fault }) => fault);
   const isPowerCut = kinds.includes("power-cut");
@@ -86,7 +89,7 @@ export function isDiskFault(name: string): name is DiskFault["kind"] {
 }
 
 export interface BrokenDisk {
-  /** The state of the disk, for people. */
+  /** The state of the disk, for users. */
   readonly text: string;
   /** Ends the fault, early if necessary. Resolves when the disk works again. */
   end(signal: AbortSignal): Promise<void>;

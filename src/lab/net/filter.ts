@@ -15,7 +15,7 @@ export interface Direction {
   readonly to: NetworkSite;
 }
 
-/** `port`: only packets to or from this TCP port at either end; null: all packets. */
+/** A `port` matches only packets to or from this TCP port at either end. Null matches all packets. */
 export type DropRule =
   | { readonly kind: "all"; readonly port: number | null }
   /** More than 0 and at most 100. */

@@ -1,9 +1,10 @@
 /**
- * Host names for regions. Processes in a region resolve the others through their own hosts file, until a fault empties it.
+ * Host names for regions. Processes in a region resolve the others through their own hosts file, until a
+ * fault empties it.
  *
- * - After that they ask a name server at an unused address, so a lookup takes seconds and finds nothing.
- * - No repair is necessary: the files are removed with the lab, and the mounts that hide the machine's own files end
- *   with the processes that see them.
+ * - After that they ask a DNS server at an unused address, so a lookup takes seconds and finds nothing.
+ * - No repair is necessary: the files are removed with the lab, and the mounts that hide the machine's own
+ *   files end with the processes that see them.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -45,7 +46,7 @@ export function writeHostsFile(
   writeFileSync(hostsFile, `${["127.0.0.1 localhost", ...lines].join("\n")}\n`);
 }
 
-/** The question as an answer with no error and no records (RFC 1035 section 4.1). */
+/** Turns a query into a response with no error and no records (RFC 1035 section 4.1). */
 export function emptyDnsResponse(question: Buffer): Buffer {
   let end = 12;
   for (let length = question[end] ?? 0; length > 0; length = question[end] ?? 0) end += length + 1;
@@ -56,7 +57,8 @@ export function emptyDnsResponse(question: Buffer): Buffer {
 }
 
 /**
- * Lets a name server answer in the region where nobody does otherwise: every name is known, and has no address. The returned function ends it.
+ * Starts a DNS server in the region, at the otherwise unused address. It reports that every name exists but
+ * has no address. The returned function stops it.
  */
 export async function serveEmptyDns(network: Network, region: string, forMs: number): Promise<() => void> {
   const place = network.regions.find(({ name }) => name === region);

@@ -25,7 +25,7 @@ export function newLine(): Line {
   return { leavesAt: Number.NEGATIVE_INFINITY, busyUntil: Number.NEGATIVE_INFINITY, keptBytes: 0 };
 }
 
-/** When the packet leaves; null: it is lost. `chance`: random draws, 0 <= x < 1. */
+/** When the packet leaves, or null if it is lost. `chance`: random draws, 0 <= x < 1. */
 export function enter(
   line: Line,
   quality: LineQuality,

@@ -43,7 +43,7 @@ export interface Links {
   /** Added to the delay, uniformly between 0 and this. */
   readonly jitter: SpanMs;
   readonly lossPercent: number;
-  /** For each place and direction; 0: no limit. */
+  /** For each place and direction. Use 0 for no limit. */
   readonly rateMbit: number;
 }
 

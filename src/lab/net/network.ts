@@ -81,8 +81,8 @@ export function hubOf(slot: number): string {
 }
 
 /**
- * Takes a free slot, or throws if there is none. The caller must write it down before anything else. `claim`: a further check if
- * networks alone do not show that a slot is taken; false: it is.
+ * Takes a free slot, or throws if there is none. The caller must write it down before anything else. `claim`:
+ * a further check if networks alone do not show that a slot is taken. It returns false for a taken slot.
  */
 export function takeSlot(claim: (slot: number) => boolean = () => true): number {
   const why: string[] = [];

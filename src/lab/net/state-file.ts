@@ -45,7 +45,7 @@ export interface LabState {
     readonly region: string;
     readonly pid: number;
     readonly logFile: string;
-    /** Only of a command of users: what it has started bears this mark too. */
+    /** Set only for a user's command. The processes that it starts carry this mark too. */
     readonly mark?: string;
   }[];
 }
@@ -58,7 +58,7 @@ export function writeState(file: string, state: LabState): void {
   replaceFile(file, `${JSON.stringify(state, null, 2)}\n`);
 }
 
-/** Throws if it is none. */
+/** Throws if the file is not a lab's state file. */
 export function readState(file: string): LabState {
   const state = JSON.parse(readBounded(file).toString()) as LabState;
   if (!isState(state)) throw new Error("the file is not the state file of a demo");
@@ -78,7 +78,9 @@ function isState(state: Partial<LabState> | null): boolean {
   return state?.schema === 1 && Array.isArray(state.processes) && Array.isArray(state.members);
 }
 
-/** Id of the demo or lab that keeps this state file up to date; null: none does, or it has been killed. */
+/**
+ * Id of the demo or lab that keeps this state file up to date, or null if none does, or it has been killed.
+ */
 export function runningDemoOf(file: string): number | null {
   if (!isLabState(resolve(file))) return null;
   const { pid } = JSON.parse(readFileSync(resolve(file), "utf8")) as LabState;

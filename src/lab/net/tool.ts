@@ -6,7 +6,7 @@ import { join } from "node:path";
 /** Ample: each tool takes some 5 ms, and half a second on a machine with a load of 30. */
 const withinMs = 10_000;
 
-/** Folders of tools in Debian that may be missing in a user's PATH, also under `sudo`. */
+/** Directorys of tools in Debian that may be missing in a user's PATH, also under `sudo`. */
 const folders = [
   ...(process.env.PATH ?? "").split(":").filter((folder) => folder !== ""),
   "/usr/sbin",
@@ -23,7 +23,7 @@ export function sleepSync(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
-/** null: the tool is not installed. */
+/** Returns null if the tool is not installed. */
 export function findTool(name: string): string | null {
   for (const folder of folders) {
     const path = join(folder, name);
@@ -31,7 +31,7 @@ export function findTool(name: string): string | null {
       accessSync(path, constants.X_OK);
       return path;
     } catch {
-      // The next folder may have it.
+      // The next directory may have it.
     }
   }
   return null;

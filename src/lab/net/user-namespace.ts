@@ -66,7 +66,7 @@ exec "$@"`;
 /** A small test of everything that a lab needs from the kernel. */
 const probe = "ip link add probe type bridge && nft add table inet probe && ip netns add probe";
 
-/** null: this process is in no enclosure. */
+/** Returns null if this process is in no enclosure. */
 export function currentUserNamespace(): UserNamespace | null {
   return jsonIn<UserNamespace>(marker);
 }
@@ -76,7 +76,7 @@ export function ownUserId(): number {
   return currentUserNamespace()?.uid ?? process.geteuid?.() ?? 0;
 }
 
-/** Why an enclosure cannot be created, with advice; null: it can. */
+/** Why an enclosure cannot be created, with advice, or null if it can. */
 export function userNamespaceProblem(): string | null {
   if (!execve)
     return `Node ${process.versions.node} cannot run the lab without root: use Node 22.15 or later, or run the lab as root ("sudo")`;

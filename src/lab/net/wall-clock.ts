@@ -11,7 +11,7 @@ import type { SpanMs } from "../../core/model/time.ts";
 const libraryRoots = ["/usr/lib", "/usr/lib64", "/usr/local/lib"];
 const sharedMemory = "/dev/shm";
 
-/** null: libfaketime is not installed. */
+/** Returns null if libfaketime is not installed. */
 export function findFaketime(): string | null {
   for (const root of libraryRoots.filter((each) => existsSync(each)))
     for (const folder of [root, ...readdirSync(root).map((name) => join(root, name))]) {
@@ -38,8 +38,8 @@ export function clockPrefix(library: string, file: string): readonly string[] {
 }
 
 /**
- * Creates a folder with PostgreSQL's programs whose server runs with `prefix`, because agents start it with an environment of
- * their own.
+ * Creates a directory with PostgreSQL's programs whose server runs with `prefix`, because agents start it
+ * with an environment of their own.
  */
 export function wrapPostgres(folder: string, binDir: string, prefix: readonly string[]): string {
   mkdirSync(folder, { recursive: true, mode: 0o755 });

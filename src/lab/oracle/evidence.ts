@@ -8,7 +8,7 @@ export interface StoredOrders {
 
 export interface OrderRow {
   readonly id: string;
-  /** Idempotency-Key; null: the order had none. */
+  /** Idempotency-Key, or null if the order had none. */
   readonly key: string | null;
   readonly item: string;
   readonly epoch: number;

@@ -37,15 +37,15 @@ export interface Findings {
   readonly violated: Readonly<Partial<Record<Violation["kind"], number>>>;
   /** The first violations of each kind, at most 20. */
   readonly violations: readonly Violation[];
-  /** Why the run proves nothing; empty: it does. */
+  /** Why the run proves nothing. Empty if the run is conclusive. */
   readonly problems: readonly string[];
 }
 
 export interface RequestFigures {
   readonly total: number;
-  /** Failed requests that were safe to repeat (GET, or with an Idempotency-Key). */
+  /** Failed requests that were safe to retry (GET, or with an Idempotency-Key). */
   readonly safeFailed: number;
-  /** Failed orders without a key, which clients could not repeat. */
+  /** Failed orders without a key, which clients could not retry. */
   readonly unsafeFailed: number;
   /** Requests that succeeded after an edge had held them. */
   readonly held: number;
@@ -66,7 +66,7 @@ export interface WindowFigures {
    * acknowledgement the gap lasts until the load stopped sending. What lies beyond the window belongs to the next event.
    */
   readonly writeGapMs: SpanMs;
-  /** End of that gap, counted from the event; null: writes did not resume. */
+  /** End of that gap, counted from the event, or null if writes did not resume. */
   readonly resumedAfterMs: SpanMs | null;
   /** Failed requests that were in flight in the window. */
   readonly safeFailed: number;

@@ -113,7 +113,7 @@ function tagOf(row: OrderRow): string {
   return row.key ?? row.item;
 }
 
-/** The difference between a row and its request or acknowledgement; empty: there is none. */
+/** The difference between a row and its request or acknowledgement, or an empty string if there is none. */
 function differenceBetween(tag: string, request: RequestRecord, row: OrderRow): string {
   const key = request.kind === "order" ? tag : null;
   if (row.item !== tag) return `item ${JSON.stringify(row.item)}`;

@@ -21,8 +21,9 @@ export interface WriterTerm {
 export interface CheckedWriters {
   readonly writers: {
     /**
-     * Longest time from the first acknowledgement of a term to the last one of an earlier term; 0: no overlap. It uses the times
-     * at which clients received them, so it includes answers that the network delivered late.
+     * Longest time from the first acknowledgement of a term to the last one of an earlier term; 0: no
+     * overlap. It uses the times at which clients received them, so it includes responses that the network
+     * delivered late.
      */
     readonly overlapMs: SpanMs;
     /**

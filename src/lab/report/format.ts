@@ -1,4 +1,4 @@
-/** Formats figures for people. */
+/** Formats figures for users. */
 
 /** 12345 -> `12,345`. */
 export function count(n: number): string {

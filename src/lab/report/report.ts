@@ -38,7 +38,7 @@ export interface DrillReport {
   readonly profile: string;
   readonly objectivesMet: boolean;
   readonly objectives: readonly Objective[];
-  /** Milliseconds from the fault; null: not reached, or not measured. `t0` is 0. */
+  /** Milliseconds from the fault, or null if not reached, or not measured. `t0` is 0. */
   readonly chronicle: Readonly<Record<Mark, number | null>>;
   /** What the state machine saw and did, in its own words, ordered by time. */
   readonly events: readonly ReportEvent[];
@@ -54,7 +54,7 @@ export interface DrillReport {
     readonly terms: readonly ReportTerm[];
   };
   readonly epoch: { readonly before: Epoch; readonly after: Epoch };
-  /** When the lost member was back as a standby, counted from the fault; null: not seen. */
+  /** When the lost member was back as a standby, counted from the fault, or null if not seen. */
   readonly rejoin: { readonly asStandbyMs: SpanMs | null };
   /** Fields are null if the drill had no failback. */
   readonly failback: {
@@ -64,7 +64,7 @@ export interface DrillReport {
   };
   readonly violated: Findings["violated"];
   readonly violations: readonly Violation[];
-  /** Why the run proves nothing; empty: it does. */
+  /** Why the run proves nothing. Empty if the run is conclusive. */
   readonly problems: readonly string[];
   readonly series: Series;
   readonly machine: Machine;
@@ -76,7 +76,7 @@ export interface Objective {
   readonly label: string;
   readonly unit: "ms" | "count";
   readonly atMost: number;
-  /** null: not measured, which counts as not met. */
+  /** Null if not measured, which counts as not met. */
   readonly measured: number | null;
   readonly met: boolean;
   /** Whether `objectivesMet` depends on it. */
@@ -92,7 +92,7 @@ export interface ReportEvent {
 
 export interface ReportTerm {
   readonly member: MemberName;
-  /** Empty: unknown. */
+  /** Empty if the region is unknown. */
   readonly region: RegionName;
   readonly epoch: Epoch;
   readonly firstAckMs: number;
@@ -119,7 +119,7 @@ export interface ReportRequest {
   readonly fault: string;
   readonly faultText: string;
   readonly faultAt: InstantMs;
-  /** Of a fault that traffic has to move away from: when it did; null: it did not. */
+  /** For a fault that needs an evacuation: when traffic left the region, or null if it did not. */
   readonly evacuatedAt?: InstantMs | null;
   readonly profile: string;
   readonly rtoMs: SpanMs;
@@ -245,7 +245,7 @@ function objectivesOf(
       measured: findings.problems.length,
     },
   ];
-  // Nothing answers for a table that is not there.
+  // Requests for a dropped table cannot succeed.
   const wanted = list.filter(({ id }) => request.fault !== "drop-table" || id !== "safe-failed");
   const { evacuatedAt, faultAt } = request;
   // The requests that show a gray failure fail, so the objective is how soon the others are spared.

@@ -13,7 +13,7 @@ export interface Series {
   readonly failed: readonly number[];
   /** Orders acknowledged in the bucket. */
   readonly acknowledged: readonly number[];
-  /** Latency of the successful requests, from when they were due; null: none succeeded. */
+  /** Latency of the successful requests, from when they were due, or null if none succeeded. */
   readonly p50Ms: readonly (number | null)[];
   readonly p99Ms: readonly (number | null)[];
   readonly maxMs: readonly (number | null)[];

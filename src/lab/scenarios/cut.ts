@@ -23,7 +23,7 @@ export type Cut =
 /** The cuts that `holdfast lab` offers by hand. */
 export const cutNames = ["blackhole", "cut-in", "cut-out", "link", "loss", "clients-cut"] as const;
 
-/** Takes effect before it returns, and ends by itself. Returns a description for people. */
+/** Takes effect before it returns, and ends by itself. Returns a description for users. */
 export function cut(network: Network, what: Cut, forMs: SpanMs): string {
   const all = { kind: "all", port: null } as const;
   const { region } = what;

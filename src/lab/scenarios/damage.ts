@@ -1,10 +1,11 @@
 /**
- * Damages a page of a member's copy: it overwrites bytes in the middle of the oldest page of orders on the disk.
+ * Damages a page of a member's data: it overwrites bytes in the middle of the oldest page of orders on the
+ * disk.
  *
- * - PostgreSQL must not write the page again, or get a full image of it through the WAL. So the rows are frozen
- *       first, and both sides make a checkpoint.
- * - PostgreSQL notices the damage only when it reads the page from disk. So the page is first removed from memory,
- *   and then read.
+ * - PostgreSQL must not write the page again, or get a full image of it through the WAL. So the rows are
+ *   frozen first, and both sides make a checkpoint.
+ * - PostgreSQL notices the damage only when it reads the page from disk. So the page is first removed from
+ *   memory, and then read.
  */
 import { closeSync, fsyncSync, openSync, readSync, writeSync } from "node:fs";
 import { join } from "node:path";

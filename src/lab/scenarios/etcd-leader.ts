@@ -27,7 +27,7 @@ interface MemberStatus {
   readonly bytesInUse: number;
 }
 
-/** null: no majority of the members agrees on a leader. */
+/** Returns null if no majority of the members agrees on a leader. */
 export async function etcdLeader(layout: EtcdLayout): Promise<string | null> {
   const members = await statuses(layout);
   const votes = groupBy(members, ({ leader }) => leader);
@@ -44,7 +44,10 @@ export async function awaitEtcdLeader(layout: EtcdLayout): Promise<string> {
   return leader;
 }
 
-/** Moves the leadership to `region`; null: to any other member that can lead. Resolves with the new region, and rejects after 10 s. */
+/**
+ * Moves the leadership to `region` or, if that is null, to any other member that can lead. Resolves with the
+ * new region, and rejects after 10 s.
+ */
 export async function moveEtcdLeader(layout: EtcdLayout, region: string | null): Promise<string> {
   const until = performance.now() + 10_000;
   const from = await awaitEtcdLeader(layout);

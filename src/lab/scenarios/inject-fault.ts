@@ -34,7 +34,7 @@ export interface InjectedFault {
   readonly text: string;
   /** The host that it struck, if it has a place. */
   readonly host?: string;
-  /** Only for the fault `request` and `backup`: the request with its answer. */
+  /** Only for the fault `request` and `backup`: the request with its response. */
   readonly asked?: SubmittedRequest;
   end(signal: AbortSignal): Promise<void>;
 }
@@ -138,7 +138,7 @@ async function injectAt(parts: FaultContext, fault: ScenarioFault, region: strin
     case "names-lost": {
       const hostsFile = hostsFileOf(parts.world.layout, region);
       const letGo = fault.answers === "empty" ? await serveEmptyDns(parts.network, region, forMs) : null;
-      // The name server takes a while to start.
+      // The DNS server takes a while to start.
       const lostAt = monotonicNow();
       writeHostsFile(hostsFile, []);
       return {

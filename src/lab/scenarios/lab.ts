@@ -61,7 +61,7 @@ export interface LabOptions {
   readonly installed?: Installed | undefined;
   readonly topology: Scenario["topology"];
   readonly links: Scenario["links"];
-  /** Which folders get disks that can be broken; null: none. */
+  /** The directories that get breakable disks, or null for none. */
   readonly disks: LabDisks | null;
   /** Whether the wall clocks of regions can be set wrong. */
   readonly withClocks: boolean;

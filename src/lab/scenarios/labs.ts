@@ -24,13 +24,13 @@ const user = ownUserId();
 const isRoots = user === 0;
 /** One state file per lab. Those of root disappear at a reboot, like the namespaces. */
 export const labsDirectory = isRoots ? "/run/holdfast-lab" : join(tmpdir(), `holdfast-labs-${user}`);
-/** Prefix of every folder that a lab may remove. */
+/** Prefix of every directory that a lab may remove. */
 export const directoryPrefix = "holdfast-lab-";
 
 export interface FoundLab {
   readonly slot: number;
   readonly network: NetworkRecord;
-  /** null: only the namespaces are left. */
+  /** Null if only the namespaces are left. */
   readonly state: LabState | null;
   readonly isRunning: boolean;
 }
@@ -92,7 +92,9 @@ export function makeLabsDirectory(): void {
     );
 }
 
-/** Claims a slot; false: it is taken. Networks cannot show that, because an enclosure hides them. */
+/**
+ * Claims a slot, or returns false if it is taken. Networks cannot show that, because an enclosure hides them.
+ */
 export function claim(slot: number): boolean {
   try {
     closeSync(openSync(stateFileOf(slot), "wx", 0o600));
@@ -103,7 +105,7 @@ export function claim(slot: number): boolean {
   }
 }
 
-/** State files of labs. Ignores the folder if another user owns it. */
+/** State files of labs. Ignores the directory if another user owns it. */
 function stateFiles(): string[] {
   if (!isOurs(labsDirectory)) return [];
   return readdirSync(labsDirectory).filter((name) => /^\d\.json$/.test(name));

@@ -14,7 +14,7 @@ export interface Stall {
   readonly ms: SpanMs;
 }
 
-/** The longest stall of each kind; null: not measured. */
+/** The longest stall of each kind, or null if not measured. */
 export interface Stalls {
   /** Flushing one block to the lab's disk. */
   readonly disk: Stall | null;

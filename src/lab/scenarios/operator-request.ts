@@ -1,4 +1,4 @@
-/** Sends a person's request with the real command, and returns the answer. */
+/** Sends an operator's request with the real command, and returns the response. */
 import { type ExecFileException, execFile } from "node:child_process";
 import { promisify } from "node:util";
 import type { RequestRecord } from "../../core/model/record.ts";

@@ -206,7 +206,8 @@ function startClients({ lab, scenario }: PlayOptions): Clients[] {
       places: [{ name: `inside ${name}`, edges: [edge.url] }],
       ordersPerSecond: scenario.load.ordersPerSecond * insideShare,
       readsPerSecond: 0,
-      // Not repeatable, so that the client waits for each sent order to the end and sees a late acknowledgement.
+      // Not idempotent, so that the client waits for each sent order to the end and sees a late
+      // acknowledgement.
       unsafeShare: 0.5,
       deadlineMs: 10_000,
       recordFile: recordFile(run),

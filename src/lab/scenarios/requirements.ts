@@ -15,7 +15,7 @@ const tools: Readonly<Record<string, string>> = {
 /** Further tools for users without root. */
 const toolsOfUsers: Readonly<Record<string, string>> = { unshare: "util-linux", mount: "mount" };
 
-/** What is missing to create networks here, one sentence each; empty: nothing. */
+/** What is missing to create networks here, one sentence each. Empty if nothing is missing. */
 export function missingForNetworks(): readonly string[] {
   if (process.platform !== "linux")
     return [
@@ -35,7 +35,7 @@ export function missingForLabs(): readonly string[] {
   return withoutTools({ ...tools, ...toolsOfUsers });
 }
 
-/** null: a demo can put its regions at this distance. */
+/** Returns null if a demo can put its regions at this distance. */
 export function whyNoDistance(roundTripMs: number): string | null {
   if (process.platform !== "linux" || !isRoot())
     return '--distance needs Linux and root; "holdfast test lab up --distance" also runs without root';
@@ -64,7 +64,7 @@ export function missingForScenario({ faults, links }: Pick<Scenario, "faults" | 
   return missing;
 }
 
-/** null: this process may mount disks that can be broken. */
+/** Returns null if this process may mount disks that can be broken. */
 export function whyNoDisks(): string | null {
   return isRootOfMachine() ? null : 'only root may mount disks that can break: try "sudo"';
 }

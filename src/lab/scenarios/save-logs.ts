@@ -9,7 +9,7 @@ import type { LabLayout } from "../layout.ts";
 /** Longer files are left out, to protect the disk. */
 const fileMaxBytes = 256 << 20;
 
-/** Folder in which the clients record their requests and the results. */
+/** Directory in which the clients record their requests and the results. */
 export function clientsDirectory(layout: LabLayout): string {
   return join(layout.root, "clients");
 }

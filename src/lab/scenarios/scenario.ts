@@ -27,8 +27,8 @@ const difference = z.string().transform((text, context) => {
 });
 
 /**
- * The place of a fault: a region by name, or by its role when the fault begins. `witness`: the region without a copy. `standby`,
- * `other-standby`: the first and the second region with a standby.
+ * The place of a fault: a region by name, or by its role when the fault begins. `witness`: the region without
+ * a member. `standby`, `other-standby`: the first and the second region with a standby.
  */
 const place = z
   .string()
@@ -106,7 +106,7 @@ const fault = z.discriminatedUnion("fault", [
   z.strictObject({
     fault: z.literal("names-lost"),
     at: place,
-    /** `empty`: a name server answers at once that the names have no addresses. */
+    /** `empty`: a DNS server answers at once that the names have no addresses. */
     answers: z.enum(["nothing", "empty"]).default("nothing"),
     ...timing,
   }),
@@ -116,7 +116,7 @@ const fault = z.discriminatedUnion("fault", [
   z.strictObject({ fault: z.literal("region-kill"), at: place, ...timing }),
   /** Kills PostgreSQL. Its agent keeps running. */
   z.strictObject({ fault: z.literal("primary-crash"), at: place, ...timing }),
-  /** Kills PostgreSQL and deletes its data folder. Its agent keeps running. */
+  /** Kills PostgreSQL and deletes its data directory. Its agent keeps running. */
   z.strictObject({ fault: z.literal("member-wiped"), at: place, ...timing }),
   /** Damages a page of orders on the disk of the region's member and reads it. The damage lasts until the copy is rebuilt. */
   z.strictObject({ fault: z.literal("pages-damaged"), at: place, ...timing }),
@@ -126,15 +126,18 @@ const fault = z.discriminatedUnion("fault", [
   z.strictObject({ fault: z.literal("etcd-leader-moved"), ...timing }),
   /** Starts this number of other programs that use all of the machine's cores. */
   z.strictObject({ fault: z.literal("machine-busy"), programs: z.int().min(1).max(100), ...timing }),
-  /** Breaks nothing: sends a person's request with the command of this name, and expects an answer in time. */
+  /**
+   * Breaks nothing: sends an operator's request with the command of this name, and expects a response in
+   * time.
+   */
   z.strictObject({
     fault: z.literal("request"),
     kind: z.enum(["switchover", "failback", "reseed", "restart"]),
-    /** The region in the request; null: the command needs none. */
+    /** The region in the request, or null if the command needs none. */
     to: place.nullable().default(null),
     /** `anyhow`: another fault may prevent it. */
     ends: z.enum(["succeeded", "refused", "anyhow"]),
-    /** Regular expression that the answer must match. */
+    /** Regular expression that the response must match. */
     because: pattern.default(""),
     ...timing,
   }),
@@ -158,9 +161,9 @@ const scenario = z.strictObject({
       profile: z.enum(["fitted", "fast", "balanced", "cautious"]).default("fast"),
       /** With `fitted`: the agents begin as if they had run for an hour in which they were at most this late. */
       delays: span.optional(),
-      /** Whether the third region has no copy and only votes. */
+      /** Whether the third region has no member and only votes. */
       witness: z.boolean().default(false),
-      /** Whether each region keeps an archive in a folder. */
+      /** Whether each region keeps an archive in a directory. */
       archive: z.boolean().optional(),
       replication: z.enum(["synchronous", "asynchronous"]).default("synchronous"),
       /** Only for asynchronous replication. */
@@ -175,7 +178,7 @@ const scenario = z.strictObject({
       /** Added to the delay, uniformly between 0 and this. */
       jitter: span.default(0),
       lossPercent: z.number().min(0).max(100).default(0),
-      /** For each place and direction; 0: no limit. */
+      /** For each place and direction. Use 0 for no limit. */
       rateMbit: z.number().min(0).default(0),
     })
     .prefault({}),
@@ -186,7 +189,7 @@ const scenario = z.strictObject({
       readsPerSecond: z.number().min(0).default(20),
     })
     .prefault({}),
-  /** The region that leads etcd when the faults begin; null: any. */
+  /** The region that leads etcd when the faults begin, or null for any region. */
   etcdLeader: place.nullable().default(null),
   faults: z.array(fault).min(1),
   expect: z.strictObject({
@@ -197,7 +200,7 @@ const scenario = z.strictObject({
     writeGapMax: span,
     /** Latest acknowledgement by the old primary, counted from the fault, to any client, those in its own region included. */
     oldPrimaryAcksMax: span.nullable().default(null),
-    /** Most failed requests of clients outside that were safe to repeat. */
+    /** Most failed requests of clients outside that were safe to retry. */
     safeFailedMax: z.number().int().min(0).default(0),
     /** Most lost orders that were acknowledged. Above 0 only with asynchronous replication. */
     lostMax: z.number().int().min(0).default(0),
@@ -217,7 +220,7 @@ export type ReadScenario =
   | { readonly kind: "valid"; readonly scenario: Scenario }
   | { readonly kind: "invalid"; readonly problems: readonly string[] };
 
-/** `name`: that of the file without folder and `.yaml`. The scenario must have the same name. */
+/** `name`: that of the file without directory and `.yaml`. The scenario must have the same name. */
 export function readScenario(text: string, name: string): ReadScenario {
   let document: unknown;
   try {

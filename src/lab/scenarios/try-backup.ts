@@ -22,10 +22,10 @@ import type { ScenarioFault } from "./scenario.ts";
 type Damage = Extract<ScenarioFault, { fault: "backup" }>["damage"];
 
 const runFile = promisify(execFile);
-/** Exit codes that come with an answer: done, not as requested, damaged. */
+/** Exit codes that come with a response: done, not as requested, damaged. */
 const answers = [0, 7, 8];
 
-/** `withinMs`: time limit of each of the three commands. Rejects if a command fails without an answer. */
+/** `withinMs`: time limit of each of the three commands. Rejects if a command fails without a response. */
 export async function tryBackup(
   layout: LabLayout,
   damage: Damage,
@@ -53,7 +53,7 @@ export async function tryBackup(
   return { status: outcome === "failed" && !isNamed ? "failed without naming it" : outcome, detail };
 }
 
-/** Damages a file and returns its path below the data folder; empty: none. */
+/** Damages a file and returns its path below the data directory, or an empty string if none was damaged. */
 function breakBackup(data: string, damage: Damage): string {
   const largest = (folder: string, pattern: RegExp) =>
     readdirSync(join(data, folder), { recursive: true, encoding: "utf8" })

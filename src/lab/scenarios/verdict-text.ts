@@ -1,4 +1,4 @@
-/** Formats verdicts for people, as lines or as a row of a table. */
+/** Formats verdicts for users, as lines or as a row of a table. */
 import type { Stall } from "./machine-watch.ts";
 import type { Verdict } from "./verdict.ts";
 
@@ -7,13 +7,15 @@ export type Paint = (colour: "bold" | "green" | "red", text: string) => string;
 
 export interface Played {
   readonly name: string;
-  /** When it began, since 1970. Absent: it was left out, or an older version has written this. */
+  /**
+   * The start time, since 1970. Omitted if the scenario was skipped, or an older version wrote the record.
+   */
   readonly at?: number;
   /** The scenario in a sentence. */
   readonly about?: string;
-  /** null: the scenario could not be played. */
+  /** Null if the scenario could not be played. */
   readonly verdict: Verdict | null;
-  /** Why it could not be played; null: it was. */
+  /** Why the scenario could not run, or null if it ran. */
   readonly because: string | null;
   /** True if this machine lacks what the scenario needs, so that it was not tried. */
   readonly isLeftOut?: boolean;

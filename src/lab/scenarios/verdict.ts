@@ -1,15 +1,16 @@
 /**
  * Compares the expectations of a scenario with the observations, one line each.
  *
- * - Lost and doubled orders and other broken promises are counted over all clients, inside the affected region and
- *   outside.
- * - JUDGED-2. The network may deliver an answer after the first answer of the next primary, although it was sent in time. So two
- *   facts prove two writers: a request that was *sent* after a later term had already acknowledged, and a late acknowledgement to
- *   a client in the member's own region, which no network delays. The second does not count if the next primary holds the write: it
- *   committed before the promotion.
- * - Every acknowledgement of the old epoch counts against the old primary's deadline, unless an edge logged it as a recovered commit.
- * - The write gap and the failed requests are those of clients outside, because clients inside an isolated region can
- *   only wait.
+ * - Lost and doubled orders and other broken promises are counted over all clients, inside the affected
+ *   region and outside.
+ * - JUDGED-2. The network may deliver a response after the first response of the next primary, although it
+ *   was sent in time. So two facts prove two writers: a request that was *sent* after a later term had
+ *   already acknowledged, and a late acknowledgement to a client in the member's own region, which no network
+ *   delays. The second does not count if the next primary holds the write: it committed before the promotion.
+ * - Every acknowledgement of the old epoch counts against the old primary's deadline, unless an edge logged
+ *   it as a recovered commit.
+ * - The write gap and the failed requests are those of clients outside, because clients inside an isolated
+ *   region can only wait.
  */
 import type { MemberName, RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -26,7 +27,7 @@ import { isRecovered, type RecoveredCommit } from "./recovered-commits.ts";
 import type { Scenario } from "./scenario.ts";
 
 export interface ClientGroup {
-  /** Region in whose network the clients are; null: outside all regions. */
+  /** Region in whose network the clients are, or null if they are outside all regions. */
   readonly inside: RegionName | null;
   readonly history: LoadHistory;
 }
@@ -40,20 +41,23 @@ export interface Evidence {
   readonly faultAt: InstantMs;
   /** When the last fault ended. */
   readonly healedAt: InstantMs;
-  /** When all standbys streamed again; null: they did not. */
+  /** When all standbys streamed again, or null if they did not. */
   readonly wholeAt: InstantMs | null;
   readonly epoch: { readonly before: number; readonly after: number };
   /** Load average of the machine in the minute before the fault. */
   readonly loadAverage: number;
   /** Stalls of the machine, from before the start of the clients to the end. */
   readonly stalls: Stalls;
-  /** Of all agents. Absent: the scenario asks for none. */
+  /** The logs of all agents. Omitted if the scenario does not check them. */
   readonly logs?: string;
-  /** The status of an agent during the fault; null: not requested. */
+  /** The status of an agent during the fault, or null if not requested. */
   readonly statusSaid: string | null;
-  /** Requests of people during the run, with their answers. */
+  /** Requests of operators during the run, with their responses. */
   readonly asked: readonly SubmittedRequest[];
-  /** The verdict on the registers, lists and banks that clients outside used during the run; null: there were none. */
+  /**
+   * The verdict on the registers, lists and banks that clients outside used during the run, or null if there
+   * were none.
+   */
   readonly history: HistoryVerdict | null;
 }
 
@@ -62,7 +66,7 @@ export interface Verdict {
   readonly met: boolean;
   readonly checks: readonly Objective[];
   readonly figures: Figures;
-  /** Why the run proves nothing; empty: it does. */
+  /** Why the run proves nothing. Empty if the run is conclusive. */
   readonly problems: readonly string[];
   readonly violations: readonly string[];
 }
@@ -70,21 +74,24 @@ export interface Verdict {
 export interface Figures {
   readonly writeGapMs: SpanMs;
   readonly resumedAfterMs: SpanMs | null;
-  /** Last acknowledgement by the primary that the fault hit, counted from the fault; null: none after it. */
+  /**
+   * Last acknowledgement by the primary that the fault hit, counted from the fault, or null if there was none
+   * after it.
+   */
   readonly oldPrimaryAcksMs: SpanMs | null;
   /** Acknowledgements that `oldPrimaryAcksMs` leaves out, because an edge recovered their commits. */
   readonly recoveredAcks: number;
-  /** First acknowledgement by the next primary, counted from the fault; null: there was none. */
+  /** First acknowledgement by the next primary, counted from the fault, or null if there was none. */
   readonly newPrimaryAcksMs: SpanMs | null;
   readonly acknowledged: { readonly outside: number; readonly inside: number };
-  /** Outcomes of the statements in the history that was checked; null: there was no history. */
+  /** Outcomes of the statements in the history that was checked, or null if there was no history. */
   readonly history: HistoryVerdict["outcomes"] | null;
   readonly requests: number;
   readonly safeFailed: number;
   readonly unsafeFailed: number;
   readonly failures: Readonly<Record<string, number>>;
   readonly wholeAfterMs: SpanMs | null;
-  /** Requests of people, each with its answer. */
+  /** Requests of operators, each with its response. */
   readonly requested: readonly string[];
   readonly epoch: Evidence["epoch"];
   /** Load average of the machine in the minute before the fault. On a busy machine the figures describe the machine. */
@@ -289,7 +296,7 @@ export function judge(evidence: Evidence): Verdict {
   };
 }
 
-/** JUDGED-2: the longest proven overlap of two writers; 0: none. */
+/** JUDGED-2: the longest proven overlap of two writers, or 0 if there was none. */
 function proveOverlap({ groups, regionOf }: Evidence, { writers, late }: CheckedWriters): SpanMs {
   let longest = writers.overlapProvenMs;
   for (const { inside, history } of groups) {
@@ -304,8 +311,8 @@ function proveOverlap({ groups, regionOf }: Evidence, { writers, late }: Checked
 }
 
 /**
- * JUDGED-2: the old primary's last acknowledgement, by what clients in its region received and by when others sent their
- * requests; null: none after the fault.
+ * JUDGED-2: the old primary's last acknowledgement, by what clients in its region received and by when others
+ * sent their requests, or null if there was none after the fault.
  */
 function lastOfOldPrimary(
   { groups, regionOf, epoch, faultAt }: Evidence,
