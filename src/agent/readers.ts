@@ -3,7 +3,7 @@
  * before a promotion.
  *
  * READERS-3. A promotion begins only when the gate has confirmed that no reader is left, or when the last
- * permission has expired. Otherwise a reader's session could write on a primary beyond its lease.
+ *     permission has expired. Otherwise a reader's session could write on a primary beyond its lease.
  */
 
 import type { AgentState, DataStoreState } from "../core/machine/state.ts";

@@ -44,7 +44,7 @@ export class Client {
   readonly #chance: Random;
   readonly #thinkMs: number;
   #session: Session | null = null;
-  /** The last write that its session was told of, or null if there is none, or the session has ended. */
+  /** The last write acknowledged to its session. Null if there is none, or the session has closed. */
   #told: (Write & { readonly site: RegionParts }) | null = null;
   #turn = 0;
 

@@ -16,21 +16,21 @@
  * SAFE-11. No member is promoted without an epoch that was claimed for it.
  * SAFE-12. A link that is cut in one direction costs one change of primary at most.
  * SAFE-13. An empty or older routing table is never published.
- * SAFE-14. A member never leads in a jurisdiction where the data may not be.
+ * SAFE-14. A member is never primary in a jurisdiction where the data may not be.
  * SAFE-15. Every fault ends by itself.
  * SAFE-16. Load stays under capacity in a recovery: no agent orders more than 150 operations in 10 s, or wakes itself without
  *     end.
  *
  * What other failover systems get wrong, as rules:
  *
- * TRAP-1. An asynchronous primary does not run on alone, however far ahead of its copies it gets.
+ * TRAP-1. An asynchronous primary does not run on alone, however far ahead of its standbys it gets.
  * TRAP-2. The role that a member should have is compared with its real one.
  * TRAP-3. No promotion may take for ever.
- * TRAP-4. No copy is trusted by its name.
+ * TRAP-4. No member is trusted by its name.
  * TRAP-5. The published position never goes down.
- * TRAP-6. The last primary comes back only if its copy still has every acknowledged write.
+ * TRAP-6. The last primary comes back only if its data still has every acknowledged write.
  * TRAP-7. A claim keeps the record of the primary before it.
- * TRAP-8. A write without an answer is not taken for refused, since it may still take effect.
+ * TRAP-8. A write without a response is not treated as refused, since it may still take effect.
  * TRAP-9. No older record overwrites a newer one.
  * TRAP-10. No standby follows a primary that has not committed.
  */

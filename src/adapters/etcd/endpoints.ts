@@ -3,13 +3,13 @@
  * when it responds again. ETCD-3 and ETCD-5: `connections.ts`.
  *
  * ETCD-1. Every attempt has its own deadline, because etcd clients wait for ever for a member that is stopped
- * or cut off. The round trip to the endpoint is added to it.
+ *     or cut off. The round trip to the endpoint is added to it.
  * ETCD-2. An attempt that may have taken effect is retried only if that does no harm (reads).
  * ETCD-4. Silent endpoints come last, because each try of a stopped one costs an attempt. Checks in the
- * background find out when they respond again.
+ *     background find out when they respond again.
  * ETCD-6. After a single slow response, the preferred endpoint is used again as soon as it responds: if it is
- * far from the others, each write through another member takes longer. If it soon falls silent again, the
- * return waits for the next round.
+ *     far from the others, each write through another member takes longer. If it soon falls silent again, the
+ *     return waits for the next round.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { CallOptions } from "@connectrpc/connect";

@@ -143,7 +143,7 @@ export class AgentClient {
    */
   readonly audit = (after: number | null) =>
     this.#call<{
-      readonly region: string /** Absent: an older agent. */;
+      readonly region: string /** Older agents omit `end`. */;
       readonly end?: number;
       readonly lines: readonly string[];
     }>("GET", `/v1/audit${after === null ? "" : `?after=${after}`}`);

@@ -3,7 +3,7 @@
  * would.
  *
  * JOURNEY-1. A check that writes runs on schedule only if its `every` is set: the default alone never creates
- * orders.
+ *     orders.
  */
 
 import type { RegionName } from "../../core/model/id.ts";

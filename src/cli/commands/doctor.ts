@@ -32,7 +32,7 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** A shorter run has too few samples to cover 99 of 100 cases, and users would not wait for a longer one. */
+/** In a shorter run the 99th percentile is just the maximum, and users would not wait for a longer one. */
 const spanMs = { min: 3000, max: 3_600_000 };
 
 interface DnsOptions {

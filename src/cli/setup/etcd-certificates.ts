@@ -15,7 +15,7 @@ import type { Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 
 /**
- * The names under which agents read them from the secrets directory, and the authority's key, with which each
+ * The names under which agents read them from the secrets directory, and the CA's key, with which each
  * database host makes its own.
  */
 const files = {

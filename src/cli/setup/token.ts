@@ -1,5 +1,5 @@
 /**
- * The token of an invitation: where the new host asks, whom it believes there, and the secret that lets it in.
+ * An invitation token: the address of the inviter, the certificate to trust there, and the secret for joining.
  *
  * | bytes | |
  * |---|---|

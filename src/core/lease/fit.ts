@@ -3,14 +3,14 @@
  * days, plus a margin.
  *
  * FIT-1. A late renewal interrupts writes if it arrives after the freeze. So the time from a due renewal to
- * the freeze is four times the longest delay, of the agent or the control store, in the last three days in
- * which this agent ran. For delays in the current and the previous hour, the factor is six.
+ *     the freeze is four times the longest delay, of the agent or the control store, in the last three days
+ *     in which this agent ran. For delays in the current and the previous hour, the factor is six.
  * FIT-2. A delay counts immediately, except in an agent's first ten seconds. It is forgotten when the hour in
- * which it happened is three days old.
+ *     which it happened is three days old.
  * FIT-3. Without ten minutes of measurements the lease is as long as that of `balanced`, and it is never
- * longer. For the rest of the first hour it is at least `shortestEarlyMs`.
+ *     longer. For the rest of the first hour it is at least `shortestEarlyMs`.
  * FIT-4. The lease is never shorter than `fittedLeaseMinMs`, however punctual the host was, because a first
- * long stall comes without warning.
+ *     long stall comes without warning.
  */
 import { describeSpan } from "../model/primitives/describe.ts";
 import { fittedLeaseMinMs, leaseProfiles, profileForLease } from "../model/profile.ts";

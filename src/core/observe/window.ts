@@ -2,7 +2,7 @@
  * Turns samples into one vantage point's observation.
  *
  * WINDOW-1. Asymmetric on purpose, after gdnsd: down after few failures in a row, up again only after more
- * successes in a     row, so that a flapping target stays down and its traffic does not flap.
+ *     successes in a     row, so that a flapping target stays down and its traffic does not flap.
  */
 
 export interface Window {

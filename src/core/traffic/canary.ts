@@ -62,7 +62,7 @@ export function servesLess(
 }
 
 /**
- * TRIAL-3. At a region's own edges, the canary gets its share of the region's weight. Other edges send
+ * TRIAL-3: At a region's own edges, the canary gets its share of the region's weight. Other edges send
  * everything to the current version.
  */
 export function shareWithCanaries<T extends { readonly target: Target; readonly isEjected: boolean }>(

@@ -6,7 +6,7 @@
  * tries a target that is drained, forbidden or fenced, or has weight 0.
  *
  * TABLE-6. An edge ejects and retries only among the listed targets. It never changes the primary, and never
- * uses a region that is drained, forbidden or fenced.
+ *     uses a region that is drained, forbidden or fenced.
  */
 import type { RegionName } from "../model/id.ts";
 import type { RegionState, RoutingTable, ServiceRoute, Target } from "../model/routing.ts";

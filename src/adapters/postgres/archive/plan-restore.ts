@@ -2,7 +2,7 @@
  * Chooses what a data store is restored from: the base backup, the timeline, and where its recovery stops.
  *
  * RESTORE-7. A moment is restored from the history that was active at that moment, also if a restore in place
- * or a major upgrade has left it since.
+ *     or a major upgrade has left it since.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { segmentName } from "../../../core/archive/layout.ts";

@@ -3,7 +3,7 @@
  * reachable only through its socket.
  *
  * RESTORE-3. An interrupted restore resumes: the copy at the incomplete file, and the recovery from its last
- * checkpoint.
+ *     checkpoint.
  */
 
 import { existsSync } from "node:fs";

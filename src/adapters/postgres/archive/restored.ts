@@ -2,7 +2,7 @@
  * Stages restored data next to a member's data, until the member starts on it (`core/machine/restore.ts`).
  *
  * RESTORE-6. The member's previous data is kept in full, on the same disk, until an operator removes it. Each
- * move is recorded before it starts, and resumes after an interruption.
+ *     move is recorded before it starts, and resumes after an interruption.
  */
 
 import { execFile } from "node:child_process";

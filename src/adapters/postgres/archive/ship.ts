@@ -7,11 +7,11 @@
  *
  * SHIP-1. A timeline's record and history are stored before its WAL.
  * SHIP-2. A destination that has lost its contents is an error, and receives nothing: its disk may not be
- * mounted.
+ *     mounted.
  * SHIP-3. Nothing is written next to the archive of another live cluster: a restore would choose the newer of
- * the two.
+ *     the two.
  * SHIP-4. Data that returns to a history that it had left continues from what the destination has of it,
- * since that WAL may no longer be on any member.
+ *     since that WAL may no longer be on any member.
  */
 
 import { readFile } from "node:fs/promises";

@@ -176,7 +176,7 @@ export class Suspicion {
   }
 
   /**
-   * SUSPECT-2. The number of routes that share the comparison with this request, or 0 if it is not compared.
+   * SUSPECT-2: The number of routes that share the comparison with this request, or 0 if it is not compared.
    */
   routesWith({ route, client }: RequestOrigin, now: InstantMs): number {
     const isAffected =

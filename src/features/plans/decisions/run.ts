@@ -2,18 +2,19 @@
  * Executes a plan: computes an agent's next move from the run's record and the agent's state.
  *
  * RUN-1. Every agent may write the next step, by compare-and-swap. So a run continues when the agent that
- * started it, or its region, fails.
+ *     started it, or its region, fails.
  * RUN-2. A step is recorded as begun before its effect. If its agent is lost before reporting the outcome,
- * the step is measured. An idempotent step is retried with the same key; for any other, an operator is asked.
+ *     the step is measured. An idempotent step is retried with the same key; for any other, an operator is
+ *     asked.
  * RUN-3. A failed step is neither retried nor skipped automatically: the run waits for an operator, and
- * parallel steps continue.
+ *     parallel steps continue.
  * RUN-4. A run has succeeded only when clients are served.
  * RUN-5. A record counts only if it is not older than what this host has seen of the run. Otherwise signed
- * records could be replayed, and their steps would start again.
+ *     records could be replayed, and their steps would start again.
  * RUN-6. A plan has one open run. Each run's ID is derived from the previous one, so one of two concurrent
- * starts finds its record taken.
+ *     starts finds its record taken.
  * RUN-7. While a version's trial is paused (TRIAL-1), its bake neither passes nor times out, and the version
- * gets no larger share. The bake restarts afterwards.
+ *     gets no larger share. The bake restarts afterwards.
  */
 import type { Condition, ExternalAction, PlanStep, StepAction } from "../../../core/model/plan.ts";
 import type { Run, RunEnd, StepProgress } from "../../../core/model/run.ts";
