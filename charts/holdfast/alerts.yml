@@ -1,40 +1,51 @@
-# Alert rules for Prometheus, for those who let Alertmanager tell them. Agents tell people themselves too: docs/guide/alerting.md.
-# Scrape every agent and every edge (docs/guide/monitoring.md). severity: critical wakes somebody, warning waits until morning.
+# Alert rules for Prometheus. Scrape every agent and every edge (docs/guide/monitoring.md).
+# A critical alert pages, and a warning can wait until morning. Critical rules follow holdfast_alert, so they fire when the
+# agents themselves would page (docs/guide/alerting.md). Burn-rate rules come from "holdfast config slo".
 groups:
   - name: holdfast
     rules:
+      - alert: HoldfastAbsent
+        expr: absent(holdfast_build_info)
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "no Holdfast agent responds to Prometheus"
+          description: "All regions may be down, and no agent can send an alert."
+
+      - alert: HoldfastUrgentProblem
+        expr: max by (code, subject) (holdfast_alert{urgency="page",code!~"writes-stopped|commits-blocked|unprotected|region-silent|disk|damaged|budget-burn"})
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.code }}: {{ $labels.subject }}"
+          description: "holdfast status explains the problem, and what to do."
+
       - alert: HoldfastWritesStopped
-        expr: max by (data_store) (holdfast_has_primary) == 0 unless max by (data_store) (holdfast_planned_pause) == 1
-        for: 10s
+        expr: max by (data_store) (label_replace(holdfast_alert{code="writes-stopped",urgency="page"}, "data_store", "$1", "subject", "(.*)"))
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.data_store }} has no primary: writes wait or fail"
           description: "holdfast status says why no member takes over, and what to do."
 
       - alert: HoldfastCommitsBlocked
-        # An automatic failover is over before this fires.
-        expr: max by (data_store) (holdfast_commit_wait_seconds) >= 20
+        expr: max by (data_store) (label_replace(holdfast_alert{code="commits-blocked",urgency="page"}, "data_store", "$1", "subject", "(.*)"))
         labels: { severity: critical }
         annotations:
           summary: "commits of {{ $labels.data_store }} do not complete"
           description: "holdfast status says what they wait for, and why the primary stays."
 
       - alert: HoldfastNotProtected
-        expr: max by (data_store) (holdfast_can_take_over) == 0 and max by (data_store) (holdfast_has_primary) == 1
-        for: 1m
+        expr: max by (data_store) (label_replace(holdfast_alert{code="unprotected",urgency="page"}, "data_store", "$1", "subject", "(.*)"))
         labels: { severity: critical }
         annotations:
-          summary: "if the primary of {{ $labels.data_store }} fails now, no member takes over by itself"
+          summary: "if the primary of {{ $labels.data_store }} fails now, no member can take over"
           description: "holdfast status says what is missing: a standby, agents that can vote, or the control store."
 
       - alert: HoldfastRegionSilent
-        # Of those who report: an agent that is cut off hears itself alone.
-        expr: avg by (region) (holdfast_region_agent_alive) < 0.5
-        for: 15s
+        expr: max by (region) (label_replace(holdfast_alert{code="region-silent",urgency="page"}, "region", "$1", "subject", "(.*)"))
         labels: { severity: critical }
         annotations:
           summary: "the agent of {{ $labels.region }} is silent"
-          description: "Customers are served from elsewhere; the next fault may not be survived."
+          description: "holdfast status shows whether users are served, and what the next fault would cost."
 
       - alert: HoldfastServiceDown
         expr: max by (service) (holdfast_service_down_regions) > 0
@@ -48,7 +59,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "the journey {{ $labels.journey }} of {{ $labels.service }} fails at {{ $labels.instance }}"
+          summary: "the synthetic check {{ $labels.journey }} of {{ $labels.service }} fails at {{ $labels.instance }}"
 
       - alert: HoldfastServiceDegraded
         expr: max by (service) (holdfast_service_level) > 0
@@ -58,11 +69,10 @@ groups:
           summary: "{{ $labels.service }} has run at level {{ $value }} for half an hour"
 
       - alert: HoldfastDiskNearlyFull
-        expr: min by (member) (holdfast_member_disk_free_ratio) < 0.1
-        for: 1m
+        expr: max by (member) (label_replace(holdfast_alert{code="disk",urgency="page"}, "member", "$1", "subject", "(.*)"))
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.member }} has {{ $value | humanizePercentage }} of its disk left"
+          summary: "the disk of {{ $labels.member }} is nearly full"
 
       - alert: HoldfastConnectionsNearlyTaken
         expr: max by (member) (holdfast_member_connections_ratio) >= 0.9
@@ -72,7 +82,7 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the connections of {{ $labels.member }} are taken"
 
       - alert: HoldfastCopyDamaged
-        expr: max by (member) (holdfast_member_damaged) == 1
+        expr: max by (member) (label_replace(holdfast_alert{code="damaged",urgency="page"}, "member", "$1", "subject", "(.*)"))
         labels: { severity: critical }
         annotations:
           summary: "pages of {{ $labels.member }} have failed their checksum"
@@ -97,7 +107,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "messages to {{ $value }} receivers do not arrive"
+          summary: "notifications to {{ $value }} receivers do not arrive"
 
       - alert: HoldfastVersionsDiffer
         expr: count(count by (version) (holdfast_build_info or holdfast_edge_build_info)) > 1
@@ -139,6 +149,6 @@ groups:
       - alert: HoldfastRequestsHeld
         expr: sum(holdfast_edge_held) > 0
         for: 30s
-        labels: { severity: critical }
+        labels: { severity: warning }
         annotations:
           summary: "edges have held requests for 30 seconds: {{ $value }} wait now"
