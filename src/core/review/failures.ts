@@ -30,6 +30,7 @@ export const failureKinds: readonly FailureKind[] = [
       "blackhole-new-primary",
       "blackhole-primary-and-etcd-leader",
       "far-apart",
+      "backlog-after-failover",
       "witness-lost",
       "second-loss-kill",
       "second-loss-cut",

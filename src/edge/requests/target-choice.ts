@@ -62,7 +62,7 @@ function isLimitBinding({ scope: { context, backend }, arrival }: ChoiceFacts): 
   const shedsLoad = classes !== undefined || levels !== undefined || context.hasConcurrencySetting;
   if (shedsLoad) return true;
   return (
-    context.outages.hadOutageSince(dataStores, arrival.arrivedAt) &&
+    (backend.hasFailoverBacklog || context.outages.hadOutageSince(dataStores, arrival.arrivedAt)) &&
     lastPauseMs < holdLeftMs(backend, arrival)
   );
 }

@@ -27,6 +27,9 @@ import { type InstanceOptions, InstanceRoutes } from "./instance-routes.ts";
 import { keyOf, type PickerContext, TargetPicker } from "./target-picker.ts";
 import { Upstream } from "./upstream.ts";
 
+/** With a third of its capacity to spare, a service needs this long to catch up on a pause of 10 s. */
+const backlogMaxMs = 30_000;
+
 /** The fault of a drill, with its expiry by the host's monotonic clock. */
 export type TimedFault = Omit<EdgeFault, "forMs"> & { readonly until: InstantMs };
 
@@ -38,6 +41,7 @@ interface FinishedTry {
 }
 
 export class ServiceBackend {
+  #primaryChangedAt = Number.NEGATIVE_INFINITY;
   readonly name: string;
   /** The route, expanded to one target for each instance. */
   route: ServiceRoute;
@@ -110,10 +114,17 @@ export class ServiceBackend {
     const now = monotonicNow();
     this.habits.recordResponse(kind, tookMs, now);
     if (this.overflow === null || isLongPoll || (status !== null && 400 <= status)) return;
+    // That queue passes soonest beside the primary, where a request occupies a SQL session for the shortest time.
+    if (this.hasFailoverBacklog) return;
     // A redirect to the login page says nothing about the time of the page itself.
     const key = `${kind} ${status}`;
     if (region === this.#context.ownRegion) this.overflow.recordLocal(key, tookMs, now);
     else if (this.route.prefer?.regions.includes(region)) this.overflow.recordForwarded(key, tookMs, now);
+  }
+
+  /** Whether the service may still be working off the requests that waited for a new primary. */
+  get hasFailoverBacklog(): boolean {
+    return monotonicNow() < this.#primaryChangedAt + backlogMaxMs;
   }
 
   /**
@@ -127,6 +138,7 @@ export class ServiceBackend {
   }
 
   primaryChanged(now: InstantMs): void {
+    this.#primaryChangedAt = now;
     this.writes.primaryChanged();
     this.#sampler?.primaryChanged(now);
   }
