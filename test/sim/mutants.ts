@@ -611,6 +611,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: "a copy that was promoted itself is taken for a part of the other",
+    plan: "proof6-promoted-behind-the-best.json",
     trap: 0,
     file: "machine/follow-primary.ts",
     find: "  if (diskEpochOf(inspection) > claim.primaryEpoch) return null;\n",
@@ -635,8 +636,8 @@ export const mutants: readonly Mutant[] = [
     name: "an observer that is cut off accuses everybody",
     trap: 0,
     file: "judge/judge.ts",
-    find: `return sights.length > 1 && sights.every((sight) => sight === "down");`,
-    replace: "return sights.length < 0;",
+    find: `return observations.length > 1 && observations.every((observation) => observation === "down");`,
+    replace: "return false;",
     also: [
       {
         file: "judge/judge.ts",
