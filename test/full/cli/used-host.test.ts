@@ -130,6 +130,7 @@ test("init installs what is missing when it is asked to, and says how when it is
   mkdirSync(programs);
   const install = `#!/bin/sh\necho "$@" >> ${programs}/asked\n[ $1 = update ] || /bin/ln -s /bin/true ${programs}/etcd\n`;
   writeFileSync(join(programs, "apt-get"), install, { mode: 0o755 });
+  writeFileSync(join(programs, "apt-cache"), "#!/bin/sh\necho Candidate: 3.5.16-4\n", { mode: 0o755 });
   const place = ["--config-dir", join(home, "new", "etc"), "--state-dir", join(home, "new", "state")];
   const regions = ["--region=a=127.0.23.4", "--region=b=127.0.23.5", "--witness=c=127.0.23.6", "--here=c"];
   const init = (...more: readonly string[]) =>
