@@ -37,6 +37,8 @@ export interface AgentParts extends Ports, ArchiveParts, AlertParts, OutcomePart
   readonly openPortProbe?: OpenPortProbe;
   /** Returns the state of the links between regions. Omitted if they are not measured. */
   readonly links?: () => readonly LinkView[];
+  /** Whether this host misses single beacons, as opposed to all of them for a while. */
+  readonly hasScatteredLoss?: () => boolean;
   /** Host -> the shortest recent round trip to it, in milliseconds. */
   readonly distances?: () => ReadonlyMap<string, number>;
   /** Returns the access section of the status. If omitted, the status has none. */

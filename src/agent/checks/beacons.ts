@@ -2,7 +2,7 @@
  * Measures the links between regions: each agent sends a small datagram to every other one at least twice a second, to the port of its API.
  *
  * Each datagram contains what its sender hears from the others, so every agent knows the whole matrix, even without the control store.
- * The distances decide where requests are served, and lasting loss can start a switchover. No lease depends on either.
+ * The distances decide where requests are served, and lasting loss can move the primary. No lease depends on either.
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { createSocket, type Socket } from "node:dgram";
@@ -14,6 +14,7 @@ import type { Address } from "../../core/model/topology.ts";
 import {
   beaconPauseMs,
   distanceOf,
+  hasScatteredLoss,
   judgeLinks,
   type LinkMeasurements,
   linkName,
@@ -100,6 +101,10 @@ export class Beacons {
     const links = judgeLinks(rows, this.#bad);
     this.#bad = new Set(links.filter(({ isBad }) => isBad).map(linkName));
     return links;
+  }
+
+  hasScatteredLoss(): boolean {
+    return [...this.#traces.values()].some(hasScatteredLoss);
   }
 
   distances(): ReadonlyMap<RegionName, SpanMs> {

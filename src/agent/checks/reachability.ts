@@ -25,7 +25,11 @@ interface Machine {
 export function startReachability(
   runtime: Runtime,
   machine: Machine,
-  { links, openPortProbe }: Pick<AgentParts, "links" | "openPortProbe">,
+  {
+    links,
+    hasScatteredLoss,
+    openPortProbe,
+  }: Pick<AgentParts, "links" | "hasScatteredLoss" | "openPortProbe">,
 ): void {
   const { topology, self } = machine.state();
   if (openPortProbe)
@@ -35,7 +39,7 @@ export function startReachability(
   let loss = noLoss;
   runtime.every("evaluating the links between regions", 1000, () => {
     const before = loss.verdict;
-    loss = observeLoss(loss, topology, self, links());
+    loss = observeLoss(loss, topology, self, links(), hasScatteredLoss?.());
     if (loss.verdict !== before) machine.tell({ kind: "links-judged", lossy: loss.verdict });
   });
 }

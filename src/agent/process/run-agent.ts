@@ -162,6 +162,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     prober: new HttpProber({ region: regionOfHost(topology, region), trust: trust.live }),
     openPortProbe: (port, address) => new TcpPortProbe(port, address),
     links: () => beacons.view(),
+    hasScatteredLoss: () => beacons.hasScatteredLoss(),
     distances: () => beacons.distances(),
     silence: beacons.silence,
     outcomes: { sources, previous: former?.agent.outcomes.trackers, savedLedger: history.ledger },

@@ -7,7 +7,7 @@
  *   if the primary's own host sees them too, or while a backlog of WAL fills its links.
  * USABLE-3. The primary moves only if that majority reaches the same port of a standby that can take over.
  * USABLE-4. An automatic move needs mode `auto`, and loses no acknowledged write. If a failover could lose one, or the links
- *   merely lose packets, the move is a switchover within the limits of `storageFailover`.
+ *   lose only some packets, the move is a switchover within the limits of `storageFailover`.
  * USABLE-5. If the next primary is unusable too, the move did not help, and only an operator's approval repeats it.
  */
 
@@ -128,16 +128,19 @@ export function decideUsability(
   const isAsynchronous = dataStore.replication === "asynchronous";
   // A switchover needs the local gate to drain the sessions, and replication to send the last WAL.
   const canSwitchOver = "port" in symptom && symptom.port === "gate" && best.report.streaming;
-  if (symptom.kind === "lossy" || (isAsynchronous && canSwitchOver))
-    return switchOver(facts, best.member, finding);
+  if (isAsynchronous && canSwitchOver) return switchOver(facts, best.member, finding);
 
   const unproven = blockWithoutProof(facts, finding);
-  if (unproven) return unproven;
   const failOver = {
     kind: "fail-over",
     because: finding,
     successors: successors.map(({ member }) => member.name),
   } as const;
+  if (symptom.kind === "lossy") {
+    const mayFailOver = mode === "auto" && policy.onSlow && !isAsynchronous && !unproven && !lease.abandoned;
+    return symptom.links.isHeavy && mayFailOver ? failOver : switchOver(facts, best.member, finding);
+  }
+  if (unproven) return unproven;
   if (facts.isApproved) return failOver;
   const awaitApproval = (code: MoveBlocker, why: string): MoveDecision => ({
     ...hold(code, finding, `${why}; to fail over, run: holdfast approve ${dataStore.name}`),

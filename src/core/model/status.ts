@@ -187,6 +187,8 @@ export interface LinkView {
 /** All links from one host to other regions lose packets. */
 export interface LossyLinks {
   readonly lostPercent: number;
+  /** Whether the loss stalls connections for seconds, so that a switchover would take longer than a failover. */
+  readonly isHeavy?: boolean;
   /** The links between other hosts that are healthy in both directions. */
   readonly clean: readonly Pick<LinkView, "from" | "to">[];
 }

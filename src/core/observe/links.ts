@@ -128,3 +128,9 @@ export function measureLink(
 export function distanceOf({ roundTripsMs }: Trace): SpanMs | null {
   return roundTripsMs.length < window / 2 ? null : Math.min(...roundTripsMs);
 }
+
+/** Whether beacons are missing in several places, up to the latest ones. One interruption, however long, leaves one gap. */
+export function hasScatteredLoss({ numbers }: Trace): boolean {
+  const gaps = numbers.map((number, index) => (numbers[index - 1] ?? number) + 1 < number);
+  return gaps.filter(Boolean).length > 1 && gaps.slice(-window / 4).includes(true);
+}

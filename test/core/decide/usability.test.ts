@@ -71,9 +71,19 @@ const lossy = {
     ],
   },
 };
+const heavy = { lossyLinks: { ...lossy.lossyLinks, lostPercent: 30, isHeavy: true } };
 const flapping = seen("gate", "up", "unstable", "down");
 const dead = { hasUnresponsiveGate: true };
 const cases: readonly (readonly [string, string, Partial<PrimaryFacts>, Partial<MoveFacts>?])[] = [
+  ["heavy loss", "fail-over", heavy],
+  ["heavy loss in mode approve", "mode", heavy, { mode: "approve" }],
+  ["heavy loss with onSlow off", "off", heavy, { policy: { ...policy, onSlow: false } }],
+  [
+    "heavy loss and asynchronous replication",
+    "to central",
+    heavy,
+    { dataStore: { ...dataStore, replication: "asynchronous" } },
+  ],
   ["lossy links", "to central", lossy],
   ["lossy links and a drained region", "to east", lossy, { drained: new Set(["central"]) }],
   ["lossy links during the hold-down", "hold-down", lossy, { moveAgesMs: [1000] }],

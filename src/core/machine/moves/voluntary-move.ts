@@ -16,6 +16,7 @@ import { hasRecentHeartbeat } from "../reachability.ts";
 import { rankingFacts, reportsOf } from "../reports.ts";
 import { approvalFor } from "../requests.ts";
 
+const lossDelayMs: SpanMs = 10_000;
 const dayMs: SpanMs = 24 * 3_600_000;
 
 export function moveFacts(
@@ -26,7 +27,10 @@ export function moveFacts(
 ): MoveFacts {
   const { at, state } = context;
   const { topology } = state;
-  const isRecent = (host: HostName) => hasRecentHeartbeat(state, at, host);
+  // Packet loss delays the heartbeats, while the beacons show that their senders are alive.
+  const delayMs = (host: HostName) =>
+    state.lossyLinks?.clean.some(({ from }) => from === host) ? lossDelayMs : 0;
+  const isRecent = (host: HostName) => hasRecentHeartbeat(state, at - delayMs(host), host);
   const reports = [...reportsOf(context, draft)].filter(([name]) =>
     isRecent(hostOfMember(draft.dataStore, name) ?? state.self),
   );
