@@ -28,7 +28,12 @@ const published = {
   "witness/witness": "flapping slow-etcd-leader",
   "patroni/primary": "cut-off flapping replication-blocked edge-frozen postgres-frozen",
 };
-const defaults = { profile: "fitted", replication: "synchronous", withDefaults: true } as const;
+const defaults = {
+  profile: "fitted",
+  replication: "synchronous",
+  withDefaults: true,
+  seedMegabytesPerSecond: 10,
+} as const;
 const systems: Readonly<Record<string, System>> = {
   members: holdfast(defaults),
   witness: holdfast({ ...defaults, witness: true }),

@@ -15,6 +15,7 @@ interface HoldfastSettings {
   readonly withDefaults?: boolean;
   /** Whether the third region is a witness with a WAL copy. */
   readonly witness?: boolean;
+  readonly seedMegabytesPerSecond?: number;
 }
 
 /** Of asynchronous data: how much may be lost, and how old a copy may be that is promoted. */
@@ -35,7 +36,7 @@ export function holdfast(settings: HoldfastSettings): System {
 }
 
 async function start(
-  { profile, replication, withDefaults = false, witness = false }: HoldfastSettings,
+  { profile, replication, withDefaults = false, witness = false, seedMegabytesPerSecond }: HoldfastSettings,
   { say, signal, roundTripMs = 0 }: Surroundings,
 ): Promise<RunningSystem> {
   // The PostgreSQL of the peers, or its speed would be compared as well.
@@ -44,6 +45,7 @@ async function start(
     topology: { profile, witness, replication, rpo: asynchronousRpoMs },
     links: linksWithRoundTrip(roundTripMs),
     installed: { withDefaults },
+    seedMegabytesPerSecond,
     disks: null,
     withClocks: false,
     withNames: false,

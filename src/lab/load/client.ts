@@ -11,6 +11,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { deferred } from "../../host/deferred.ts";
 import { jsonIfAny } from "../../host/files/json.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import type { FailedTry } from "./record.ts";
 
 /** A location of clients with the edges that they know, nearest first, as DNS would return several addresses. */
 export interface ClientLocation {
@@ -57,11 +58,13 @@ export interface ClientResult {
   readonly doneAt: InstantMs;
 }
 
+const failedTriesMax = 200_000;
 const bodyMaxBytes = 1 << 20;
 /** Pause after all edges have failed, because refused connections would otherwise cause a busy loop. */
 const roundPauseMs = 50;
 
 export class Client {
+  readonly failedTries: FailedTry[] = [];
   readonly #place: ClientLocation;
   readonly #times: ClientTimes;
   readonly #agents: ReadonlyMap<string, Agent>;
@@ -88,9 +91,16 @@ export class Client {
         const attempt = await this.#attempt(edge, ask, deadline, { connectMs, withinMs });
         last = { ...attempt, edge, tries, lastTryAt: now, doneAt: monotonicNow() };
         if (attempt.failure === "") return last;
+        if (this.failedTries.length < failedTriesMax)
+          this.failedTries.push({
+            edge,
+            isRead: ask.method === "GET",
+            sentAt: attempt.sentAt,
+            doneAt: last.doneAt,
+          });
         if (attempt.failure === "timeout") withinMs *= 2;
         this.#avoidUntil.set(edge, monotonicNow() + this.#times.avoidMs);
-        if (attempt.sent && !ask.repeatable) return last;
+        if (attempt.sentAt !== null && !ask.repeatable) return last;
       }
       await sleep(Math.max(0, Math.min(roundPauseMs, deadline - monotonicNow())));
     }
@@ -114,9 +124,9 @@ export class Client {
     { connectMs, withinMs }: Waits,
   ): Promise<Attempt> {
     const { promise, resolve } = deferred<Attempt>();
-    const state: { sent: boolean; timer?: NodeJS.Timeout } = { sent: false };
+    const state: { sentAt: InstantMs | null; timer?: NodeJS.Timeout } = { sentAt: null };
     const failed = (failure: string) =>
-      resolve({ failure, sent: state.sent, status: 0, headers: {}, body: null });
+      resolve({ failure, sentAt: state.sentAt, status: 0, headers: {}, body: null });
     const request = httpRequest(`${edge}${ask.path}`, {
       method: ask.method,
       headers: { ...ask.headers, "content-length": Buffer.byteLength(ask.body) },
@@ -128,7 +138,7 @@ export class Client {
       // A request that must not be repeated waits until the deadline once it is sent.
       const leftMs = Math.max(1, deadline - monotonicNow());
       const answerMs = ask.repeatable ? Math.max(1, sinceAt + withinMs - monotonicNow()) : leftMs;
-      const ms = Math.min(leftMs, state.sent ? answerMs : connectMs);
+      const ms = Math.min(leftMs, state.sentAt === null ? connectMs : answerMs);
       state.timer = setTimeout(() => {
         failed("timeout");
         request.destroy();
@@ -136,7 +146,7 @@ export class Client {
     };
     request.on("socket", (socket) => {
       const connected = () => {
-        state.sent = true;
+        state.sentAt = monotonicNow();
         limit();
       };
       if (socket.connecting) socket.once("connect", connected);
@@ -154,7 +164,7 @@ export class Client {
       response.on("end", () => {
         const { statusCode: status = 0, headers } = response;
         const body = bytes <= bodyMaxBytes ? parse(Buffer.concat(chunks)) : null;
-        resolve({ failure: "", sent: true, status, headers, body });
+        resolve({ failure: "", sentAt: state.sentAt, status, headers, body });
       });
       response.on("error", (error) => failed(classOf(error)));
     });
@@ -189,8 +199,8 @@ interface Waits {
 
 interface Attempt {
   readonly failure: string;
-  /** Whether any byte may have left this host. */
-  readonly sent: boolean;
+  /** Since when bytes may have left this host; null if none did. */
+  readonly sentAt: InstantMs | null;
   readonly status: number;
   readonly headers: IncomingMessage["headers"];
   readonly body: unknown;

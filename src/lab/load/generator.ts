@@ -112,6 +112,7 @@ export class LoadGenerator {
       stoppedAt,
       endedAt: monotonicNow(),
       problems,
+      failedTries: this.#clients.flatMap(([, client]) => client.failedTries),
     });
     return { requests: this.recorder.size, problems };
   }

@@ -45,6 +45,15 @@ export interface Receipt {
   readonly replayed: boolean;
 }
 
+/** A try that got no response. Its request may have succeeded in a later try. */
+export interface FailedTry {
+  readonly edge: string;
+  readonly isRead: boolean;
+  /** When the client had a connection; null if it got none. */
+  readonly sentAt: InstantMs | null;
+  readonly doneAt: InstantMs;
+}
+
 /** A complete run, as in its file. */
 export interface LoadHistory {
   readonly schema: 1;
@@ -58,6 +67,7 @@ export interface LoadHistory {
   /** Why the run proves nothing, such as a load that could not keep up; empty: it does. */
   readonly problems: readonly string[];
   readonly requests: readonly RequestRecord[];
+  readonly failedTries?: readonly FailedTry[];
 }
 
 export type HistoryFrame = Omit<LoadHistory, "requests">;

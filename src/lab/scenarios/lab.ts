@@ -61,6 +61,8 @@ export interface LabOptions {
   readonly installed?: Installed | undefined;
   readonly topology: Scenario["topology"];
   readonly links: Scenario["links"];
+  /** For distant regions. A lab that copies no standby under load can exceed the default. */
+  readonly seedMegabytesPerSecond?: number | undefined;
   /** The directories that get breakable disks, or null for none. */
   readonly disks: LabDisks | null;
   /** Whether the wall clocks of regions can be set wrong. */
@@ -138,7 +140,9 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       ...(options.topology.archive && {
         archive: archiveIn(root, regionNames.slice(0, options.topology.witness ? 2 : 3)),
       }),
-      ...(hub ? { seedMegabytesPerSecondMax: seedThroughHubMegabytesPerSecond } : {}),
+      ...(hub
+        ? { seedMegabytesPerSecondMax: options.seedMegabytesPerSecond ?? seedThroughHubMegabytesPerSecond }
+        : {}),
       networks: Object.fromEntries(places.map((place) => [place.name, place])),
     });
     if (installed.withZones) setRoundTrips(roundTripsOf(layout, options.links));

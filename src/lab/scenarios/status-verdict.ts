@@ -3,16 +3,16 @@
  * agents that responded throughout the period in question. A stalled machine therefore leaves less to judge, and fails nothing.
  */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import type { RequestRecord } from "../load/record.ts";
+import type { FailedTry, RequestRecord } from "../load/record.ts";
 import { objective, type Verdict } from "./verdict.ts";
 
-type Request = Pick<RequestRecord, "edge" | "lastTryAt" | "doneAt" | "status" | "failure" | "tries">;
+type Request = Pick<RequestRecord, "edge" | "lastTryAt" | "doneAt" | "status" | "failure" | "kind">;
 
 export interface ClientEvidence {
   /** `inside` names the clients' region, and is null for clients outside all regions. */
   readonly groups: readonly {
     readonly inside: string | null;
-    readonly history: { readonly requests: readonly Request[] };
+    readonly history: { readonly requests: readonly Request[]; readonly failedTries?: readonly FailedTry[] };
   }[];
   /** Host -> the URL of its edge, for the edges that passed every probe. */
   readonly edges: ReadonlyMap<string, string>;
@@ -43,6 +43,10 @@ export interface StatusEvidence extends ClientEvidence {
 const windowMs: SpanMs = 10_000;
 /** From an edge's counter to the agent of another region. */
 const delayMs: SpanMs = 5000;
+/** A client that leaves earlier has not been failed (docs/guide/slos.md). */
+const abandonedFromMs: SpanMs = 900;
+/** A busy edge sees a request or its end this much later than the client. */
+const edgeLagMs: SpanMs = 600;
 const tolerance = 0.05;
 
 export function withStatusChecks<V extends Pick<Verdict, "met" | "checks" | "violations">>(
@@ -94,20 +98,54 @@ function falseReassurances(evidence: StatusEvidence): readonly string[] {
 }
 
 /**
- * An incident must count the failures that certainly reached a surviving edge. It may also count the tries that a client
- * abandoned and then repeated, and the failures at other edges: the client cannot know whether these arrived.
+ * An incident must count the errors of surviving edges, and the tries that clients certainly abandoned there. It may also count
+ * those at other edges, and short waits, which only the edge can tell from a user who navigates away.
  */
 export function failureBounds(
   clients: ClientEvidence,
   incident: CountedIncident | null,
 ): StatusEvidence["bounds"] {
-  const failed = survivingEdges(clients).flatMap((edge) => edge.failed);
-  const requests = clients.groups.flatMap(({ history }) => history.requests);
+  const errorsIn = (requests: readonly Request[]) => requests.filter(({ status }) => 500 <= status);
+  const certain = survivingEdges(clients).flatMap(({ url, all }) => [
+    ...errorsIn(all),
+    ...abandonedAt(url, clients, all),
+  ]);
+  const possible = clients.groups.flatMap(({ history: { requests, failedTries = [] } }) => [
+    ...errorsIn(requests),
+    ...failedTries.filter((one) => abandonedFromMs - edgeLagMs <= waitedMs(one)),
+  ]);
   return {
-    certain: failed.filter(({ doneAt }) => incident && incident.from <= doneAt && doneAt <= incident.to)
+    certain: certain.filter(({ doneAt }) => incident && incident.from <= doneAt && doneAt <= incident.to)
       .length,
-    possible: requests.reduce((sum, { tries, failure }) => sum + tries - Number(failure === ""), 0),
+    possible: possible.length,
   };
+}
+
+const waitedMs = ({ sentAt, doneAt }: FailedTry): SpanMs => doneAt - (sentAt ?? doneAt);
+
+/** The tries that waited long, or during which no request like them succeeded. */
+function abandonedAt(
+  url: string,
+  { groups }: ClientEvidence,
+  requests: readonly Request[],
+): readonly FailedTry[] {
+  const slotOf = (at: InstantMs) => Math.floor(at / 100);
+  const served = new Set(
+    requests
+      .filter(({ status }) => 0 < status && status < 500)
+      .map(({ kind, doneAt }) => `${kind === "read" || kind === "list"} ${slotOf(doneAt)}`),
+  );
+  const wasStalled = ({ isRead, sentAt, doneAt }: FailedTry) => {
+    for (let slot = slotOf(sentAt ?? doneAt); slot <= slotOf(doneAt + edgeLagMs); slot++)
+      if (served.has(`${isRead} ${slot}`)) return false;
+    return true;
+  };
+  return groups.flatMap(({ history: { failedTries = [] } }) => {
+    const tries = failedTries.filter(({ edge }) => edge === url);
+    // These clients were cut off from the edge at some time, so their tries may not have arrived.
+    if (tries.some(({ sentAt }) => sentAt === null)) return [];
+    return tries.filter((one) => (wasStalled(one) ? abandonedFromMs + edgeLagMs : delayMs) <= waitedMs(one));
+  });
 }
 
 /** Only a client inside the region knows that a request without a response has reached the edge. */
@@ -122,6 +160,6 @@ function survivingEdges({ groups, edges }: ClientEvidence) {
     const timedOut = local.filter(
       ({ failure, lastTryAt, doneAt }) => failure === "timeout" && delayMs <= doneAt - lastTryAt,
     );
-    return { host, all, failed: [...all.filter(({ status }) => 500 <= status), ...timedOut] };
+    return { host, url, all, failed: [...all.filter(({ status }) => 500 <= status), ...timedOut] };
   });
 }

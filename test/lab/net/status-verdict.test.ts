@@ -15,7 +15,7 @@ const requests = Array.from({ length: 600 }, (_, index) => {
     edge: "west",
     lastTryAt: index * 100,
     doneAt: index * 100,
-    tries: 1,
+    kind: "list" as const,
     status: isFailed ? 500 : 200,
     failure: isFailed ? "status-500" : "",
   };
@@ -49,4 +49,15 @@ test("an incident's count of failed requests must be within 5 % of the clients'"
   const isAccepted = (failed: number) =>
     missed({ incident: { id: "a", from: 0, to: 60_000, failed } }).length === 0;
   assert.deepEqual([189, 190, 210, 211].map(isAccepted), [false, true, true, false]);
+});
+
+test("abandoned tries must be counted during a stall, and tries that never connected must not", () => {
+  const bounds = (sentAt: number | null, doneAt: number) => {
+    const history = { requests, failedTries: [{ edge: "west", isRead: true, sentAt, doneAt }] };
+    const clients = { groups: [{ inside: null, history }], edges: new Map([["west", "west"]]) };
+    return failureBounds(clients, { id: "a", from: 0, to: 60_000, failed: 0 });
+  };
+  assert.deepEqual(bounds(25_000, 27_000), { certain: 201, possible: 201 });
+  assert.deepEqual(bounds(5000, 7000), { certain: 200, possible: 201 });
+  assert.deepEqual(bounds(null, 27_000), { certain: 200, possible: 200 });
 });
