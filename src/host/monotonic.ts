@@ -1,5 +1,8 @@
 /** The monotonic clock of the host (CLOCK_MONOTONIC), which all its processes share. */
 
+// The global of this name is an accessor, which costs more than the clock itself.
+import { performance } from "node:perf_hooks";
+
 /** Milliseconds; wall clock changes do not affect it. `performance.now()` costs a third of reading the clock as a BigInt. */
 export function monotonicNow(): number {
   return originMs + performance.now();
