@@ -48,6 +48,12 @@ const block = ({ system, region, forMs }: Target, port: number) =>
   cut(system.network, { kind: "port", region, port }, forMs);
 const postgresPortOf = (target: Target) => Number(new URL(memberIn(target).directUrl).port);
 
+async function leadEtcd({ system: { lab }, region }: Target) {
+  if (!lab) throw new Error("this fault needs Holdfast's lab");
+  if ((await etcdLeader(lab.world.layout)) !== region) await moveEtcdLeader(lab.world.layout, region);
+  return lab;
+}
+
 export const faults: Readonly<Record<string, Fault>> = {
   "cut-off": severed("blackhole"),
   "sends-nothing": severed("cut-out"),
@@ -55,9 +61,16 @@ export const faults: Readonly<Record<string, Fault>> = {
   "loss-8": lossy(8),
   "loss-30": lossy(30),
   flapping: ({ system, region, forMs }) => flap(system.network, region, { down: 2500, up: 3500, for: forMs }),
-  async "slow-etcd-leader"({ system: { lab, network }, region }) {
-    if (!lab) throw new Error("only the links of Holdfast's lab can be slowed");
-    if ((await etcdLeader(lab.world.layout)) !== region) await moveEtcdLeader(lab.world.layout, region);
+  async "lossy-etcd-leader"(target) {
+    await leadEtcd(target);
+    return lossy(30)(target);
+  },
+  async "slow-etcd-leader"(target) {
+    const {
+      system: { network },
+      region,
+    } = target;
+    const lab = await leadEtcd(target);
     const names = network.regions.map(({ name }) => name);
     lab.setRoundTrips(
       names.map((from) => names.map((to) => ([from, to].includes(region) ? 900 : roundTripMs))),

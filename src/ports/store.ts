@@ -73,6 +73,8 @@ export interface Store {
    * the leader is not slow. Rejects if the transfer fails. Not set if the store is not a cluster.
    */
   replaceSlowLeader?(signal: AbortSignal): Promise<string | null>;
+  /** Makes the nearest member of a cluster hand over its leadership. Resolves with false if that member does not lead. */
+  resignNearestLeader?(signal: AbortSignal): Promise<boolean>;
   close(): Promise<void>;
 }
 

@@ -21,7 +21,7 @@ import {
   TxnRequestSchema,
 } from "./generated/etcd_pb.js";
 import { decode, encode, type Keys, keysOf, toRecord } from "./keys.ts";
-import { replaceSlowLeader } from "./leader.ts";
+import { replaceSlowLeader, resignNearestLeader } from "./leader.ts";
 import { watchPrefix } from "./watch.ts";
 
 const SCHEMA = "1";
@@ -89,6 +89,10 @@ class EtcdStore implements Store {
 
   replaceSlowLeader(signal: AbortSignal): Promise<string | null> {
     return replaceSlowLeader(this.#options, signal);
+  }
+
+  resignNearestLeader(signal: AbortSignal): Promise<boolean> {
+    return resignNearestLeader(this.#options, signal);
   }
 
   async get(key: string, signal: AbortSignal): Promise<StoredRecord | null> {

@@ -1,14 +1,16 @@
-/** Measures the round trips to etcd's members, and asks a slow leader to hand over. */
+/** Asks etcd's leader to hand over if its links are slow or lose packets. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { successorOfSlowLeader } from "../../core/model/database/store-leader.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import { Endpoints, type EndpointsOptions } from "./endpoints.ts";
+import { EtcdCluster } from "./members.ts";
 
 /** Enough for a TLS handshake over a link with a round trip of seconds. */
 const callTimeoutMs: SpanMs = 10_000;
 /** etcd abandons a transfer after its election timeout, 1 s by default, and a slow link may need longer for the last entries. */
 const transferEveryMs: SpanMs = 1000;
-const transfersMax = 3;
+const transfersPerSuccessor = 3;
 
 /** See `Store.replaceSlowLeader`. */
 export async function replaceSlowLeader(
@@ -41,18 +43,60 @@ export async function replaceSlowLeader(
     const leader = await Promise.any(members.map(measure)).catch(() => null);
     const successor = successorOfSlowLeader(members);
     if (!leader || !successor) return null;
-    const transfer = async (_: unknown, index: number) => {
-      await sleep(index * transferEveryMs, undefined, { signal: leader.client.closing });
-      await leader.client.call(
-        ({ maintenance }, options) => maintenance.moveLeader({ targetID: successor.id }, options),
-        call,
-      );
-    };
-    await Promise.any(Array.from({ length: transfersMax }, transfer)).catch(({ errors }: AggregateError) => {
-      throw errors[0];
-    });
+    await transfer(leader.client, [successor.id], signal);
     return successor.url;
   } finally {
     for (const { client } of members) client.close();
   }
+}
+
+/** See `Store.resignNearestLeader`. Only the nearest member is awaited, because a call over a lossy link takes seconds. */
+export async function resignNearestLeader(
+  options: Omit<EndpointsOptions, "callTimeoutMs">,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const members = options.endpoints.map((url) => ({
+    url,
+    client: new Endpoints({ ...options, endpoints: [url], callTimeoutMs }),
+  }));
+  const withStatus = async ({ url, client }: (typeof members)[number]) => ({
+    url,
+    client,
+    status: await client.call(({ maintenance }, call) => maintenance.status({}, call), {
+      signal,
+      repeatable: false,
+    }),
+  });
+  try {
+    const { url, client, status } = await Promise.any(members.map(withStatus));
+    if (status.header?.memberId !== status.leader) return false;
+    const cluster = new EtcdCluster([url], (await options.access?.())?.tls);
+    const voters = (await cluster.members().finally(() => cluster.close())).filter(
+      ({ isLearner }) => !isLearner,
+    );
+    const successors = voters.map(({ id }) => BigInt(id)).filter((id) => id !== status.leader);
+    if (successors.length > 0) await transfer(client, successors, signal);
+    return successors.length > 0;
+  } finally {
+    for (const { client } of members) client.close();
+  }
+}
+
+/** Tries the successors in turn. The leader accepts no writes meanwhile, which lets them catch up. */
+async function transfer(
+  leader: Endpoints,
+  successors: readonly bigint[],
+  signal: AbortSignal,
+): Promise<void> {
+  const targets = Array.from({ length: transfersPerSuccessor }, () => successors).flat();
+  const transfers = targets.map(async (targetID, index) => {
+    await sleep(index * transferEveryMs, undefined, { signal: leader.closing });
+    await leader.call(({ maintenance }, call) => maintenance.moveLeader({ targetID }, call), {
+      signal,
+      repeatable: false,
+    });
+  });
+  await Promise.any(transfers).catch(({ errors }: AggregateError) => {
+    throw errors[0];
+  });
 }

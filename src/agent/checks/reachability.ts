@@ -36,10 +36,13 @@ export function startReachability(
     for (const dataStore of topology.dataStores) probeMembers(runtime, machine, dataStore, openPortProbe);
   if (topology.store.kind === "etcd") watchStoreLeader(runtime, machine);
   if (!links) return;
+  const resignLeader = leaderResignation(runtime);
   let loss = noLoss;
   runtime.every("evaluating the links between regions", 1000, () => {
     const before = loss.verdict;
-    loss = observeLoss(loss, topology, self, links(), hasScatteredLoss?.());
+    const isScattered = hasScatteredLoss?.() ?? false;
+    loss = observeLoss(loss, topology, self, links(), isScattered);
+    if (isScattered && 0 < loss.excess) void resignLeader();
     if (loss.verdict !== before) machine.tell({ kind: "links-judged", lossy: loss.verdict });
   });
 }
@@ -58,6 +61,31 @@ function watchStoreLeader(runtime: Runtime, machine: Machine): void {
     const successor = await runtime.store.replaceSlowLeader?.(clock.timeout(replaceWithinMs, signal));
     if (successor) log("warning", `the leader of etcd had slow links, and has handed over to ${successor}`);
   });
+}
+
+/** The pause also limits the transfers if all members of etcd are equally near. */
+const resignEveryMs = 10_000;
+
+/**
+ * A leader of etcd that loses packets stalls the writes of all regions, which cannot reach it to replace it. A transfer is cheap,
+ * and gets harder as the followers fall behind, so the leader's own region starts it at the first sign of loss.
+ */
+function leaderResignation(runtime: Runtime): () => Promise<void> {
+  const { clock, signal, log } = runtime;
+  let dueAt = clock.now();
+  return async () => {
+    if (clock.now() < dueAt) return;
+    dueAt = clock.now() + resignEveryMs;
+    try {
+      if (await runtime.store.resignNearestLeader?.(clock.timeout(resignEveryMs, signal)))
+        log("warning", "the leader of etcd has handed over, because this region loses packets");
+    } catch (error) {
+      log(
+        "warning",
+        `this region loses packets, and etcd's leader could not be moved: ${(error as Error).message}`,
+      );
+    }
+  };
 }
 
 function probeMembers(

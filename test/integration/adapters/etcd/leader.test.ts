@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { test } from "node:test";
-import { replaceSlowLeader } from "../../../../src/adapters/etcd/leader.ts";
+import { replaceSlowLeader, resignNearestLeader } from "../../../../src/adapters/etcd/leader.ts";
 import { hasEtcd, leaveOut, startCluster } from "../../../adapters/etcd/cluster.ts";
 
-test("a leader behind a slow link hands over, and does not as a follower", async (t) => {
+test("a leader behind a slow or lossy link hands over, and does not as a follower", async (t) => {
   if (!hasEtcd) return leaveOut(t);
   await using cluster = await startCluster({ size: 3 });
   const { url } = await cluster.leader();
@@ -26,4 +26,9 @@ test("a leader behind a slow link hands over, and does not as a follower", async
   assert.notEqual(successor, url);
   assert.equal((await cluster.leader()).url, successor);
   assert.equal(await replaceSlowLeader({ endpoints }, AbortSignal.timeout(30_000)), null);
+
+  const nearest = { endpoints: [slowUrl, successor!] };
+  assert.equal(await resignNearestLeader(nearest, AbortSignal.timeout(30_000)), true);
+  assert.notEqual((await cluster.leader()).url, successor);
+  assert.equal(await resignNearestLeader(nearest, AbortSignal.timeout(30_000)), false);
 });
