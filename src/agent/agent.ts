@@ -28,6 +28,7 @@ import { startHostChecks } from "../features/host-checks/controller.ts";
 import { type MajorUpgrades, startMajorUpgrades } from "../features/major-upgrade/controller.ts";
 import { type Outcomes, startOutcomes } from "../features/outcomes/controller.ts";
 import { startPackageUpdates } from "../features/package-updates/controller.ts";
+import { startReadOnlyFallbacks } from "../features/read-only/controller.ts";
 import { startRestoring } from "../features/restore/controller.ts";
 import { type SecretsController, startSecrets } from "../features/secrets/controller.ts";
 import { startSingletons } from "../features/singletons/singletons.ts";
@@ -197,7 +198,8 @@ export function startAgent(options: AgentOptions): Agent {
       options.onBug(error);
     },
   });
-  const readers = createReaders(topology, parts);
+  const fallbacks = startReadOnlyFallbacks(runtime, controller, parts);
+  const readers = createReaders(topology, parts, fallbacks);
   const singletons = startSingletons(runtime, { topology, region, parts, state: controller.state });
   const performer = createPerformer({
     parts: { ...parts, log: logOfEpochs(parts.log, region, () => controller.state()) },
@@ -333,7 +335,13 @@ export function startAgent(options: AgentOptions): Agent {
       unit,
       { everyMs: inspectEveryMs, calmEveryMs: isSynchronous(topology, name) ? calmEveryMs : inspectEveryMs },
       (event) =>
-        controller.tell(withRemarks(event, [...singletons.remarksOn(name), ...updateRemarksOn(name)])),
+        controller.tell(
+          withRemarks(event, [
+            ...singletons.remarksOn(name),
+            ...updateRemarksOn(name),
+            ...(fallbacks.get(name)?.remarks() ?? []),
+          ]),
+        ),
       runtime,
     );
     loops.set(name, loop);
@@ -362,7 +370,7 @@ export function startAgent(options: AgentOptions): Agent {
   );
   startReachability(runtime, controller, parts);
   rolesRound(parts, topology, rolesEveryMs, runtime);
-  if (topology.edges.some(({ tcpReads }) => tcpReads !== undefined))
+  if (fallbacks.size > 0 || topology.edges.some(({ tcpReads }) => tcpReads !== undefined))
     loops.set(
       "readers",
       every("routing readers", readersEveryMs, () => readers.look(controller.state())),

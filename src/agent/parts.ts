@@ -13,6 +13,7 @@ import type { OutcomeParts } from "../features/outcomes/controller.ts";
 import type { PlansOptions } from "../features/plans/catalog.ts";
 import type { EffectParts } from "../features/plans/effects.ts";
 import type { RecordParts } from "../features/plans/record.ts";
+import type { ReadOnlyParts } from "../features/read-only/controller.ts";
 import type { SingletonParts } from "../features/singletons/singletons.ts";
 import type { Span } from "../host/telemetry/span-exporter.ts";
 import type { Database } from "../ports/database.ts";
@@ -26,7 +27,13 @@ import type { Secrets } from "../ports/secrets.ts";
 import type { Ports } from "../runtime/runtime.ts";
 import type { Planes } from "./planes.ts";
 
-export interface AgentParts extends Ports, ArchiveParts, AlertParts, OutcomeParts, SingletonParts {
+export interface AgentParts
+  extends Ports,
+    ArchiveParts,
+    AlertParts,
+    OutcomeParts,
+    ReadOnlyParts,
+    SingletonParts {
   /** The members in this region. */
   readonly members: ReadonlyMap<MemberName, MemberParts>;
   /** The data planes of this region, which all receive each table. */

@@ -1,6 +1,6 @@
 /**
- * Lets clients read from this region's standbys while their data is recent enough, and stops those reads
- * before a promotion.
+ * Lets clients read from this region's standbys while their data is recent enough, or during read-only service,
+ * and stops those reads before a promotion.
  *
  * READERS-3. A promotion begins only when the gate has confirmed that no reader is left, or when the last
  *     permission has expired. Otherwise a reader's session could write on a primary beyond its lease.
@@ -9,15 +9,19 @@
 import type { AgentState, DataStoreState } from "../core/machine/state.ts";
 import { hostOfMember } from "../core/model/hosts.ts";
 import type { Epoch, MemberName, StoreName } from "../core/model/id.ts";
+import { diskEpochOf } from "../core/model/record.ts";
 import type { InstantMs } from "../core/model/time.ts";
 import type { Topology } from "../core/model/topology.ts";
 import {
+  evictWithinMs,
   freshAt,
   type ObservedPosition,
   readLagMaxMs,
   readTerms,
   recordPosition,
 } from "../core/traffic/standby-lag.ts";
+import type { ReadOnlyFallback } from "../features/read-only/controller.ts";
+import type { ReadersOrder } from "../ports/router.ts";
 import { sleep } from "../runtime/waiting.ts";
 import type { AgentParts } from "./parts.ts";
 
@@ -31,6 +35,7 @@ export interface Readers {
 export function createReaders(
   topology: Topology,
   { clock, members, log }: Pick<AgentParts, "clock" | "members" | "log">,
+  fallbacks: ReadonlyMap<MemberName, Pick<ReadOnlyFallback, "advance">> = new Map(),
 ): Readers {
   const asked = new Set(topology.edges.flatMap(({ tcpReads = {} }) => Object.keys(tcpReads)));
   const heard = new Map<StoreName, readonly ObservedPosition[]>();
@@ -45,16 +50,21 @@ export function createReaders(
   const ending = new Set<MemberName>();
   /** Members that a switchover is about to promote. Their readers have been told to disconnect. */
   const chosen = new Set<MemberName>();
+  /** Members whose last order was for read-only service. */
+  const inFallback = new Set<MemberName>();
 
-  const order = (member: MemberName, epoch: Epoch, terms: { until: InstantMs; leave: boolean }) => {
+  const order = (member: MemberName, epoch: Epoch, terms: Omit<ReadersOrder, "member" | "epoch">) => {
+    until.set(member, Math.max(terms.until, until.get(member) ?? 0));
+    if (terms.fallback) inFallback.add(member);
+    else inFallback.delete(member);
     const ordered = members.get(member)?.gate?.orderReaders?.({ member, epoch, ...terms });
     const settled = ordered?.catch(() => false) ?? Promise.resolve(true);
     onItsWay.set(member, settled);
     return settled;
   };
 
-  const lookAt = async (state: AgentState, store: DataStoreState): Promise<void> => {
-    const { dataStore, lease, member, local, tenure } = store;
+  /** Returns how new the local standby's data is, or null if that is unknown. */
+  const trackReplay = (state: AgentState, { dataStore, lease, local }: DataStoreState): InstantMs | null => {
     const primary = lease?.record.phase === "committed" ? lease.record.holder : null;
     const told = primary === null ? undefined : state.agents[hostOfMember(dataStore, primary) ?? ""];
     const position = told?.record.members[primary ?? ""]?.position;
@@ -66,22 +76,42 @@ export function createReaders(
     const follows = sight?.epoch === lease?.record.epoch;
     const track = isNews && follows && position ? recordPosition(before, [told.seenAt, position]) : before;
     heard.set(dataStore.name, track);
-    if (member === null || ending.has(member) || tenure !== null || sight?.state !== "standby") return;
-    const replayed = sight.position - (sight.replay?.behindBytes ?? 0);
+    return sight?.state === "standby"
+      ? freshAt(track, sight.position - (sight.replay?.behindBytes ?? 0))
+      : null;
+  };
+
+  const lookAt = async (state: AgentState, store: DataStoreState): Promise<unknown> => {
+    const { dataStore, lease, member, local, tenure } = store;
+    if (member === null || !(asked.has(dataStore.name) || fallbacks.has(member))) return;
+    const replayedAt = trackReplay(state, store);
+    const fallback = fallbacks.get(member)?.advance(replayedAt);
+    if (ending.has(member)) return;
     const now = clock.now();
-    const terms = readTerms(freshAt(track, replayed), dataStore.readLagMaxMs ?? readLagMaxMs, now);
-    if (terms === null || lease === null) return;
+    const lagMaxMs = dataStore.readLagMaxMs ?? readLagMaxMs;
+    const epoch = Math.max(lease?.record.epoch ?? 0, diskEpochOf(local.sight));
+    if (fallback) {
+      if (!staysStandby(store)) return;
+      // READERS-3: no permission lasts longer than a restarted agent assumes.
+      const deadline = Math.min(fallback.until, now + lagMaxMs);
+      return order(member, epoch, { until: deadline, leave: false, fallback: { freshAt: fallback.freshAt } });
+    }
+    if (inFallback.has(member))
+      return order(member, epoch, {
+        until: Math.min(until.get(member) ?? 0, now + evictWithinMs),
+        leave: true,
+      });
+    const terms = asked.has(dataStore.name) ? readTerms(replayedAt, lagMaxMs, now) : null;
+    if (terms === null || lease === null || tenure !== null) return;
     if (lease.record.handover?.to === member) chosen.add(member);
     else chosen.delete(member);
     const leave = terms.leave || chosen.has(member);
-    until.set(member, Math.max(terms.until, until.get(member) ?? 0));
-    await order(member, lease.record.epoch, { until: terms.until, leave });
+    return order(member, lease.record.epoch, { until: terms.until, leave });
   };
 
   return {
     async look(state) {
-      const stores = Object.values(state.dataStores).filter(({ dataStore }) => asked.has(dataStore.name));
-      await Promise.all(stores.map((store) => lookAt(state, store)));
+      await Promise.all(Object.values(state.dataStores).map((store) => lookAt(state, store)));
     },
     async end(member, epoch) {
       const latest = until.get(member) ?? 0;
@@ -89,7 +119,9 @@ export function createReaders(
       ending.add(member);
       try {
         await onItsWay.get(member);
-        if (!(await order(member, epoch, { until: 0, leave: chosen.has(member) }))) {
+        if (
+          !(await order(member, epoch, { until: 0, leave: chosen.has(member) || inFallback.has(member) }))
+        ) {
           log(
             "warning",
             "the gate has not confirmed that no session reads from the member: the agent waits until the gate's permission to serve reads has expired",
@@ -105,4 +137,10 @@ export function createReaders(
       }
     },
   };
+}
+
+/** Whether the member is a standby that only a new claim could promote. A fenced holder keeps its lease until the store returns. */
+function staysStandby({ tenure, local }: DataStoreState): boolean {
+  const isPromoting = local.op?.op.kind === "promote" || local.op?.op.kind === "initialize";
+  return local.sight?.state === "standby" && !isPromoting && (tenure === null || tenure.ended);
 }

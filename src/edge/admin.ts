@@ -83,6 +83,7 @@ const readersCommandSchema = z.object({
   epoch: z.number().int().nonnegative(),
   until: z.number(),
   leave: z.boolean(),
+  fallback: z.object({ freshAt: z.number() }).optional(),
 });
 
 const signedTrust = z.object({ trust: z.string(), keyId: z.string(), signature: z.string() });

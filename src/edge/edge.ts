@@ -112,6 +112,8 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
         ? frontend.shareGate(gateConfig)
         : new MemberGate(gateConfig, metrics, sqlTls, certificate.live);
     const { member, dataStore } = gateConfig;
+    if (gate instanceof MemberGate && frontend instanceof Serving)
+      gate.onReadOnly = (store, offer) => frontend.readOnly.update(store, offer);
     if (tables.table) applyTableToGate(gate, tables.table);
     if (dataStore !== null)
       gate.onLogin = (epoch) => {

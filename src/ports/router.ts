@@ -79,6 +79,8 @@ export interface ReadersOrder {
    * period to move.
    */
   readonly leave: boolean;
+  /** Set during read-only service. The standby has every commit that was acknowledged before `freshAt`. */
+  readonly fallback?: { readonly freshAt: InstantMs };
 }
 
 export interface Gate {

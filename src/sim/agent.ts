@@ -32,7 +32,7 @@ import { type Kernel, type Micros, millis } from "./kernel.ts";
 import { type ProbedWorld, startPortProbes } from "./port-probes.ts";
 import { Process } from "./process.ts";
 import type { RegionParts } from "./region-parts.ts";
-import type { Shape } from "./shapes.ts";
+import { type Shape, storeName } from "./shapes.ts";
 import type { SharedStore, Stored } from "./shared-store.ts";
 
 /** More wake-ups in a row without progress of the clock than any correct plan needs: a busy loop. */
@@ -153,6 +153,8 @@ export class Agent {
     if (member) this.#inspectLater(life, millis(this.#chance.between(1, 20)));
     this.#probeLater(life);
     if (this.#world.options.shape.probesPorts) startPortProbes(this.#world, this.#site, this);
+    if (this.#world.options.shape.hasReadOnlyFallback)
+      this.tell({ kind: "standby-wanted", dataStore: storeName, isWanted: true });
   }
 
   kill(): void {

@@ -37,6 +37,8 @@ export interface Shape {
   readonly storage?: StoragePolicy;
   /** Whether agents probe the ports of members, as from version 0.6.0. */
   readonly probesPorts?: boolean;
+  /** Whether agents always want a stopped member for read-only service, which is the worst timing for READONLY-1. */
+  readonly hasReadOnlyFallback?: boolean;
   /**
    * The zone of each host, by region, such as `["abc", "ab", "a"]`. All numbers above then count hosts.
    * Defaults to one host per region.

@@ -37,7 +37,11 @@ function stateAt(
   } as unknown as AgentState;
 }
 
-function start(answer: (order: ReadersOrder) => Promise<boolean>, now = () => 5000) {
+function start(
+  answer: (order: ReadersOrder) => Promise<boolean>,
+  now = () => 5000,
+  fallbacks?: Parameters<typeof createReaders>[2],
+) {
   const orders: ReadersOrder[] = [];
   const notes: string[] = [];
   const clock = { ...systemClock, now, wall: () => 0 };
@@ -51,7 +55,7 @@ function start(answer: (order: ReadersOrder) => Promise<boolean>, now = () => 50
     members: new Map([["pg-east", unit]]),
     log: (_level, text) => void notes.push(text),
   };
-  return { orders, notes, readers: createReaders(topology, parts), now: clock.now };
+  return { orders, notes, readers: createReaders(topology, parts, fallbacks), now: clock.now };
 }
 
 test("clients read until what the standby has replayed is too old, and leave before", async () => {
@@ -100,4 +104,29 @@ test("a promotion waits for the gate to say that nobody reads, and if it is sile
   const again = silent.now();
   await silent.readers.end("pg-east", 6);
   assert.ok(silent.now() < again + 500, "and once");
+});
+
+test("read-only service gets short permissions, none beyond its maximum age, and none during a claim", async () => {
+  let deadline = 60_000;
+  const advance = () => ({ freshAt: 0, until: deadline });
+  const { orders, readers } = start(async () => true, undefined, new Map([["pg-east", { advance }]]));
+  const state = stateAt(0, 100, 100);
+  const asHolder = (ended: boolean) =>
+    ({
+      ...state,
+      dataStores: { db: { ...state.dataStores["orders-db"], tenure: { ended } } },
+    }) as unknown as AgentState;
+  await readers.look(state);
+  await readers.look(asHolder(false));
+  deadline = 5500;
+  await readers.look(asHolder(true));
+  await readers.end("pg-east", 5);
+  assert.deepEqual(
+    orders.map(({ until, leave, fallback }) => [until, leave, fallback?.freshAt]),
+    [
+      [6000, false, 0],
+      [5500, false, 0],
+      [0, true, undefined],
+    ],
+  );
 });

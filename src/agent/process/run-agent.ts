@@ -21,7 +21,7 @@ import {
 } from "../../adapters/adapters.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { timing } from "../../core/machine/timing.ts";
-import { HoldfastError } from "../../core/model/error-code.ts";
+import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
 import { hostOf, hostsOf, regionOfHost } from "../../core/model/hosts.ts";
 import { version } from "../../core/model/version.ts";
 import { edgesManagedBy } from "../../core/model/voters.ts";
@@ -32,6 +32,7 @@ import type { OrderTimes } from "../../features/traffic-orders/orders.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
 import { MetricsExporter } from "../../host/telemetry/metrics-exporter.ts";
 import { SpanExporter } from "../../host/telemetry/span-exporter.ts";
+import { deferStore } from "../../runtime/deferred-store.ts";
 import { createRuntime } from "../../runtime/runtime.ts";
 import { type Agent, startAgent } from "../agent.ts";
 import { type Api, createApi } from "../api/api.ts";
@@ -52,6 +53,7 @@ import { openerOf } from "./member-unit.ts";
 import { openMembers } from "./open-members.ts";
 import { openWalCopies } from "./open-wal-copies.ts";
 import type { AgentSetup } from "./setup.ts";
+import { openStoredFreshness } from "./stored-freshness.ts";
 import { historyEveryMs, openStoredHistory } from "./stored-history.ts";
 import { openRunMarks, storePlans } from "./stored-plans.ts";
 
@@ -106,7 +108,15 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   const release = async () => former?.rest();
   const wanted = membersIn(topology, region);
   const open = await openerOf({ ...options, gateEdge, passwords, release }, wanted);
-  const store = await openStore(topology, options.secretsDir, storeTimeoutMs, region);
+  const openNow = () => openStore(topology, options.secretsDir, storeTimeoutMs, region);
+  // Read-only service must survive a restart during the outage.
+  const mayStartAlone = former === null && topology.dataStores.some((one) => one.readOnlyFallback);
+  const store = mayStartAlone
+    ? deferStore(openNow, systemClock, (error) => {
+        log("alarm", `this agent is stopping: ${messageOf(error)}`);
+        process.exit(1);
+      })
+    : await openNow();
   // Both write the same files.
   await former?.releasePeople();
   const people = await startAuth(options, store);
@@ -161,6 +171,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     ),
     prober: new HttpProber({ region: regionOfHost(topology, region), trust: trust.live }),
     openPortProbe: (port, address) => new TcpPortProbe(port, address),
+    freshness: openStoredFreshness(options.stateDir, systemClock),
     links: () => beacons.view(),
     hasScatteredLoss: () => beacons.hasScatteredLoss(),
     distances: () => beacons.distances(),

@@ -52,7 +52,7 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
   if (dataStore.shared && state.storeLoaded && store.phase !== "none")
     return `${store.members[0]?.region} accepts no writes to ${dataStore.shared.of}, and its clients write in another region${store.holding && `: ${store.holding}`}`;
   if (!state.storeLoaded)
-    return `this agent does not know whether writes to ${store.name} are served: it has just started and has not read the control store yet; ${askAnother}`;
+    return `this agent does not know whether writes to ${store.name} are served: it has not read the control store since it started; ${askAnother}`;
   if (store.isPausePlanned)
     return `writes to ${store.name} wait for a planned change of its PostgreSQL version`;
   // ADOPT-5

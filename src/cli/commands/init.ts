@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { absolutePath } from "../host-options.ts";
 import { hostOptions } from "../setup/host.ts";
 import type { InitArguments } from "../setup/init.ts";
-import { collectRegion, isPort, parseEndpoints, parseName } from "../setup/questions.ts";
+import { collectRegion, isPort, parseEndpoints, parseMaxAge, parseName } from "../setup/questions.ts";
 import { networkOptions } from "../topology/host-network.ts";
 
 export function register(program: Command): void {
@@ -37,6 +37,11 @@ export function register(program: Command): void {
       new Option("--mode <mode>", "whether another region takes over by itself, or after your approval")
         .choices(["auto", "approve"])
         .default("auto"),
+    )
+    .option(
+      "--read-only-fallback <max-age>",
+      "while there is no primary, serve possibly stale reads until the data is this old, such as 1h; default: off",
+      parseMaxAge,
     )
     .option(
       "--etcd <url>",

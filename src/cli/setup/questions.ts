@@ -4,13 +4,15 @@ import { hostname } from "node:os";
 import { createInterface } from "node:readline/promises";
 import { InvalidArgumentError } from "commander";
 import { ownAddresses } from "../../agent/process/addresses.ts";
-import { isAnyAddress, isLocal } from "../../core/config/decoding/units.ts";
+import { isAnyAddress, isLocal, parseDuration } from "../../core/config/decoding/units.ts";
+import { readOnlyMaxAge } from "../../core/config/fields/read-only.ts";
 import type { StarterRegion } from "../../core/config/starter.ts";
 
 export interface Answers {
   readonly name: string;
   readonly regions: readonly StarterRegion[];
   readonly servicePort: number | null;
+  readonly readOnlyMaxAge?: string | undefined;
 }
 
 const namePattern = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
@@ -134,7 +136,15 @@ export async function ask(given: Partial<Answers>): Promise<Answers | null> {
             answer === "none" || isPort(answer) ? "" : "enter a port such as 8080, or none",
           )
         : given.servicePort;
-    return { name, regions, servicePort: port === "none" || port === null ? null : Number(port) };
+    const maxAge =
+      given.readOnlyMaxAge ??
+      (await question(
+        "While there is no primary, serve stale reads up to this age (such as 1h), or none",
+        "none",
+        (answer) => (answer === "none" || isMaxAge(answer) ? "" : `enter ${maxAgeRule}, or none`),
+      ));
+    const servicePort = port === "none" || port === null ? null : Number(port);
+    return { name, regions, servicePort, readOnlyMaxAge: maxAge === "none" ? undefined : maxAge };
   } catch (error) {
     if (gone.signal.aborted) return null;
     throw error;
@@ -144,6 +154,18 @@ export async function ask(given: Partial<Answers>): Promise<Answers | null> {
 }
 
 const yesOrNo = (answer: string) => (/^(y|yes|n|no)$/i.test(answer) ? "" : "yes or no");
+
+const maxAgeRule = "a duration between 30s and a year, such as 1h";
+
+function isMaxAge(text: string): boolean {
+  const ms = parseDuration(text) ?? 0;
+  return readOnlyMaxAge.minMs <= ms && ms <= readOnlyMaxAge.maxMs;
+}
+
+export function parseMaxAge(text: string): string {
+  if (isMaxAge(text)) return text;
+  throw new InvalidArgumentError(`must be ${maxAgeRule}`);
+}
 
 export function isPort(text: string): boolean {
   return /^\d{1,5}$/.test(text) && 1 <= Number(text) && Number(text) <= 65_535;

@@ -50,7 +50,7 @@ function verdictLine(view: StatusView, paint: Paint): string {
   const { tone, text, served } = view.account?.customers ?? verdictOf(view, conditions);
   const problems = causesOf(conditions).filter(({ severity }) => severity !== "notice").length;
   const hasProblem = tone !== "good" || problems > 0;
-  const isUnknown = view.storeSeenMsAgo === null || (view.isStoreLost && tone === "bad" && served !== "no");
+  const isUnknown = served !== "no" && (view.storeSeenMsAgo === null || (view.isStoreLost && tone === "bad"));
   const level = isUnknown ? "UNKNOWN" : tone === "bad" ? "CRITICAL" : hasProblem ? "WARNING" : "OK";
   const but =
     tone === "good" && hasProblem

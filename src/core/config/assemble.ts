@@ -130,6 +130,7 @@ function dataStore(
     replayAfterLocks,
     restartAfterUpdate,
     readLagMax,
+    readOnlyFallback,
     backups,
     archive,
     walCopy,
@@ -162,6 +163,7 @@ function dataStore(
     ...(replayAfterLocks === true && { replayAfterLocks }),
     ...(restartAfterUpdate === false && { restartAfterUpdate }),
     ...(readLagMax !== null && { readLagMaxMs: readLagMax }),
+    ...(readOnlyFallback && { readOnlyFallback: { maxAgeMs: readOnlyFallback.maxAge } }),
     ...(backups && {
       backups: {
         ...assemblePlacement(backups),

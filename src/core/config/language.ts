@@ -20,6 +20,7 @@ import { followPrimaryFields } from "./fields/follow-primary.ts";
 import { hostField, hostsField } from "./fields/hosts.ts";
 import { notificationKind, url } from "./fields/notification.ts";
 import { postgresFields } from "./fields/postgres.ts";
+import { readOnlyFallbackField } from "./fields/read-only.ts";
 import { serviceKind } from "./fields/service.ts";
 import { guardrailKind } from "./plans/guardrail-kind.ts";
 import { dataChecks, planKind } from "./plans/kind.ts";
@@ -283,6 +284,7 @@ const dataStoreKind = object({
     duration("15s", 2000),
     "Maximum replication lag of a standby that serves reads (`tcpReads` of an Edge). If a standby lags more, clients read from the next one, or from the primary. Absent: 15 seconds.",
   ),
+  readOnlyFallback: readOnlyFallbackField,
   backups: optional(
     object({
       region: required(

@@ -40,6 +40,8 @@ export interface Starter {
   readonly regions: readonly StarterRegion[];
   /** Port of the HTTP service on the host of each region that has data, or null if there is none yet. */
   readonly servicePort: number | null;
+  /** `maxAge` of read-only service while there is no primary. Without it, that service is off. */
+  readonly readOnlyMaxAge?: string | undefined;
   /** The URLs of an existing etcd cluster. If empty, each region gets one member. */
   readonly etcd: readonly string[];
   /** Absolute; the same on every host. */
@@ -52,7 +54,7 @@ function word(name: string): string {
 }
 
 export function starterText(starter: Starter): string {
-  const { name, mode, regions, servicePort, stateDir } = starter;
+  const { name, mode, regions, servicePort, stateDir, readOnlyMaxAge } = starter;
   const at = (host: string, port: keyof StarterPorts) => formatAddress({ host, port: starterPorts[port] });
   const endpoints =
     starter.etcd.length > 0 ? starter.etcd : regions.map(({ host }) => `https://${at(host, "etcd")}`);
@@ -115,6 +117,8 @@ export function starterText(starter: Starter): string {
             `    folder: ${JSON.stringify(`${stateDir}/wal`)}`,
           ]
         : []),
+      "  # Without a primary, serve reads from the local member. They can be stale: docs/guide/read-only-service.md",
+      `  ${readOnlyMaxAge ? "" : "# "}readOnlyFallback: { maxAge: ${readOnlyMaxAge ?? "1h"} }`,
       `  databases: [{ name: "${name}" }]`,
       "  # settings: { shared_buffers: 1GB, max_connections: 200 } # the defaults depend on the memory of the host",
       "  members:",

@@ -89,6 +89,8 @@ export type AgentEventBody =
   /** All data planes of this region have the table of this generation, or a later one. */
   | { readonly kind: "table-applied"; readonly generation: number }
   | { readonly kind: "cutover-ordered"; readonly dataStore: StoreName; readonly order: CutoverRequest | null }
+  /** Read-only service needs the local member to run, or no longer does. */
+  | { readonly kind: "standby-wanted"; readonly dataStore: StoreName; readonly isWanted: boolean }
   /** The reports of the local edges and fencers, or the list of unresponsive data planes, have changed. */
   | {
       readonly kind: "neighbours-heard";

@@ -56,6 +56,7 @@ import { handleInspection, handleMemberOutcome } from "./local-member.ts";
 import { observationsDiffer, recordObservations } from "./observations.ts";
 import { savePublication } from "./publication.ts";
 import { handleReachability, inheritReachability } from "./reachability.ts";
+import { startStandbyForReads } from "./read-only/standby.ts";
 import { handleDirectReport, handleStopReport, reportOf } from "./reports.ts";
 import { handleRequestOutcome, nextRequestRetryAt, retryRequestUpdates } from "./requests.ts";
 import {
@@ -166,6 +167,10 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
       invalidateRouting(context);
       return forAll(context, (draft) => {
         if (draft.dataStore.name === event.dataStore) draft.cutover = event.order;
+      });
+    case "standby-wanted":
+      return forAll(context, (draft) => {
+        if (draft.dataStore.name === event.dataStore) draft.isStandbyWanted = event.isWanted;
       });
     case "neighbours-heard":
       context.state.neighbours = event.neighbours;
@@ -422,6 +427,7 @@ function forEach(
     const draft: DataStoreDraft = { ...current };
     update(draft);
     advance(context, draft);
+    startStandbyForReads(context, draft);
     next[current.dataStore.name] = draft;
   }
 }

@@ -185,6 +185,8 @@ export interface DataStoreState {
   readonly claim: ObservedClaim | null;
   /** The cutover that a feature has requested, if any. */
   readonly cutover?: CutoverRequest | null;
+  /** Whether read-only service needs the local member to run (READONLY-1). */
+  readonly isStandbyWanted?: boolean;
   /** The last direct report that a primary has stopped (FOLLOWER-6), with the `boot` of its agent. */
   readonly toldEnd: { readonly boot: string; readonly epoch: Epoch; readonly basis: Revision } | null;
   /** This agent's last claim: the member's proven position, and the ID of the approving request, which may be empty. */

@@ -48,6 +48,14 @@ export const unfencedRolesKey = "unfenced-roles";
 /** The key of the diagnostic about an unresponsive gate, which cuts its member off from clients. */
 export const gateKey = "gate";
 
+/** The key of the diagnostic about read-only service. Its code is `serving`, or says why the member does not serve. */
+export const readOnlyKey = "read-only";
+
+/** The code of that diagnostic, or undefined while the member's agent sees a primary. */
+export function readOnlyStateOf(member: Pick<DiagnosedMember, "remarks">): string | undefined {
+  return member.remarks?.find(({ key }) => key === readOnlyKey)?.code;
+}
+
 export function hasUnresponsiveGate(
   member: { readonly remarks?: readonly MemberDiagnostic[] | undefined } | null | undefined,
 ): boolean {

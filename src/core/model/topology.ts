@@ -150,6 +150,8 @@ export interface DataStore extends PostgresConfig {
   readonly seedMegabytesPerSecondMax?: number;
   /** The maximum staleness of reads from a standby. Default: `readLagMaxMs` in `core/traffic/standby-lag.ts`. */
   readonly readLagMaxMs?: SpanMs;
+  /** If set, members serve reads while there is no primary, until their data is this old. */
+  readonly readOnlyFallback?: { readonly maxAgeMs: SpanMs };
   /** If this field is absent, busy SQL sessions continue after a failover, if the data are synchronous (ADR 0055). */
   readonly sessionContinuity?: false;
   /** If this field is absent, a transaction is not replayed once its client has seen it lock a table or an existing row. */

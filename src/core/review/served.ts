@@ -1,7 +1,8 @@
 /** Says which region accepts writes and which would take over, in one sentence for data stores that are alike. */
 
 import { hostOf } from "../model/hosts.ts";
-import { livenessOf } from "../model/liveness.ts";
+import { livenessOf, reportingRegions } from "../model/liveness.ts";
+import { readOnlyStateOf } from "../model/member-diagnostic.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
 import { type DataStoreView, isBlocked, type StatusView } from "../model/status.ts";
@@ -17,6 +18,9 @@ export function servedText(view: StatusView, isNextTold: boolean): readonly stri
     const [store] = stores as [DataStoreView];
     const { primary, frozen, takeover, stalled } = store;
     const names = describeNames(stores.map(({ name }) => name));
+    const readOnlyIn = primary === null ? readOnlyRegions(view, stores) : [];
+    if (readOnlyIn.length > 0)
+      return `Read-only service of ${names} in ${describeNames(readOnlyIn)}: writes are refused, and reads may be stale`;
     if (primary === null)
       return view.isStoreLost || !reachesMajority(view)
         ? `This agent does not know which member accepts writes to ${names}`
@@ -30,6 +34,15 @@ export function servedText(view: StatusView, isNextTold: boolean): readonly stri
     const next = stores.length > 1 ? forAll(takeover.text) : takeover.text;
     return `${now}. If it fails now, ${next}`;
   });
+}
+
+/** The regions that report read-only service for all of these data stores. */
+function readOnlyRegions({ regions }: StatusView, stores: readonly DataStoreView[]): readonly string[] {
+  return reportingRegions(regions).filter((name) =>
+    stores.every(({ members }) =>
+      members.some((one) => one.region === name && readOnlyStateOf(one) === "serving"),
+    ),
+  );
 }
 
 /** Removes the names of the standbys, which differ between data stores. */

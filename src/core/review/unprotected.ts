@@ -1,4 +1,6 @@
-/** State that Holdfast neither replicates nor observes, so that no grade of readiness covers it. */
+/** Risks that no grade of readiness covers, such as state that Holdfast neither replicates nor observes. */
+import { describeNames, describeSpan } from "../model/primitives/describe.ts";
+import { groupBy } from "../model/primitives/group-by.ts";
 import type { Unprotected } from "../model/review/readiness.ts";
 import type { Topology } from "../model/topology.ts";
 
@@ -26,5 +28,28 @@ export function unprotectedIn({ dataStores }: Pick<Topology, "dataStores">): rea
       text: `the servers behind the TCP route ${name} can lose writes when the primary of ${store.name} changes`,
       advice: "monitor their health and replication lag yourself",
     })),
+    ...readsWithoutPrimary(dataStores),
   ];
+}
+
+/** Either choice has a cost, so neither lowers the grade. */
+function readsWithoutPrimary(dataStores: Topology["dataStores"]): readonly Unprotected[] {
+  const byMaxAge = groupBy(
+    dataStores.filter(({ shared }) => !shared),
+    ({ readOnlyFallback }) => readOnlyFallback?.maxAgeMs ?? 0,
+  );
+  return [...byMaxAge].map(([maxAgeMs, stores]) => {
+    const reads = `reads of ${describeNames(stores.map(({ name }) => name))}`;
+    if (maxAgeMs === 0)
+      return {
+        key: "reads-without-primary",
+        text: `${reads} fail while there is no primary, as in the last surviving region`,
+        advice: "set readOnlyFallback if stale reads are acceptable",
+      };
+    return {
+      key: `stale-reads/${stores[0]?.name}`,
+      text: `${reads} can be up to ${describeSpan(maxAgeMs)} old while there is no primary`,
+      advice: "remove readOnlyFallback if every read must be current",
+    };
+  });
 }

@@ -15,6 +15,9 @@ import type { InstantMs, SpanMs } from "../model/time.ts";
  */
 export const readLagMaxMs: SpanMs = 15_000;
 
+/** When read-only service ends, an open transaction on the standby has this long to finish. */
+export const evictWithinMs: SpanMs = 2000;
+
 /** The primary's position, and when its record was seen. */
 export type ObservedPosition = readonly [at: InstantMs, position: Lsn];
 

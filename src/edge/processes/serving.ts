@@ -32,6 +32,7 @@ import { SqlTls } from "../sql/protocol/sql-tls.ts";
 import type { CancelSession, CancelTarget, ExpectedPrimary } from "../sql/proxy/session-listener.ts";
 import { type SqlAddresses, SqlListeners } from "../sql/proxy/sql-listeners.ts";
 import { tcpSessionsMax } from "../sql/proxy/tcp-proxy.ts";
+import { ReadOnlyStores } from "../sql/read-only-stores.ts";
 import type { LineSink } from "../telemetry/log-sink.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import type { MetricsSnapshot } from "../telemetry/metrics-sum.ts";
@@ -63,6 +64,7 @@ export class Serving implements Frontend {
   readonly pids = [process.pid];
   readonly levels: EdgeLevels;
   readonly cache: ResponseCache;
+  readonly readOnly: ReadOnlyStores;
   readonly #config: ServingOptions["config"];
   readonly #metrics: Metrics;
   readonly #backends: ServiceBackends;
@@ -115,12 +117,18 @@ export class Serving implements Frontend {
     const primaries = new PrimaryWatch(
       () => this.tableInUse,
       (store, wasClosed) => {
+        this.readOnly.review();
         if (wasClosed) for (const backend of backendsUsing([store], backends)) backend.writes.primaryFailed();
         if (wasClosed) outages.ended(store);
         wakeAll();
       },
     );
     primaries.dialer = gates;
+    primaries.isReadOnly = (store) => this.readOnly.includesAny([store]);
+    this.readOnly = new ReadOnlyStores(primaries, metrics, (store, offer) => {
+      this.#sql.serveReadOnly(store, offer);
+      wakeAll();
+    });
     const outages = new PrimaryOutages(primaries, () => this.tableInUse);
     const cache = new ResponseCache(config.name, config.cache, shareOfLimit(cacheBytesMax, workerShare));
     const levels = new EdgeLevels(() => backends.all, metrics, wakeAll);
@@ -136,6 +144,7 @@ export class Serving implements Frontend {
       holdQueue,
       primaries,
       outages,
+      readOnly: this.readOnly,
       counters,
       cache,
       levels,
@@ -205,6 +214,7 @@ export class Serving implements Frontend {
     for (const store of changed) this.#outages.ended(store);
     this.#webSockets.applyTable(table, changed);
     this.#primaries.tableChanged();
+    this.readOnly.review();
     this.#outages.applyTable(table);
     this.#holdQueue.wakeAll();
   }

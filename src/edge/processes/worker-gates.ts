@@ -11,6 +11,7 @@ type ResolveCancelRequest = (member: MemberName, request: Buffer) => Promise<Buf
 
 export class WorkerGates {
   readonly byMember = new Map<MemberName, MemberGate>();
+  onReadOnly: MemberGate["onReadOnly"] = null;
   readonly #metrics: Metrics;
   readonly #tls: SqlTls | null;
   readonly #trust: LiveTrust;
@@ -43,6 +44,7 @@ export class WorkerGates {
           this.#trust,
           this.#siblings(config.member),
         );
+        gate.onReadOnly = this.onReadOnly;
         gate.restore(orders);
         this.byMember.set(config.member, gate);
         return;

@@ -127,6 +127,7 @@ async function initialize({ config, workerShare, table }: ToWorker & { kind: "in
   }
   sqlTls = sqlTlsOf(config, metrics);
   const gates = new WorkerGates(metrics, sqlTls, trust, send, findInOtherWorkers);
+  gates.onReadOnly = (store, offer) => serving?.readOnly.update(store, offer);
   gatesReady.resolve(gates);
   serving = new Serving({
     config,

@@ -12,6 +12,7 @@ import type { ServiceBackend, ServiceBackends } from "../upstreams/service-backe
 
 export type ServingStatus =
   | "ok"
+  | "read-only"
   | "no-table"
   | "unknown-service"
   | "region-drained"
@@ -53,7 +54,8 @@ export class ServingCheck {
     if (state !== "active" && state !== "standby") return "region-drained";
     const enabled = matching.filter(({ route }) => route.mode !== "off").slice(0, servicesMax);
     const results = await Promise.all(enabled.map((backend) => this.#resultOf(backend)));
-    return results.includes("ok") ? "ok" : (results[0] ?? "service-off");
+    if (results.includes("ok")) return "ok";
+    return results.includes("read-only") ? "read-only" : (results[0] ?? "service-off");
   }
 
   /** Like `check` for each service, but a missing primary counts at once. */
@@ -65,7 +67,8 @@ export class ServingCheck {
       const { name: service, route, requests, successes, active } = backend;
       const lacksPrimary = route.mode === "rw" && this.#outages.hasOutage(route.dataStores);
       const { staleMaxMs } = route.rules;
-      return { service, canServe: isOk && !lacksPrimary, staleMaxMs, requests, successes, active };
+      const check = { service, canServe: isOk && !lacksPrimary, staleMaxMs, requests, successes, active };
+      return this.#outages.isReadOnly(route.dataStores) ? { ...check, isReadOnly: true } : check;
     });
     return Promise.all(checks);
   }
@@ -95,6 +98,7 @@ export class ServingCheck {
     // The edge holds requests through an ordinary failover, during which no other edge would do better.
     const hasPrimary = this.#outages.outageMs(stores) <= route.rules.holdMaxMs / 2;
     if (!hasTarget) return "no-target";
+    if (this.#outages.isReadOnly(stores)) return "read-only";
     return hasPrimary ? "ok" : "no-primary";
   }
 }

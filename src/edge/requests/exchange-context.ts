@@ -6,6 +6,7 @@ import type { ResponseCache } from "../cache/response-cache.ts";
 import type { EdgeLevels, ServiceLevel } from "../levels.ts";
 import type { Paths } from "../links/paths.ts";
 import type { PrimaryWatch } from "../sql/primary-watch.ts";
+import type { ReadOnlyStores } from "../sql/read-only-stores.ts";
 import type { RequestSpan } from "../telemetry/request-spans.ts";
 import type { TrafficCounters } from "../telemetry/traffic-counters.ts";
 import type { PrimaryOutages } from "../upstreams/primary-outages.ts";
@@ -41,6 +42,7 @@ export interface ExchangeContext {
   readonly primaries: PrimaryWatch;
   readonly paths: Paths;
   readonly outages: PrimaryOutages;
+  readonly readOnly: ReadOnlyStores;
   readonly counters: TrafficCounters;
   readonly cache: ResponseCache;
   readonly levels: EdgeLevels;

@@ -61,6 +61,7 @@ import {
   noAllowedRegion,
   noUsableResponse,
   outcomeUnknown,
+  readOnlyWithoutPrimary,
   sendProblem,
   unavailable,
 } from "./refusals.ts";
@@ -162,6 +163,10 @@ export class Exchange implements AttemptListener {
     }
     if (degradationAction === "stale" && this.#serveStale(`level ${level.level}`)) return false;
     if (this.#serveFresh()) return false;
+    if (this.#context.readOnly.includesAny(route.dataStores)) {
+      if (!safe) this.#fail(readOnlyWithoutPrimary);
+      return safe;
+    }
     const needsPrimary = !safe || 0 < this.#outageRetries;
     const primaryFailing = needsPrimary && waitsForPrimary(this.#scope);
     const write = holdForPrimary(table, route, { safe: !needsPrimary, idempotent, primaryFailing });

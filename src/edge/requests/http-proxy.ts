@@ -138,7 +138,7 @@ export class HttpProxy implements RequestHandler {
       void this.#serving.check(servez[1] ?? null).then((result) => {
         if (isAborted) return;
         const errorStatus = result === "unknown-service" ? 404 : 503;
-        sendLine(responder, result === "ok" ? 200 : errorStatus, result);
+        sendLine(responder, result === "ok" || result === "read-only" ? 200 : errorStatus, result);
       });
       return;
     }

@@ -43,6 +43,11 @@ export const atCapacity = unavailable(
 /** Longer than for a failover, because a degradation level lasts longer. */
 const levelRetryAfterS = 10;
 
+export const readOnlyWithoutPrimary: Problem = {
+  ...unavailable("HOLDFAST_READ_ONLY", "the service is read-only until its database has a primary again"),
+  retryAfterS: levelRetryAfterS,
+};
+
 export function classDisabled(className: string, { level, name }: LevelState): Problem {
   const detail = `degradation level ${level} (${name}) switches requests of class ${className} off`;
   return { ...unavailable("HOLDFAST_DEGRADED", detail), retryAfterS: levelRetryAfterS };

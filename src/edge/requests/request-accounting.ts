@@ -58,6 +58,8 @@ export class RequestAccounting implements PendingRequest {
     headers.push("x-request-id", request.requestId);
     headers.push("x-holdfast-tries", String(this.tries));
     headers.push("x-holdfast-held-ms", String(Math.round(this.heldMs)));
+    const staleMs = context.readOnly.staleMs(backend.route.dataStores, this.arrivedAt);
+    if (staleMs !== null && request.safe) headers.push("x-holdfast-stale", String(Math.ceil(staleMs / 1000)));
     if (backend.route.levels !== undefined) headers.push("x-holdfast-level", String(level.current.level));
   }
 

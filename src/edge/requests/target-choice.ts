@@ -22,8 +22,11 @@ export interface ChoiceFacts {
 }
 
 /** The instance that the request is bound to, or null if the balancer chooses. */
-export function pinnedTarget({ scope, picker, user, tried, key }: ChoiceFacts): Upstream | null {
+export function pinnedTarget(facts: ChoiceFacts): Upstream | null {
+  const { scope, picker, user, tried, key } = facts;
   const sticky = tried.length === 0 ? stickyUpstream(scope, picker, key) : null;
+  const local = readOnlyTarget(facts);
+  if (local !== null && local.region !== sticky?.region) return local;
   if (sticky !== null) {
     user.home = sticky.region;
     return sticky;
@@ -34,6 +37,14 @@ export function pinnedTarget({ scope, picker, user, tried, key }: ChoiceFacts): 
   if (scope.request.safe || key !== null || !writes.prefersPrimaryRegion) return null;
   const primary = table.stores[route.dataStores[0] ?? ""]?.writer;
   return primary ? picker.chooseIn(primary.region, tried, scope.class.priority) : null;
+}
+
+/** During read-only service only the local instances are known to have a database, even if their health check needs a primary. */
+function readOnlyTarget({ scope: { context, backend }, picker, tried, key }: ChoiceFacts): Upstream | null {
+  if (!context.readOnly.includesAny(backend.route.dataStores)) return null;
+  const { ownRegion } = backend.sampler;
+  const isEligible = (one: Upstream) => one.region === ownRegion && !tried.includes(one);
+  return picker.chooseAtHome(ownRegion, tried, key) ?? picker.ordered.find(isEligible) ?? null;
 }
 
 /** Returns `preferred`, another instance if that one is full, or null if the request has to wait. */

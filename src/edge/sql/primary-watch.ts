@@ -53,6 +53,8 @@ export class PrimaryWatch {
   #closed = false;
   /** The dialer for probes, or null if gates are always reached directly. */
   dialer: GateDialer | null = null;
+  /** No request waits for the primary of a data store that is served read-only, so it does not count as failing. */
+  isReadOnly: (store: string) => boolean = () => false;
 
   /** `onRecovered`: the same primary accepts sessions; `hasProbeFailed` is false if no probe had failed. `withinMs`: the timeout of the first probe. */
   constructor(
@@ -67,7 +69,13 @@ export class PrimaryWatch {
 
   isFailing(stores: readonly string[]): boolean {
     if (this.#watched.size === 0) return false;
-    return stores.some((name) => this.#watched.get(name)?.isFailing);
+    return stores.some((name) => this.#watched.get(name)?.isFailing && !this.isReadOnly(name));
+  }
+
+  /** Whether the table names no primary, or its gate has failed a probe and has not responded since. */
+  isUnreachable(store: string): boolean {
+    const watched = this.#watched.get(store);
+    return watched !== undefined && (watched.gate === null || watched.hasProbeFailed);
   }
 
   /** Whether the gates of all these data stores have just responded. */

@@ -15,6 +15,7 @@ const worst: Readonly<Record<string, (...values: number[]) => number>> = {
   holdfast_edge_gate_epoch: Math.max,
   holdfast_edge_level: Math.max,
   holdfast_edge_level_automatic: Math.max,
+  holdfast_edge_read_only: Math.max,
 };
 
 type Series = Map<string, number | HistogramSnapshot>;

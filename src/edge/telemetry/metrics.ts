@@ -183,6 +183,7 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_relay_tunnels: "Connections from other regions to private instances or to a third region.",
   holdfast_edge_links_up: "Other voting regions whose edges respond to probes.",
   holdfast_edge_second_paths: "Regions with a bad link that a third region's edge can reach.",
+  holdfast_edge_read_only: "1 while the edge serves a data store read-only, because it has no primary.",
   holdfast_edge_withdrawn_services: "Services whose users this edge sends to other regions.",
   holdfast_edge_processes: "Processes that serve clients now; all figures here are their totals.",
   holdfast_edge_process_restarts_total:

@@ -67,7 +67,9 @@ export class PrimaryOutages {
 
   /** Probes the primaries' gates, and resolves when all have responded or one has failed. Returns null if all responded recently. */
   probe(stores: readonly string[]): Promise<void> | null {
-    const withPrimary = stores.filter((name) => this.#tableOf()?.stores[name]?.writer);
+    const withPrimary = stores.filter(
+      (name) => this.#tableOf()?.stores[name]?.writer && !this.#primaries.isReadOnly(name),
+    );
     if (this.#primaries.areHealthy(withPrimary)) return null;
     this.#primaries.suspect(withPrimary);
     const until = monotonicNow() + probeTimeoutMs;
@@ -89,11 +91,19 @@ export class PrimaryOutages {
     return Math.max(0, ...spans);
   }
 
+  isReadOnly(stores: readonly string[]): boolean {
+    return stores.some(this.#primaries.isReadOnly);
+  }
+
   hasOutage(stores: readonly string[]): boolean {
     return stores.some((name) => this.#hasOutage(name));
   }
 
   #hasOutage(name: string): boolean {
-    return this.#tableOf()?.stores[name]?.changing === true || this.#primaries.isFailing([name]);
+    return (
+      this.#tableOf()?.stores[name]?.changing === true ||
+      this.#primaries.isFailing([name]) ||
+      this.#primaries.isReadOnly(name)
+    );
   }
 }

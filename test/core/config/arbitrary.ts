@@ -298,6 +298,7 @@ export const topologyArb: fc.Arbitrary<Omit<Topology, "digest">> = fc.noShrink(
         ...(gen(() => fc.boolean()) && { readLagMaxMs: gen(() => spanArb(2000)) }),
         ...(gen(() => fc.boolean()) && { sessionContinuity: false as const }),
         ...(gen(() => fc.boolean()) && { replayAfterLocks: true as const }),
+        ...(gen(() => fc.boolean()) && { readOnlyFallback: { maxAgeMs: 3_600_000 } }),
         ...gen(() => postgresArb),
         ...(gen(() => fc.boolean()) && {
           backups: {

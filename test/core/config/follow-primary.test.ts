@@ -47,7 +47,13 @@ test("a singleton has a default timeout, and only the named edge listens for a r
   );
   assert.deepEqual(
     unprotectedIn(topology).map(({ key }) => key),
-    ["local-files", "in-memory-sessions", "duplicated-jobs", "tcp-route/orders-db/cache"],
+    [
+      "local-files",
+      "in-memory-sessions",
+      "duplicated-jobs",
+      "tcp-route/orders-db/cache",
+      "reads-without-primary",
+    ],
   );
 });
 

@@ -103,6 +103,9 @@ function dataStore(store: DataStore): string {
     }),
     ...(store.sessionContinuity === false && { sessionContinuity: false }),
     ...(store.replayAfterLocks && { replayAfterLocks: true }),
+    ...(store.readOnlyFallback && {
+      readOnlyFallback: { maxAge: formatDuration(store.readOnlyFallback.maxAgeMs) },
+    }),
     ...(store.readLagMaxMs !== undefined && { readLagMax: formatDuration(store.readLagMaxMs) }),
     ...(store.backups && {
       backups: {

@@ -47,7 +47,7 @@ function ofStandbys(draft: Draft<"DataStore">): readonly Violation[] {
 }
 
 function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Violation[] {
-  const { members = [], replication, databases, readLagMax } = draft.spec;
+  const { members = [], replication, databases, readLagMax, readOnlyFallback } = draft.spec;
   const found: Violation[] = [];
   const tell = (path: Violation["path"], message: string, hint: string) =>
     void found.push({ draft, path: ["spec", ...path], message, hint });
@@ -86,6 +86,12 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Violation[
       ["walCopy"],
       "with active-active replication, commits do not wait for other regions",
       'remove "walCopy"',
+    );
+  if (readOnlyFallback != null)
+    tell(
+      ["readOnlyFallback"],
+      "readOnlyFallback does not apply to an active-active data store",
+      'remove "readOnlyFallback"',
     );
   if (readLagMax != null)
     tell(["readLagMax"], "readLagMax does not apply to an active-active data store", 'remove "readLagMax"');

@@ -6,7 +6,7 @@ import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { hostOf } from "../../model/hosts.ts";
 import type { RegionName } from "../../model/id.ts";
 import { livenessOf } from "../../model/liveness.ts";
-import { hasError, memberDiagnostics } from "../../model/member-diagnostic.ts";
+import { hasError, memberDiagnostics, readOnlyStateOf } from "../../model/member-diagnostic.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { lowFreePercent } from "../../model/record.ts";
 import { isInMaintenance, isUnserved } from "../../model/shutdown-blockers.ts";
@@ -67,7 +67,8 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
         `${store.members[0]?.region} accepts no writes to ${store.partOf}: its clients write in another region`,
       ),
     );
-  else if (lacksPrimary({ primary, phase }))
+  // An agent that has started without the control store knows no lease, but may have found that there is no primary.
+  else if (lacksPrimary({ primary, phase }) || (phase === "none" && store.members.some(readOnlyStateOf)))
     found.push(
       diagnostic(
         "writes-stopped",

@@ -3,7 +3,8 @@
  *
  * It withdraws a service only if the service fails here and another region can be expected to do better: an edge there says so, or this
  * region has lost all others at once. The edge cannot tell that isolation from the failure of all other regions, so without a
- * confirmation it refuses connections only for a limited time, and not during its turn to listen.
+ * confirmation it refuses connections only for a limited time, and not during its turn to listen. A service that it
+ * serves read-only is withdrawn only with a confirmation, because this may be the last region.
  */
 
 import type { RegionName, ServiceName } from "../../model/id.ts";
@@ -30,6 +31,8 @@ export interface ServiceCheck {
   readonly service: ServiceName;
   /** Whether the edge reaches a healthy target and the primaries now. */
   readonly canServe: boolean;
+  /** Set while the edge serves its reads from a standby, because there is no primary. */
+  readonly isReadOnly?: boolean;
   /** For how long the edge may respond from its cache instead. */
   readonly staleMaxMs: SpanMs;
   /** Totals since the edge started. */
@@ -132,7 +135,7 @@ function nextOutage(before: Outage | undefined, check: ServiceCheck, facts: With
     withdrawnAt: null,
   };
   const outage = { ...withEvidence(known, check, now), previous: check };
-  if (!facts.isIsolated && !facts.servedElsewhere.has(check.service))
+  if ((!facts.isIsolated || check.isReadOnly) && !facts.servedElsewhere.has(check.service))
     return { ...outage, betterSince: null, withdrawnAt: null };
   const betterSince = outage.betterSince ?? now;
   const dueAt = Math.max(betterSince + betterForMs, outage.since + Math.max(failingForMs, check.staleMaxMs));
@@ -143,6 +146,7 @@ function nextOutage(before: Outage | undefined, check: ServiceCheck, facts: With
 /** Real responses overrule the check: the service may work from a replica or a cache. */
 function withEvidence(outage: Outage, check: ServiceCheck, now: InstantMs): Outage {
   const { baseline, baselineAt, previous } = outage;
+  if (check.isReadOnly) return { ...outage, evidence: "fails" };
   // The few requests that still arrive after users were sent away are not typical.
   const isSettled = outage.evidence === "fails" && outage.withdrawnAt !== null;
   if (isSettled || now < baselineAt + failingForMs) return outage;
@@ -163,6 +167,7 @@ export function mergeChecks(checks: readonly ServiceCheck[]): readonly ServiceCh
       service: check.service,
       staleMaxMs: check.staleMaxMs,
       canServe: sum.canServe || check.canServe,
+      ...((sum.isReadOnly || check.isReadOnly) && { isReadOnly: true }),
       requests: sum.requests + check.requests,
       active: sum.active + check.active,
       successes: sum.successes + check.successes,

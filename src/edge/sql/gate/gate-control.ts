@@ -29,6 +29,8 @@ export interface ReadersCommand {
   readonly until: InstantMs;
   /** Each session moves to another member as soon as it is idle. Sessions that are to be closed get a moment to do so. */
   readonly leave: boolean;
+  /** Set during read-only service. The standby has every commit that was acknowledged before `freshAt`. */
+  readonly fallback?: { readonly freshAt: InstantMs } | undefined;
 }
 
 export interface GateCounts {

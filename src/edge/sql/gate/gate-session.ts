@@ -356,6 +356,9 @@ export class GateSession implements ReportedSession, RespondingSession {
         else this.destroy();
         return;
       }
+      // SESSION-4. Routing tables may still name this member as the primary.
+      if (this.#owner.fallback && this.#client.startupParser.packet.kind === "encryption")
+        return this.destroy();
     }
     this.#flushToServer();
   }
@@ -494,7 +497,8 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.identity.origin = originIn(packet) ?? this.identity.origin;
     const startup = parseStartup(packet);
     // Any other client would mistake the standby for the primary.
-    if (this.#owner.isForReaders && !startup.onlyReads) return this.destroy();
+    const acceptsStandby = startup.onlyReads || (startup.isFallback && this.#owner.fallback !== undefined);
+    if (this.#owner.isForReaders && !acceptsStandby) return this.destroy();
     this.identity.clientCancelKey = startup.clientCancelKey;
     this.#database = startup.database;
     this.identity.application = startup.application;

@@ -4,21 +4,24 @@
  *
  * - READERS-1. Clients read from a standby only until the deadline up to which its agent has declared it current enough. So a standby
  *   that is partitioned, or whose agent is down, serves no stale data.
- * - Each order for a primary first closes the read-only sessions. On a promoted member they could write without a lease.
+ * - Each order for a primary first closes the read-only sessions. On a promoted member they could write without a lease. During
+ *   read-only service an order `closed` only drains them, and the agent closes them before it promotes (READERS-3).
  */
 
 import { createServer, type Server, type Socket } from "node:net";
-import type { Epoch, RegionName } from "../../../core/model/id.ts";
+import type { Epoch, RegionName, StoreName } from "../../../core/model/id.ts";
 import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import type { GateCommand, GateState } from "../../../core/sql/gate.ts";
+import { evictWithinMs } from "../../../core/traffic/standby-lag.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { LiveTrust } from "../../../host/trust/live-trust.ts";
 import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import { EdgeLiveness } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
+import type { ReadOnlyOffer } from "../read-only-stores.ts";
 import { EdgeTls } from "./edge-tls.ts";
 import {
   forwarding,
@@ -62,6 +65,7 @@ export class MemberGate implements GateControl {
   #loginEpoch: Epoch | null = null;
   #boundAddress: Address | null = null;
   onLogin: ((epoch: Epoch | null) => void) | null = null;
+  onReadOnly: ((store: StoreName, offer: ReadOnlyOffer | null) => void) | null = null;
 
   /**
    * `tls` serves clients that request TLS; if it is null, only plain text is served. `siblings` is absent if only this
@@ -104,7 +108,7 @@ export class MemberGate implements GateControl {
       isForReaders: false,
       onState: () => this.#updateLoginEpoch(),
     });
-    this.#readers = new SessionGroup({ ...common, isForReaders: true });
+    this.#readers = new SessionGroup({ ...common, isForReaders: true, onState: () => this.#offerReadOnly() });
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.admit(client));
     const gauges = {
       holdfast_edge_gate_sessions: () => this.writers.sessions.size,
@@ -183,7 +187,10 @@ export class MemberGate implements GateControl {
   }
 
   order(command: GateCommand, lostRegions: readonly RegionName[] = []): string {
-    if (this.writers.state.epoch <= command.epoch) this.#closeReaders();
+    if (this.writers.state.epoch <= command.epoch) {
+      if (command.mode === "closed" && this.#readers.fallback) void this.#readers.drain(0);
+      else this.#closeReaders();
+    }
     const outcome = this.writers.applyCommand(command);
     if (outcome.kind === "refused") return outcome.because;
     if (this.#isPrimary) this.#prePromotionLogins.transferTo(this.writers);
@@ -191,8 +198,9 @@ export class MemberGate implements GateControl {
     return "";
   }
 
-  async orderReaders({ epoch, until, leave: shouldDrain }: ReadersCommand): Promise<string> {
+  async orderReaders({ epoch, until, leave: shouldDrain, fallback }: ReadersCommand): Promise<string> {
     if (until <= monotonicNow()) {
+      if (this.#readers.fallback) void this.#readers.drain(0);
       if (shouldDrain && this.#readers.sessions.size > 0)
         await this.#readers.untilEmpty(readerDrainTimeoutMs);
       this.#closeReaders();
@@ -203,6 +211,7 @@ export class MemberGate implements GateControl {
       return `epoch ${epoch} is below ${state.epoch}, which this gate has already seen`;
     if (this.writers.forwardingMode() !== forwarding.closed)
       return "clients write through this gate, because its member is the primary";
+    this.#readers.fallback = fallback;
     this.#readers.applyCommand({
       epoch: 0,
       mode: shouldDrain ? "hold" : "open",
@@ -213,7 +222,20 @@ export class MemberGate implements GateControl {
     return "";
   }
 
+  #offerReadOnly(): void {
+    const { member, dataStore } = this.config;
+    const [readers, gate] = [this.#readers, this.#boundAddress];
+    if (dataStore === null || gate === null) return;
+    const fallback = readers.forwardingMode() === forwarding.everything ? readers.fallback : undefined;
+    const evictSessions = () => readers.evict(evictWithinMs);
+    this.onReadOnly?.(
+      dataStore,
+      fallback ? { member, gate, freshAt: fallback.freshAt, evictSessions } : null,
+    );
+  }
+
   #closeReaders(): void {
+    this.#readers.fallback = undefined;
     if (this.#readers.forwardingMode() === forwarding.closed) return;
     this.#readers.applyCommand({ epoch: 0, mode: "closed", holdAt: 0, cutAt: 0 });
   }

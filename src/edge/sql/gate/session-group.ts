@@ -27,7 +27,7 @@ import { CatalogCache } from "../catalog/catalog-cache.ts";
 import type { EdgeLiveness } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { AbandonedBackends } from "./abandoned-backends.ts";
-import { forwarding, type GateSiblings } from "./gate-control.ts";
+import { forwarding, type GateSiblings, type ReadersCommand } from "./gate-control.ts";
 import { GateSession } from "./gate-session.ts";
 import { LoginQueue } from "./login-queue.ts";
 import type { SessionOwner } from "./session-owner.ts";
@@ -71,6 +71,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
   readonly tls: SqlTls | null;
   readonly isForReaders: boolean;
   readonly isBeforePromotion: boolean;
+  fallback: ReadersCommand["fallback"];
   readonly #catalogs = new Map<string, CatalogCache>();
   readonly #options: SessionGroupOptions;
   readonly #sessions = new Set<GateSession>();
@@ -188,6 +189,18 @@ export class SessionGroup implements SessionOwner<GateSession> {
       session.reporter?.forceMove();
       await pause(reconnectEveryMs);
     }
+  }
+
+  /** READONLY-5. Moves each session as soon as it is idle, and closes those that are left after `withinMs`. */
+  evict(withinMs: SpanMs): void {
+    const sessions = [...this.#sessions];
+    for (const session of sessions) {
+      if (session.reporter) session.reporter.forceMove();
+      else session.close();
+    }
+    setTimeout(() => {
+      for (const session of sessions) session.close();
+    }, withinMs).unref();
   }
 
   /** Reports the state of at most `count` idle sessions, so that their edges can restore them after a failover. */

@@ -5,11 +5,14 @@ import type { InstantMs } from "../../../core/model/time.ts";
 import type { ForwardingMode } from "../../../core/sql/gate.ts";
 import type { CatalogCache } from "../catalog/catalog-cache.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
+import type { ReadersCommand } from "./gate-control.ts";
 import type { ReporterOwner } from "./state-reporter.ts";
 
 export interface SessionOwner<Session> extends ReporterOwner {
   /** Only authentication is forwarded until the member is primary (PRELOGIN-3). */
   readonly isBeforePromotion: boolean;
+  /** Set while the member provides read-only service. */
+  readonly fallback?: ReadersCommand["fallback"];
   /** The TLS settings, or null if clients are served in plain text. */
   readonly tls: SqlTls | null;
   /** What may be forwarded at this instant. It reads the clock. */

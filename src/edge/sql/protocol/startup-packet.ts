@@ -12,7 +12,8 @@ import type { RegionName } from "../../../core/model/id.ts";
 
 const addressParameter = "holdfast.client_address";
 const regionParameter = "holdfast.client_region";
-/** The gate removes these three. */
+/** The gate removes these four. */
+const fallbackParameter = "holdfast.fallback";
 const hostParameter = "holdfast.client_host";
 const movesParameter = "holdfast.moves";
 const clientCancelKeyParameter = "holdfast.first_key";
@@ -20,6 +21,7 @@ const clientCancelKeyParameter = "holdfast.first_key";
 const readsParameter = "holdfast.reads";
 
 const withoutGateParameters = {
+  [fallbackParameter]: null,
   [hostParameter]: null,
   [movesParameter]: null,
   [clientCancelKeyParameter]: null,
@@ -73,7 +75,8 @@ export function addressOf({ remoteAddress = "unknown", remotePort = 0 }: Socket)
 
 /**
  * Adds the client's origin, and that its edge can move the session. `clientCancelKey`: the cancel key that the client has, if this session
- * replaces another. `onlyReads`: a standby may serve the session, and it is read-only on a primary too.
+ * replaces another. `onlyReads`: a standby may serve the session, and it is read-only on a primary too. `isFallback`: a standby
+ * may serve it during read-only service; that changes no setting which the session could take along to a primary.
  */
 export function withOrigin(
   packet: Buffer,
@@ -81,7 +84,12 @@ export function withOrigin(
   {
     clientCancelKey = null,
     onlyReads = false,
-  }: { readonly clientCancelKey?: Buffer | null; readonly onlyReads?: boolean },
+    isFallback = false,
+  }: {
+    readonly clientCancelKey?: Buffer | null;
+    readonly onlyReads?: boolean;
+    readonly isFallback?: boolean;
+  },
 ): Buffer {
   return withParameters(packet, {
     [addressParameter]: address,
@@ -89,6 +97,7 @@ export function withOrigin(
     ...(region !== null && { [regionParameter]: region }),
     ...(isReplication(readParameters(packet)) ? {} : { [movesParameter]: "on" }),
     [clientCancelKeyParameter]: clientCancelKey && clientCancelKey.toString("hex"),
+    ...(isFallback && { [fallbackParameter]: "on" }),
     ...(onlyReads && { [readsParameter]: "on", default_transaction_read_only: "on" }),
   });
 }
@@ -104,6 +113,8 @@ export interface StartupInfo {
   readonly isAsynchronous: boolean;
   /** A standby may serve the session. */
   readonly onlyReads: boolean;
+  /** A standby may serve the session during read-only service. */
+  readonly isFallback: boolean;
   /** The client uses the replication protocol, as `pg_basebackup` and consumers of logical slots do. */
   readonly isReplication: boolean;
   /** The packet for PostgreSQL, without the gate's parameters. */
@@ -122,6 +133,7 @@ export function parseStartup(packet: Buffer): StartupInfo {
     clientCancelKey: parameters?.get(clientCancelKeyParameter) ?? null,
     isAsynchronous: isAsynchronousLevel(synchronousCommitIn(parameters)),
     onlyReads: parameters?.get(readsParameter) === "on",
+    isFallback: parameters?.get(fallbackParameter) === "on",
     isReplication: isReplication(parameters),
     serverPacket: canMove ? withParameters(packet, withoutGateParameters) : packet,
   };

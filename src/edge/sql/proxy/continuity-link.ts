@@ -21,6 +21,8 @@ export interface LinkedSession {
   readonly sequenceUse: SequenceUse;
   /** Whether the edge can log in for the client. */
   canRepeatLogin(): boolean;
+  /** A standby commits nothing, and has no commit tickets. */
+  isOnStandby(): boolean;
   /** `bytes` and `text` hold the same data. */
   toServer(bytes: Buffer, text: string): void;
   toClient(data: string | Buffer): void;
@@ -71,7 +73,11 @@ export class ContinuityLink {
     this.#continuity = new Continuity({
       budget: listener.journalBudget,
       sequenceUse: session.sequenceUse,
-      canFailOver: () => listener.hasContinuity && listener.isSynchronous && session.canRepeatLogin(),
+      canFailOver: () =>
+        listener.hasContinuity &&
+        listener.isSynchronous &&
+        session.canRepeatLogin() &&
+        !session.isOnStandby(),
       deferredTriggers: session.database.deferredTriggers,
       isBesidePrimary: () => listener.isBesidePrimary,
       now: monotonicNow,
@@ -96,6 +102,13 @@ export class ContinuityLink {
     if (this.#recovery === null || (history !== undefined && history.intactSince <= this.#recovery.epoch))
       return false;
     this.abortRecovery("the next primary may lack acknowledged writes");
+    return true;
+  }
+
+  /** Abandons a recovery that would have to find out whether a request has committed, which a standby cannot show. */
+  endIfCommitIsInDoubt(): boolean {
+    if (this.#recovery?.finalMessage !== null) return false;
+    this.abortRecovery("its request may have committed, and there is no primary");
     return true;
   }
 

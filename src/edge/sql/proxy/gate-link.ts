@@ -32,6 +32,7 @@ const prePromotionLoginTimeoutMs = 3000;
 /** The session that a link connects. */
 export interface GateLinkOwner {
   readonly isRecovering: boolean;
+  readonly isReplication: boolean;
   /** Called before each attempt. `abandon`: the owner has closed the link, or begun another retry loop. */
   beforeAttempt(retryLoop: RetryLoop): "dial" | "wait" | "abandon";
   /** The gate has accepted the connection. */
@@ -103,7 +104,8 @@ export class GateLink {
 
   /** Disconnects from the current gate, if any, and starts connection attempts. See `RetryLoop` for the arguments. */
   connect(move: SessionMove | null, excludedReplica: Replica | null): void {
-    const retryLoop = this.#beginRetryLoop(move, excludedReplica);
+    // During read-only service there is no other member, so a session returns to a standby that has restarted.
+    const retryLoop = this.#beginRetryLoop(move, excludedReplica?.isFallback ? null : excludedReplica);
     this.#closePrePromotionLogin();
     this.#attempt(retryLoop);
   }
@@ -171,6 +173,11 @@ export class GateLink {
     }
     if ("retryLoop" in phase) this.#restart(phase.retryLoop);
     return phase.kind === "established" ? phase.target : null;
+  }
+
+  /** Chooses the gate again if the session is still looking for one. */
+  retarget(): void {
+    if (this.#retryLoop !== null) this.#restart(this.#retryLoop);
   }
 
   switchoverCancelled(): void {
@@ -257,11 +264,11 @@ export class GateLink {
   }
 
   #chooseReplica({ excludedReplica }: RetryLoop): Replica | null {
-    const { replicaRouter } = this.#listener;
-    if (replicaRouter === null) return null;
-    return this.#cancelReplica === undefined
-      ? replicaRouter.choose(excludedReplica, monotonicNow())
-      : this.#cancelReplica;
+    const { replicaRouter, readOnlyStandby } = this.#listener;
+    if (this.#cancelReplica !== undefined) return this.#cancelReplica;
+    if (readOnlyStandby !== null && readOnlyStandby !== excludedReplica && !this.#owner.isReplication)
+      return readOnlyStandby;
+    return replicaRouter?.choose(excludedReplica, monotonicNow()) ?? null;
   }
 
   #backOff(retryLoop: RetryLoop): void {
@@ -333,7 +340,7 @@ export class GateLink {
     if (phase.kind === "established") return this.#owner.gateLost(phase.target, isGraceful);
     const { replica } = phase.target;
     if (this.#isCancel && (phase.kind === "starting" || replica !== null)) return this.#owner.finish();
-    if (replica === null) return this.#backOff(phase.retryLoop);
+    if (replica === null || replica.isFallback) return this.#backOff(phase.retryLoop);
     // Another replica, or the primary, can be tried at once.
     this.#listener.replicaRouter?.recordRefusal(replica, monotonicNow());
     this.#attempt(phase.retryLoop);

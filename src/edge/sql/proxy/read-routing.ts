@@ -14,6 +14,8 @@ export interface Replica {
   readonly member: MemberName;
   readonly region: RegionName;
   readonly gate: Address;
+  /** Set for the local standby that replaces a missing primary during read-only service. */
+  readonly isFallback?: true;
 }
 
 /**

@@ -52,6 +52,8 @@ export interface SessionListener<Session> {
   readonly route: StoreRoute | null;
   /** The replicas of a read-only listener, or null if the listener connects to the primary. */
   readonly replicaRouter: ReplicaRouter | null;
+  /** The local standby during read-only service, or null. */
+  readonly readOnlyStandby: Replica | null;
   /** SESSIONMOVE-2. A failover of this data store loses no acknowledged write. */
   readonly isSynchronous: boolean;
   /** Whether sessions are tracked, so that busy ones continue after a failover (ADR 0055). */

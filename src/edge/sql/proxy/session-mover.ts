@@ -54,15 +54,22 @@ export class SessionMover {
     return this.#movedFrom !== null && this.#movedFrom < (this.#listener.route?.history?.intactSince ?? 0);
   }
 
+  /** The session has reached a standby for read-only service. A primary that has lost writes since `epoch` must not continue it. */
+  joinedFallback(epoch: Epoch): void {
+    this.#movedFrom = epoch;
+  }
+
   /** Handles a state report of the gate (SESSIONMOVE-1). Returns true if the session is now moving. */
   handleStateReport(target: GateTarget, report: StateReport): boolean {
     // A recovery begins again when the gate closes this session.
     const mayMove = report.isMoveRequested && !this.#session.isRecovering;
     const move = mayMove ? this.#recorder.move(report, this.#session.startup, this.#storedKeyOf) : null;
     if (move !== null) {
-      // The request of a read-only client may run twice.
+      // The request of a read-only client, or one to a standby, may run twice.
       const hasRequestInTransit =
-        this.#listener.replicaRouter === null && this.#recorder.resendBuffer.bufferedBytes > 0;
+        this.#listener.replicaRouter === null &&
+        target.replica === null &&
+        this.#recorder.resendBuffer.bufferedBytes > 0;
       this.#movedFrom = target.epoch;
       this.#link.switchOver(target, move, hasRequestInTransit);
       return true;

@@ -100,6 +100,18 @@ export class SqlListeners {
         listener.expectPrimary(expected);
   }
 
+  /** Begins or ends read-only service from a local standby. */
+  serveReadOnly(store: StoreName, local: Pick<Replica, "member" | "gate"> | null): void {
+    const { region } = this.#common;
+    const standby: Replica | null = local && {
+      member: local.member,
+      gate: local.gate,
+      region,
+      isFallback: true,
+    };
+    for (const listener of this.#all) if (listener.config.store === store) listener.serveReadOnly(standby);
+  }
+
   setRoleKeys(store: StoreName, roleKeys: SessionMoveSettings): void {
     this.#roleKeys.set(store, roleKeys);
     for (const listener of this.#all) if (listener.config.store === store) listener.setRoleKeys(roleKeys);

@@ -78,6 +78,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
   readonly logins: SqlLogins;
   readonly #unsubscribe: () => void;
   replicaRouter: ReplicaRouter | null;
+  readOnlyStandby: Replica | null = null;
   /** Fallback data stores for when this one has no primary, nearest first. */
   fallbackStores: readonly StoreName[];
   /** SCRAM keys by role. They are never written to disk (LOGIN-1). */
@@ -167,6 +168,11 @@ export class TcpProxy implements SessionListener<TcpSession> {
       return;
     this.#expected = expected;
     for (const session of this.#sessions) session.primaryExpected();
+  }
+
+  serveReadOnly(standby: Replica | null): void {
+    this.readOnlyStandby = standby;
+    for (const session of this.#sessions) session.readOnlyChanged();
   }
 
   get holdMaxMs(): number {

@@ -69,6 +69,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     return this.isRecovering || this.#link.isMoving;
   }
 
+  get isReplication(): boolean {
+    return parseStartup(this.startup).isReplication;
+  }
+
   /** The BackendKeyData that the client has received, or null if unknown. */
   get cancelKey(): Buffer | null {
     return this.#recorder.cancelKey;
@@ -109,6 +113,18 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     if (outdated === null) return;
     if (isInPlace) outdated.epoch = route?.epoch ?? outdated.epoch;
     else if (!this.#mover.failOver(outdated)) this.destroy();
+  }
+
+  /** Read-only service has begun or ended. At its end, the standby's gate moves the established sessions (READONLY-5). */
+  readOnlyChanged(): void {
+    const { established, hasRequestInDoubt } = this.#link;
+    const standby = this.#listener.readOnlyStandby;
+    if (this.#isCancel) return;
+    if (standby === null) return this.#link.retarget();
+    if (hasRequestInDoubt) this.destroy();
+    else if (established === null) this.#link.retarget();
+    else if (established.replica?.member !== standby.member && !this.#mover.failOver(established))
+      this.destroy();
   }
 
   switchoverCancelled(): void {
@@ -184,6 +200,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   beforeAttempt(retryLoop: RetryLoop): "dial" | "wait" | "abandon" {
     if (this.continuity?.endIfWritesAreLost()) return "abandon";
+    if (this.#listener.readOnlyStandby !== null && this.continuity?.endIfCommitIsInDoubt()) return "abandon";
     const { loginStage } = this.#recorder;
     if (loginStage === "challenge-sent") return "wait";
     if (loginStage !== "proof-received") return "dial";
@@ -200,14 +217,17 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   sendStartup(socket: Socket, move: SessionMove | null): void {
     const onlyReads = this.#listener.replicaRouter !== null;
+    const isFallback = this.#link.target?.replica?.isFallback === true;
     if (move !== null) {
       move.begin(
         socket,
-        withOrigin(this.startup, this.origin, { clientCancelKey: move.login.key, onlyReads }),
+        withOrigin(this.startup, this.origin, { clientCancelKey: move.login.key, onlyReads, isFallback }),
       );
       return;
     }
-    socket.write(this.#isCancel ? this.startup : withOrigin(this.startup, this.origin, { onlyReads }));
+    socket.write(
+      this.#isCancel ? this.startup : withOrigin(this.startup, this.origin, { onlyReads, isFallback }),
+    );
     this.#sendBuffered(socket, 0);
   }
 
@@ -215,6 +235,8 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     if (this.continuity?.endIfWritesAreLost()) return;
     for (const status of move.messagesForClient(settings)) this.#client.write(status);
     this.#recorder.moved(move, settings);
+    const { target } = this.#link;
+    if (target?.replica?.isFallback) this.#mover.joinedFallback(target.epoch);
     if (move.authSuccess !== null) this.#startTracking();
     this.#sendBuffered(socket, move.sentBytes);
     socket.resume();
@@ -293,6 +315,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
       database: this.#listener.databaseOf(database),
       sequenceUse: this.#listener.sequenceUseOf(user, database),
       canRepeatLogin: () => this.#recorder.canRepeatLogin(this.#listener.storedKeyOf(user) !== null),
+      isOnStandby: () => this.#link.established?.replica?.isFallback === true,
       toServer: (bytes, text) => this.#toServer(bytes, text),
       toClient: (data) => void (this.#client.write(data) || this.#link.established?.socket.pause()),
       pauseClient: () => this.#client.pause(),

@@ -108,3 +108,11 @@ test("an edge is isolated if the regions that it lost last are a majority", () =
   for (const silences of [[5], [5, 0], [5, 900], [null, null], [5, 5, 900, 900]])
     assert.ok(!isLost(silences), `${silences}`);
 });
+
+test("a read-only edge keeps its users while it is isolated, and sends them to a region that is known to serve", () => {
+  const readOnly = (elsewhere: readonly string[]) => (second: number) => ({
+    checks: [{ ...shop, isReadOnly: true, requests: 10 * second, successes: 10 * second }],
+    servedElsewhere: new Set(elsewhere),
+  });
+  assert.deepEqual([after(60, readOnly([])), after(60, readOnly(["shop"]))], [stays, refuses]);
+});

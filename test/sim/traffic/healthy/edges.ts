@@ -10,6 +10,7 @@ import { Exchange } from "../../../../src/edge/requests/exchange.ts";
 import type { ExchangeContext } from "../../../../src/edge/requests/exchange-context.ts";
 import { HoldQueue } from "../../../../src/edge/requests/hold-queue.ts";
 import { PrimaryWatch } from "../../../../src/edge/sql/primary-watch.ts";
+import { ReadOnlyStores } from "../../../../src/edge/sql/read-only-stores.ts";
 import { Metrics } from "../../../../src/edge/telemetry/metrics.ts";
 import { TrafficCounters } from "../../../../src/edge/telemetry/traffic-counters.ts";
 import { PrimaryOutages } from "../../../../src/edge/upstreams/primary-outages.ts";
@@ -82,6 +83,7 @@ function edgeIn(region: string) {
     holdQueue: new HoldQueue(metrics),
     primaries,
     outages: new PrimaryOutages(primaries, () => null),
+    readOnly: new ReadOnlyStores(primaries, metrics, () => undefined),
     paths: new Paths(new RelayClient(new LiveTrust(null))),
     counters: new TrafficCounters(metrics),
     cache: new ResponseCache(region, undefined),
