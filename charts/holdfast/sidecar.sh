@@ -9,7 +9,7 @@ stop() {
   [ -n "$child" ] || exit 0
   flock $commands/container.lock true
   kill "$child"
-  wait
+  wait "$child"
   exit 0
 }
 trap stop TERM INT
@@ -21,6 +21,8 @@ while :; do
   while [ ! -e "$commands/$1" ] || { [ -e "$request" ] && [ $((polls += 1)) -le 50 ]; }; do sleep 0.2; done
   sh "$commands/$1" &
   child=$!
+  # The host's container withdraws the command while it replaces the data of etcd.
+  (while kill -0 $child 2> /dev/null; do [ -e "$commands/$1" ] || kill -KILL $child; sleep 1; done) &
   wait $child
   echo "$1 exited with code $?; it is started again"
   child=

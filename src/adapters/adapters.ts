@@ -103,10 +103,11 @@ export {
   sandboxFileIn,
   useSandboxOf,
 } from "./postgres/server/process/sandbox.ts";
-export { terminateServer } from "./postgres/server/process/terminate.ts";
+export { isServerRunning, terminateServer } from "./postgres/server/process/terminate.ts";
 export { memoryFor } from "./postgres/server/settings/sized-settings.ts";
 export { mergeUserSettings } from "./postgres/server/settings/user-settings.ts";
 export { readAdoptedSettings } from "./postgres/server/storage/adopted-settings.ts";
+export { syncDirectory } from "./postgres/server/storage/durable-file.ts";
 export type { Handover } from "./postgres/server/storage/handover.ts";
 export { type FoundTable, findTable } from "./postgres/table-copy/find-table.ts";
 export { copyTables } from "./postgres/table-copy/table-copy.ts";
@@ -297,8 +298,9 @@ export async function openStore(
   secretsDir: string,
   callTimeoutMs: number | (() => number),
   region?: RegionName,
+  recovery?: string,
 ): Promise<Store> {
-  const store = await openMarkedStore(topology, secretsDir, callTimeoutMs, region);
+  const store = await openMarkedStore(topology, secretsDir, callTimeoutMs, region, recovery);
   try {
     await refuseIfMoved(store, describeStore(topology.store), AbortSignal.timeout(openTimeoutMs));
     return store;
@@ -321,13 +323,14 @@ export function describeStore(store: Topology["store"]): string {
  * directory in which etcd's files (`etcd-ca.pem`, `etcd-cert.pem`, `etcd-key.pem`, `etcd-user.json` with
  * {user, password}) are read for each connection. `callTimeoutMs`: the caller's deadline for one call, or
  * what tells it for the next one. `region`: the region of the agent. Each region begins with another of the
- * endpoints that are equally near.
+ * endpoints that are equally near. `recovery`: see `EtcdStoreOptions`.
  */
 export async function openMarkedStore(
   { name, store, regions }: Topology,
   secretsDir: string,
   callTimeoutMs: number | (() => number),
   region?: RegionName,
+  recovery?: string,
 ): Promise<Store> {
   const index = regions.findIndex((each) => each.name === regionOfHost({ regions }, region ?? ""));
   switch (store.kind) {
@@ -341,6 +344,7 @@ export async function openMarkedStore(
       return openEtcdStore({
         endpoints: rotatedFrom(store.endpoints, Math.max(0, index)),
         topology: name,
+        recovery,
         access: await openAccess(() => readEtcdSecrets(secretsDir)),
         get callTimeoutMs() {
           return etcdAttemptMs(typeof callTimeoutMs === "number" ? callTimeoutMs : callTimeoutMs());
@@ -350,6 +354,14 @@ export async function openMarkedStore(
     default:
       return store satisfies never;
   }
+}
+
+/** Returns a reader for each member of etcd, and none for another control store. */
+export async function openMemberReaders({ name, store }: Topology, secretsDir: string) {
+  if (store.kind !== "etcd") return [];
+  const { openMemberReader } = await import("./etcd/recovery.ts");
+  const access = await openAccess(() => readEtcdSecrets(secretsDir));
+  return store.endpoints.map((endpoint) => openMemberReader(endpoint, name, access));
 }
 
 /**

@@ -239,10 +239,16 @@ function connectionTo(
           "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
           `no agent knows whether the request was accepted:\n  ${each}`,
         );
-      throw new HoldfastError("HOLDFAST_AGENT_UNREACHABLE", `no agent answers:\n  ${each}`);
+      throw new HoldfastError(
+        "HOLDFAST_AGENT_UNREACHABLE",
+        `no agent answers:\n  ${each}${ordered.length > 1 ? lastHostAdvice : ""}`,
+      );
     },
   };
 }
+
+const lastHostAdvice =
+  "\nIf most hosts are lost for good, run on a surviving one: holdfast server store recover --dry-run";
 
 /** For polling a request that was accepted: null while no agent responds, or none has read it yet. */
 export async function orNotYet<T>(answer: Promise<T>): Promise<T | null> {

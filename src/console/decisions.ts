@@ -72,11 +72,11 @@ function Away({
     store.members.some(({ region, state }) => region === name && state === "absent");
   const now = agentNow();
   return html`<ul>${regions.map(
-    ({ name, agent, beatMsAgo, isAgeUnknown }) =>
+    ({ name, beatMsAgo, isAgeUnknown, ...host }) =>
       html`<li key=${name}>${name}: ${
         liveRegions(regions).includes(name)
           ? `its agent is running, and ${isEmpty(name) ? "finds no data: check that its disk is mounted" : "its standby does not run: look at the log of its agent"}`
-          : html`${beatMsAgo !== null && html`last heard ${isAgeUnknown && "at least "}<${Ago} at=${now - beatMsAgo} />; `}${adviceOnSilent(agent)}`
+          : html`${beatMsAgo !== null && html`last heard ${isAgeUnknown && "at least "}<${Ago} at=${now - beatMsAgo} />; `}${adviceOnSilent(host)}`
       }</li>`,
   )}</ul>`;
 }

@@ -86,6 +86,7 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
     "core/archive",
     "core/machine",
     "agent",
+    "decisions",
     "features",
     "runtime",
     "ports",
@@ -126,6 +127,9 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
     "agent",
     "features",
     "agent/process",
+    // A recovery works on the control store itself, without an agent.
+    "runtime",
+    "ports",
     "host",
     "lab",
     "sim",

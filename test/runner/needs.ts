@@ -16,6 +16,7 @@ const deployment = [
   "integration/lab/",
   "full/adapters/postgres/major-upgrade.",
   "full/cli/container.",
+  "full/cli/container-recovery.",
   "full/cli/demo-folder.",
   "full/cli/host-lifecycle.",
   "full/cli/live-drill.",

@@ -17,6 +17,7 @@ import type { Access, AccessSource } from "./access.ts";
 import { type Clients, type Connection, Connections, orAborted } from "./connections.ts";
 import { EndpointSelector } from "./endpoint-selector.ts";
 import { EtcdFailure, type Failure, isEtcdResponse, toFailure } from "./failure.ts";
+import type { ResponseHeader } from "./generated/etcd_pb.js";
 import { logIn } from "./login.ts";
 
 export interface EndpointsOptions {
@@ -26,6 +27,8 @@ export interface EndpointsOptions {
   readonly access?: AccessSource;
   /** Deadline of one attempt; the round trip to the endpoint is added. */
   readonly callTimeoutMs: number;
+  /** Called for the first response of a cluster. If it rejects, the response is discarded. */
+  readonly checkCluster?: (clients: Clients, options: CallOptions) => Promise<void>;
 }
 
 export interface StreamEndpoint extends Disposable {
@@ -70,6 +73,9 @@ export class Endpoints {
   readonly #choice: EndpointSelector;
   readonly #closing = new AbortController();
   readonly #missed = new Map<string, number>();
+  readonly #clusterIds = new Map<string, bigint | undefined>();
+  /** The cluster of the last accepted response. */
+  #clusterId: bigint | undefined;
   #returning: NodeJS.Timeout | undefined;
   #asking: NodeJS.Timeout | undefined;
   /** Empty if authentication is off in etcd, and null before login. */
@@ -96,7 +102,7 @@ export class Endpoints {
   /** Asks the endpoints that are not in use, since no call would show that one of them is gone. */
   async callTheRoll(): Promise<void> {
     const ask = async (url: string) => {
-      const isThere = url === this.#choice.url || (await this.#roundTripMs(url, ROLL_WITHIN_MS)) !== null;
+      const isThere = url === this.#choice.url || (await this.#isPresent(url));
       this.#missed.set(url, isThere ? 0 : (this.#missed.get(url) ?? 0) + 1);
       if (this.#missed.get(url) === ABSENT_AFTER) void this.#awaitReturn(url);
     };
@@ -110,8 +116,16 @@ export class Endpoints {
   async #awaitReturn(url: string): Promise<void> {
     while (this.absent.includes(url) && !this.closing.aborted) {
       await pause(ASK_SILENT_MS, undefined, { signal: this.closing, ref: false }).catch(() => {});
-      if ((await this.#roundTripMs(url, ROLL_WITHIN_MS)) !== null) this.#missed.set(url, 0);
+      if (await this.#isPresent(url)) this.#missed.set(url, 0);
     }
+  }
+
+  /** A member of another cluster is no member of this store. */
+  async #isPresent(url: string): Promise<boolean> {
+    if ((await this.#roundTripMs(url, ROLL_WITHIN_MS)) === null) return false;
+    return (
+      this.#clusterId === undefined || (this.#clusterIds.get(url) ?? this.#clusterId) === this.#clusterId
+    );
   }
 
   get absent(): readonly string[] {
@@ -143,7 +157,8 @@ export class Endpoints {
         const begunAt = performance.now();
         // With authentication on, some versions refuse this request, with or without a login. The refusal
         // takes as long as a response.
-        await maintenance.status({}, { signal }).catch(unlessAnswer);
+        const status = await maintenance.status({}, { signal }).catch(unlessAnswer);
+        this.#clusterIds.set(url, status?.header?.clusterId);
         bestMs = Math.min(bestMs, performance.now() - begunAt);
       }
       return bestMs;
@@ -173,9 +188,12 @@ export class Endpoints {
       const connection = await this.#connect(url, this.closing);
       const headers = await this.#headers(url, connection, this.closing);
       const timeoutMs = this.#options.callTimeoutMs + this.#choice.wayMs(url);
-      await connection.kv
-        .range({ key: anyKey }, { headers, timeoutMs, signal: this.closing })
-        .catch(unlessAnswer);
+      const options = { headers, timeoutMs, signal: this.closing };
+      await this.#checkCluster(
+        await connection.kv.range({ key: anyKey }, options).catch(unlessAnswer),
+        connection,
+        options,
+      );
       this.#choice.answered(url);
       return true;
     } catch {
@@ -230,6 +248,22 @@ export class Endpoints {
     throw new EtcdFailure(timedOut(last, true));
   }
 
+  /** Makes a single attempt. Resolves with null if it fails. */
+  async tryOnce<T>(attempt: (clients: Clients, options: CallOptions) => Promise<T>): Promise<T | null> {
+    const outcome = await this.#attempt(attempt, this.closing).outcome;
+    return outcome.kind === "answered" ? outcome.value : null;
+  }
+
+  async #checkCluster(response: unknown, clients: Clients, options: CallOptions): Promise<void> {
+    const { header } = (response ?? {}) as { readonly header?: ResponseHeader };
+    if (!header || header.clusterId === this.#clusterId) return;
+    await this.#options.checkCluster?.(clients, options).catch((error: unknown) => {
+      // The call itself may have taken effect, however its check failed.
+      throw new EtcdFailure({ ...toFailure(error), certain: false }, error);
+    });
+    this.#clusterId = header.clusterId;
+  }
+
   /**
    * Makes one attempt at one endpoint. It runs to its own deadline even if the caller has given up. Otherwise, callers with
    * shorter deadlines would never detect a silent endpoint (ETCD-1). A request that was not sent before the caller gave up is
@@ -250,7 +284,9 @@ export class Endpoints {
         if (over.aborted) return { kind: "failed", failure: timedOut(null, true), error: null };
         sent = true;
         const timeoutMs = this.#options.callTimeoutMs + this.#choice.wayMs(url);
-        const value = await attempt(connection, { headers, timeoutMs, signal: life });
+        const options = { headers, timeoutMs, signal: life };
+        const value = await attempt(connection, options);
+        await this.#checkCluster(value, connection, options);
         this.#choice.answered(url);
         return { kind: "answered", value };
       } catch (error) {
@@ -336,7 +372,7 @@ export class Endpoints {
 const anyKey = new TextEncoder().encode("holdfast/");
 
 /** A member that refuses a request for lack of rights has responded. */
-function unlessAnswer(error: unknown): void {
+function unlessAnswer(error: unknown): undefined {
   if (!isEtcdResponse(error)) throw error;
 }
 

@@ -22,6 +22,7 @@ import {
 } from "./generated/etcd_pb.js";
 import { decode, encode, type Keys, keysOf, toRecord } from "./keys.ts";
 import { replaceSlowLeader, resignNearestLeader } from "./leader.ts";
+import { onlyClusterOf } from "./recovery.ts";
 import { watchPrefix } from "./watch.ts";
 
 const SCHEMA = "1";
@@ -42,6 +43,8 @@ export interface EtcdStoreOptions {
    * silent endpoint costs more renewals.
    */
   readonly callTimeoutMs?: number;
+  /** The ID of the store's last recovery, or an empty string for none. If omitted, any cluster is accepted. */
+  readonly recovery?: string | undefined;
   /** How long `openEtcdStore` tries. Default 5,000. */
   readonly openTimeoutMs?: number;
 }
@@ -66,11 +69,12 @@ class EtcdStore implements Store {
 
   constructor(options: EtcdStoreOptions) {
     this.#options = options;
-    const { endpoints, access } = options;
+    const { endpoints, access, topology, recovery } = options;
     const callTimeoutMs = () => this.#callTimeoutMs;
     this.#endpoints = new Endpoints({
       endpoints,
       ...(access && { access }),
+      ...(recovery !== undefined && { checkCluster: onlyClusterOf(topology, recovery) }),
       get callTimeoutMs() {
         return callTimeoutMs();
       },

@@ -90,6 +90,9 @@ export async function* watchPrefix(
       while (!inSnapshot) {
         const silenceMs = lost ? SILENCE_MAX_MS : Math.min(SILENCE_MAX_MS, untilLostMs(heardAt));
         const response = await stream.next(silenceMs, signal);
+        // Another call may have changed the endpoint since the read.
+        if ((response.header?.clusterId || clusterId) !== clusterId)
+          throw new Error("the endpoint belongs to another cluster");
         // This response only confirms our request. The next one shows whether the history still exists.
         if (response.created && !response.canceled) {
           heardAt = performance.now();

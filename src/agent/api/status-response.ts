@@ -182,6 +182,10 @@ const region = z.looseObject({
     .boolean()
     .optional()
     .describe("the agent was reporting until the control store stopped responding"),
+  isExcluded: z
+    .boolean()
+    .optional()
+    .describe("the control store was recovered without this host, and it has not joined since"),
   isGone: z
     .boolean()
     .optional()

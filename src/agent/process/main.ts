@@ -40,6 +40,8 @@ import { findUnmetRequirements, withLocalData } from "./host-checks/requirements
 import { startJoinServer } from "./join/join-server.ts";
 import { startKeyUpkeep } from "./keys/upkeep.ts";
 import { MemberCache } from "./member-cache.ts";
+import { guardAgainstOldStore } from "./recovery/guard.ts";
+import { keepSnapshots } from "./recovery/snapshots.ts";
 import { type RunAgentOptions, type RunningAgent, runAgent } from "./run-agent.ts";
 import { releaseMembers, unusableStoreReason } from "./store-change.ts";
 import { compileInThread, storeAppliedTopology } from "./stored-topology.ts";
@@ -92,6 +94,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     withLocalData(topology, region, life.agent.view().requirements ?? {});
   const [unfit] = lackingPasswords(inForce.topology);
   if (unfit !== undefined) throw new HoldfastError("HOLDFAST_SECRET_INVALID", unfit);
+  const recovery = await guardAgainstOldStore({ ...options, log, topology: () => inForce.topology });
   const trust = await AgentTrust.open(inForce.topology, region, secrets, log);
   const journal = new FileJournal({ path: join(stateDir, "journal.jsonl"), packed: true, gatherMs: 200 });
   const kept = new MemberCache();
@@ -154,6 +157,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       kept,
       rollout,
       seenOrders,
+      recovery,
       state: () => (life as RunningAgent | undefined)?.agent.state() ?? null,
       former,
     });
@@ -273,6 +277,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     for (const file of await renewEtcdCertificates(options.secretsDir, Date.now()))
       log("info", `renewed ${file}`);
   });
+  keepSnapshots(background, stateDir, () => inForce.topology);
   startKeyUpkeep(background, {
     host: region,
     secrets,

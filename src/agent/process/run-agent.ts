@@ -64,6 +64,8 @@ export interface RunAgentOptions extends AgentSetup {
   readonly journal: FileJournal;
   readonly rollout: Rollout;
   readonly seenOrders: OrderTimes;
+  /** The ID of the control store's last recovery, or an empty string. */
+  readonly recovery: string;
   /** Returns the current agent's state. */
   readonly state: () => AgentState | null;
   /**
@@ -108,7 +110,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   const release = async () => former?.rest();
   const wanted = membersIn(topology, region);
   const open = await openerOf({ ...options, gateEdge, passwords, release }, wanted);
-  const openNow = () => openStore(topology, options.secretsDir, storeTimeoutMs, region);
+  const openNow = () => openStore(topology, options.secretsDir, storeTimeoutMs, region, options.recovery);
   // Read-only service must survive a restart during the outage.
   const mayStartAlone = former === null && topology.dataStores.some((one) => one.readOnlyFallback);
   const store = mayStartAlone

@@ -76,11 +76,13 @@ function viewHost(
   const { silentPlanes } = name === state.self ? state : (seen?.record ?? {});
   const beatMsAgo = name === state.self ? 0 : seen ? Math.max(0, now - seen.seenAt) : null;
   const agentAlive =
-    beatMsAgo === 0 || (seen !== undefined && now - seen.seenAt <= silentAfterMs(seen, state.timing));
+    beatMsAgo === 0 ||
+    (seen !== undefined && !seen.record.isExcluded && now - seen.seenAt <= silentAfterMs(seen, state.timing));
   return {
     name,
     state: state.routing.signed?.table.regions[region.name] ?? "unknown",
     agentAlive,
+    ...(name !== state.self && seen?.record.isExcluded && { isExcluded: true }),
     ...(region.role === "witness" && { isWitness: true }),
     ...(agent ? { agent: urlOf(agent) } : { hasAgent: false }),
     ...(agentAlive && lastSeen(state, name, now) && { isLate: true }),

@@ -227,7 +227,8 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     },
     members: dataStore.members.map((member): MemberView => {
       const report = reports.get(member.name);
-      const isHeard = state.agents[hostOf(member)] !== undefined;
+      const agent = state.agents[hostOf(member)]?.record;
+      const isHeard = agent !== undefined && !agent.isExcluded;
       const isSilent = hostOf(member) !== state.self && !wasSeenAlive(state, hostOf(member));
       const facts = { dataStore, member, report, isHeard, isSilent, reports, leader, head, lease: record };
       const remarks = [

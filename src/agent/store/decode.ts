@@ -240,6 +240,7 @@ const agentRecord = z.object({
     .record(z.string(), z.object({ kind: z.enum(["approval", "loss"]), awaits: z.array(z.string()) }))
     .optional()
     .catch(undefined),
+  isExcluded: z.literal(true).optional(),
   fit: z.string().max(1000).optional(),
 });
 

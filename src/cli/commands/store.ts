@@ -1,4 +1,4 @@
-/** `holdfast store migrate`: move all records from one control store to another while the agents are stopped. */
+/** `holdfast store`: move all records to another control store, or recover a lost one. */
 
 import { existsSync } from "node:fs";
 import type { Command } from "commander";
@@ -6,8 +6,10 @@ import { describeStore, makeId, migrate, openMarkedStore, undo } from "../../ada
 import { timing } from "../../core/machine/timing.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { exit, reportError } from "../exit.ts";
-import { secretsDir } from "../host-options.ts";
+import { absolutePath, secretsDir } from "../host-options.ts";
 import { printJson } from "../output/print.ts";
+import type { RecoverOptions } from "../recovery/recover.ts";
+import { hostOptions } from "../setup/host.ts";
 import { requireTopology } from "../topology/topology-file.ts";
 
 interface Options {
@@ -41,6 +43,30 @@ export function register(program: Command): void {
     )
     .option("--json", "print the outcome as JSON")
     .action(run);
+  store
+    .command("recover")
+    .description("continue on the surviving hosts after the control store has lost its majority or its data")
+    .option(
+      "--confirm-off <hosts>",
+      "state that these hosts, separated by commas, are powered off",
+      (text, before?: readonly string[]) => [
+        ...(before ?? []),
+        ...text.split(",").map((name) => name.trim()),
+      ],
+    )
+    .option(
+      "--snapshot <file>",
+      "take the records from this snapshot, saved by an agent or by etcdctl",
+      absolutePath,
+    )
+    .option("--reason <text>", "why, for the audit log")
+    .option("--dry-run", "print which hosts are silent and what may be lost, and change nothing")
+    .addOption(hostOptions.configDir())
+    .addOption(hostOptions.stateDir())
+    .action(async (options: RecoverOptions) => {
+      const { recoverStore } = await import("../recovery/recover.ts");
+      await recoverStore(options);
+    });
 }
 
 async function run(fromFile: string, toFile: string, options: Options): Promise<void> {

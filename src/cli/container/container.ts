@@ -32,7 +32,7 @@ import { commandsOf } from "../setup/processes.ts";
 import { supervise } from "../setup/supervisor.ts";
 import { effectiveTopology } from "../topology/effective-topology.ts";
 import { requireTopology } from "../topology/topology-file.ts";
-import { bootstrapEtcd, ensureVote } from "./etcd-bootstrap.ts";
+import { bootstrapEtcd, stayJoined } from "./etcd-bootstrap.ts";
 import { type Handover, handOver, handoverOf, resume } from "./handover.ts";
 import { syncSecrets } from "./mounted-secrets.ts";
 import { applyMounted, pendingTopology } from "./mounted-topology.ts";
@@ -145,14 +145,12 @@ async function serve(container: Container, topology: Topology, signal: AbortSign
   };
   try {
     void withAgent((handover) => resume(handover, signal));
-    if (etcd)
-      await Promise.race([
-        stopped,
-        ensureVote(etcd, signal).catch((error) => {
-          if (!signal.aborted) throw error;
-        }),
-      ]);
-    await stopped;
+    await Promise.race([
+      stopped,
+      stayJoined({ ...container, topology }, own, signal).catch((error) => {
+        if (!signal.aborted) throw error;
+      }),
+    ]);
     await withAgent((handover) => handOver(handover, container.handoverMs, interrupt.signal));
   } finally {
     ending.abort();

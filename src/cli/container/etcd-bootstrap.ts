@@ -12,12 +12,20 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { readEtcdSecrets } from "../../adapters/adapters.ts";
 import { hasData } from "../../agent/process/etcd-settings.ts";
 import { type LocalEtcdMember, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
+import { readMembership } from "../../agent/process/recovery/membership.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { Agent, request } from "../../host/network/undici.ts";
-import { joinCluster, promoteLearner, restoreSettings, writeFirstMember } from "../setup/etcd-member.ts";
+import { resumeEtcd } from "../setup/etcd-data.ts";
+import {
+  joinCluster,
+  joinRecovery,
+  promoteLearner,
+  restoreSettings,
+  writeFirstMember,
+} from "../setup/etcd-member.ts";
 import { filesIn, type HostDirectories } from "../setup/host.ts";
 import { withdrawCommand } from "./sidecars.ts";
 
@@ -39,6 +47,8 @@ const voteWithinMs = 60_000;
 /** Resolves when etcd has settings that it may start with. Waits for the other hosts until the signal aborts. */
 export async function bootstrapEtcd(host: Bootstrap, signal: AbortSignal): Promise<void> {
   const { topology, own, configDir, log } = host;
+  // A command that had paused etcd has died with the last container.
+  resumeEtcd(host);
   if (hasData(host.stateDir)) return restoreSettings(configDir, own);
   withdrawCommand(host.stateDir, "etcd");
   const files = filesIn(configDir);
@@ -55,13 +65,18 @@ export async function bootstrapEtcd(host: Bootstrap, signal: AbortSignal): Promi
     const local = localHost(hostname.replace(/^\[|\]$/g, ""));
     await once(server.listen(Number(port || 2379), isIP(local) ? local : "0.0.0.0"), "listening");
     for (; ; await sleep(retryMs, undefined, { signal })) {
+      // "holdfast server store recover" has created a store here.
+      if (hasData(host.stateDir)) return restoreSettings(configDir, own);
       const peers = await Promise.all(others.map((peer) => stateOf(peer, dispatcher)));
       if (members[0]?.name === own.name && peers.every(({ kind }) => kind === "empty")) {
         log("all hosts are new: creating the control store");
         return writeFirstMember(configDir, own);
       }
       if (peers.some(({ kind }) => kind === "running")) {
-        if (await succeeds(joinCluster(host, topology, own), log)) return log("joining the control store");
+        const joining = joinRecovery(host, topology, own.name).then((current) =>
+          joinCluster(host, current, own),
+        );
+        if (await succeeds(joining, log)) return log("joining the control store");
       } else {
         const silent = peers.flatMap((peer) => (peer.kind === "unreachable" ? peer.because : []));
         log(`waiting for ${silent.join(", and for ") || `${members[0]?.name} to create the control store`}`);
@@ -73,9 +88,35 @@ export async function bootstrapEtcd(host: Bootstrap, signal: AbortSignal): Promi
   }
 }
 
-/** To be called at each start, since the last one may have ended before the vote. Rejects if etcd gets no data with its settings. */
-export async function ensureVote(host: Bootstrap, signal: AbortSignal): Promise<void> {
-  while (!(await succeeds(promoteLearner(host, host.topology, host.own, voteWithinMs), host.log))) {
+/**
+ * Does what `holdfast join` does on a host: at the start, since the last one may have ended before the vote, and whenever the
+ * agent has found a recovery of the control store. Rejects when the signal aborts, or etcd gets no data with its settings.
+ */
+export async function stayJoined(
+  host: Omit<Bootstrap, "own"> & { readonly host: string },
+  own: LocalEtcdMember | null,
+  signal: AbortSignal,
+): Promise<never> {
+  for (let joined: string | null = null; ; await sleep(retryMs, undefined, { signal })) {
+    const { recovery, state } = readMembership(host.stateDir) ?? {};
+    if (joined === (recovery?.id ?? "") && state !== "excluded") continue;
+    joined = recovery?.id ?? "";
+    if (own) await ensureVote({ ...host, own }, signal);
+    else if (state === "excluded") await succeeds(joinRecovery(host, host.topology, host.host), host.log);
+  }
+}
+
+async function ensureVote(host: Bootstrap, signal: AbortSignal): Promise<void> {
+  const { topology, own, log } = host;
+  const attempt = async () => {
+    const current = await joinRecovery(host, topology, own.name);
+    // After a recovery, the data here may be that of the old store.
+    const kept =
+      current !== topology && hasData(host.stateDir) ? await joinCluster(host, current, own) : null;
+    if (kept !== null) log(`joining the recovered control store; moved the old data of etcd to ${kept}`);
+    await promoteLearner(host, current, own, voteWithinMs);
+  };
+  while (!(await succeeds(attempt(), log))) {
     if (!hasData(host.stateDir))
       throw new HoldfastError(
         "HOLDFAST_STORE_UNREACHABLE",
@@ -85,7 +126,7 @@ export async function ensureVote(host: Bootstrap, signal: AbortSignal): Promise<
   }
 }
 
-async function succeeds(attempt: Promise<void>, log: Bootstrap["log"]): Promise<boolean> {
+async function succeeds(attempt: Promise<unknown>, log: Bootstrap["log"]): Promise<boolean> {
   try {
     await attempt;
     return true;

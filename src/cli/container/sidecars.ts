@@ -18,7 +18,7 @@ const commandsIn = (stateDir: string) => join(stateDir, "sidecars", "commands");
 export const isSidecar = (name: ProcessName) =>
   (process.env.HOLDFAST_SIDECARS ?? "").split(",").includes(name);
 
-/** The sidecar does not start its process again before `serveSidecars` runs. */
+/** The sidecar stops its process until `serveSidecars` writes the command again. */
 export function withdrawCommand(stateDir: string, name: ProcessName): void {
   rmSync(join(commandsIn(stateDir), name), { force: true });
 }
@@ -36,6 +36,10 @@ export async function serveSidecars(
     const request = join(stateDir, "sidecars", "requests", one.name);
     const command = join(commandsIn(stateDir), one.name);
     for (; !signal.aborted; await sleep(pollMs)) {
+      if (one.isWanted?.() === false) {
+        withdrawCommand(stateDir, one.name);
+        continue;
+      }
       if (existsSync(command) && !existsSync(request)) continue;
       try {
         if (one.prepare) await runOnce(one.prepare, null, signal);

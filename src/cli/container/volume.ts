@@ -14,8 +14,13 @@ const lockedExitCode = 75;
  * A pod that was deleted by force may still run beside its replacement. Neither sees the other's processes, so both would start
  * PostgreSQL on the same files.
  */
-export async function lockVolume(stateDir: string, onWait: () => void, signal: AbortSignal): Promise<void> {
-  const descriptor = openSync(join(stateDir, "container.lock"), "a", 0o600);
+export async function lockVolume(
+  stateDir: string,
+  onWait: () => void,
+  signal: AbortSignal,
+  name = "container.lock",
+): Promise<void> {
+  const descriptor = openSync(join(stateDir, name), "a", 0o600);
   for (;;) {
     // The lock belongs to the open file, so it outlives flock(1).
     const flock = spawn("flock", ["--nonblock", "--conflict-exit-code", String(lockedExitCode), "3"], {

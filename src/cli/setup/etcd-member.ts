@@ -3,7 +3,7 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { isIP } from "node:net";
-import { dirname, join } from "node:path";
+import { dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { EtcdCluster, readEtcdSecrets } from "../../adapters/adapters.ts";
 import {
@@ -15,12 +15,16 @@ import {
   stateSetting,
 } from "../../agent/process/etcd-settings.ts";
 import type { LocalEtcdMember } from "../../agent/process/local-etcd-member.ts";
+import { findRecoveries, readMembership, saveMembership } from "../../agent/process/recovery/membership.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { newestOf, nextMembership } from "../../features/store-recovery/decisions.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { localHost, peerNetworks } from "../../host/network/nat.ts";
+import { poll } from "../../host/poll.ts";
 import { etcdTlsSettings } from "./etcd-certificates.ts";
+import { replaceEtcdData, resumeEtcd } from "./etcd-data.ts";
 import { filesIn, type HostDirectories } from "./host.ts";
 import { describeLastLogError } from "./last-log-error.ts";
 import { etcdVersionOf } from "./programs.ts";
@@ -40,46 +44,79 @@ export function restoreSettings(configDir: string, own: LocalEtcdMember): void {
   if (!existsSync(etcd)) writeSettings(etcd, own, [own], "existing");
 }
 
-/** Adds this host to the cluster, without a vote until it has the data. */
-export async function joinCluster(
+/**
+ * Admits this host to the last recovery of the control store, if there was one (RECOVERY-2). Returns the topology with only the
+ * endpoints of that store, since the others may still be the old cluster.
+ */
+export async function joinRecovery(
   { configDir, stateDir }: HostDirectories,
   topology: Topology,
+  host: string,
+): Promise<Topology> {
+  const found = await findRecoveries(topology, filesIn(configDir).secrets);
+  const known = readMembership(stateDir);
+  const recovery = newestOf([...found.values(), known?.recovery]);
+  if (recovery === null || topology.store.kind !== "etcd") return topology;
+  const rival = [...found.values()].find(
+    ({ number, id }) => number === recovery.number && id !== recovery.id,
+  );
+  if (rival)
+    throw new HoldfastError(
+      "HOLDFAST_REQUEST_CONFLICT",
+      `the control store was recovered on both ${recovery.host} and ${rival.host}: power off the side whose writes you give up, and run "holdfast server store recover" on the other`,
+    );
+  const endpoints = [...found].flatMap(([url, { id }]) => (id === recovery.id ? url : []));
+  const current = nextMembership(host, known, recovery) ?? known;
+  if (current?.state === "excluded" && endpoints.length === 0)
+    throw new HoldfastError(
+      "HOLDFAST_STORE_UNREACHABLE",
+      `the control store was recovered on ${recovery.host}, and none of its members responds: check the link to that host, and run this command again`,
+    );
+  if (current?.state === "excluded") saveMembership(stateDir, { recovery, state: "returning" });
+  return { ...topology, store: { ...topology.store, endpoints } };
+}
+
+/**
+ * Adds this host to the cluster, without a vote until it has the data. Data that is damaged, or belongs to no member of the
+ * cluster, is moved aside. Returns its new path, or null.
+ */
+export async function joinCluster(
+  host: HostDirectories,
+  topology: Topology,
   own: LocalEtcdMember,
-): Promise<void> {
+  { isDamaged = false } = {},
+): Promise<string | null> {
+  const { configDir, stateDir } = host;
   const { etcd } = filesIn(configDir);
   const isKnown = existsSync(etcd);
   const isFirst = isKnown && readFileSync(etcd, "utf8").includes(`${stateSetting}new`);
-  if (isFirst) return;
+  if (isFirst && !hasData(stateDir)) return null;
+  let kept: string | null = null;
   await withCluster(configDir, otherEndpoints(topology, own), async (cluster) => {
-    if (hasData(stateDir)) {
-      await checkIsMember(cluster, own, stateDir);
+    if (hasData(stateDir) && !isDamaged && (await mayBeMember(cluster, own))) {
       if (isKnown) return;
     } else {
       // A member that lost its disk has forgotten its votes, so a host that takes its place must be another member.
+      // The removal needs a quorum of the others, and so proves that the data here is not the last copy.
       await cluster.removeStarted(own.peer);
       // The host that this one replaces may have had another address.
       const former = (await cluster.members()).find(({ name }) => name === own.name);
       if (former !== undefined) await cluster.remove(former.peerUrls[0] ?? "");
+      if (hasData(stateDir)) kept = await replaceEtcdData(host, own);
     }
     const members = await cluster.addLearner(own.peer, performance.now() + addWithinMs);
     const others = members.filter(({ peerUrls }) => !peerUrls.includes(own.peer));
     const all = [...others.flatMap(({ name, peerUrls }) => peerUrls.map((peer) => ({ name, peer }))), own];
     writeSettings(etcd, own, all, "existing");
   });
+  resumeEtcd(host);
+  return kept;
 }
 
 /** etcd never readmits a removed member. If no member responds, this host may be the one that is missing. */
-async function checkIsMember(
-  cluster: EtcdCluster,
-  { peer }: LocalEtcdMember,
-  stateDir: string,
-): Promise<void> {
+async function mayBeMember(cluster: EtcdCluster, { peer }: LocalEtcdMember): Promise<boolean> {
   const members = await cluster.members().catch(() => []);
-  if (members.length === 0 || members.some(({ peerUrls }) => peerUrls.includes(peer))) return;
-  throw new HoldfastError(
-    "HOLDFAST_REQUEST_CONFLICT",
-    `etcd has removed the member of this host, with its region or because it took too long to join: move ${join(stateDir, "etcd")} away, and run this command again`,
-  );
+  return members.length === 0 || members.some(({ peerUrls }) => peerUrls.includes(peer));
 }
 
 const lookEveryMs = 50;
@@ -100,25 +137,19 @@ export async function promoteLearner(
       );
     await sleep(lookEveryMs);
   }
-  await withCluster(host.configDir, otherEndpoints(topology, own), (cluster) =>
-    cluster.promote(own.peer, until),
-  );
+  const others = otherEndpoints(topology, own);
+  if (others.length > 0)
+    await withCluster(host.configDir, others, (cluster) => cluster.promote(own.peer, until));
 }
 
-/** Rejects unless this host's member responds in time. The other members keep listing one that cannot start. */
-export async function requireRunningMember(
-  host: HostDirectories,
+/** Whether this host's member responds in time. The other members keep listing one that cannot start. */
+export function isMemberRunning(
+  { configDir }: HostDirectories,
   own: LocalEtcdMember,
   withinMs: number,
-): Promise<void> {
-  await withCluster(host.configDir, [own.client], async (member) => {
-    for (const until = performance.now() + withinMs; performance.now() < until; await sleep(5 * lookEveryMs))
-      if (await member.members().catch(() => null)) return;
-    const dataDir = join(host.stateDir, "etcd");
-    throw new HoldfastError(
-      "HOLDFAST_STORE_UNREACHABLE",
-      `etcd of this host has not responded within ${withinMs / 1000} s: ${describeLastLogError(host, "holdfast-etcd")}\nIf its data is damaged, and a majority of the members runs, replace it with a copy of theirs: run "mv -T ${dataDir} ${dataDir}.damaged", and then this command again`,
-    );
+): Promise<boolean> {
+  return withCluster(configDir, [own.client], async (member) => {
+    return (await poll(5 * lookEveryMs, withinMs, () => member.members().catch(() => null))) !== null;
   });
 }
 
@@ -126,15 +157,15 @@ function otherEndpoints({ store }: Topology, own: LocalEtcdMember): readonly str
   return store.kind === "etcd" ? store.endpoints.filter((one) => one !== own.client) : [];
 }
 
-async function withCluster(
+async function withCluster<T>(
   configDir: string,
   endpoints: readonly string[],
-  act: (cluster: EtcdCluster) => Promise<void>,
-): Promise<void> {
+  act: (cluster: EtcdCluster) => Promise<T>,
+): Promise<T> {
   const { tls } = await readEtcdSecrets(filesIn(configDir).secrets);
   const cluster = new EtcdCluster(endpoints, tls);
   try {
-    await act(cluster);
+    return await act(cluster);
   } finally {
     await cluster.close();
   }

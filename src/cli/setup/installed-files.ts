@@ -36,7 +36,7 @@ export interface InstalledFiles {
  * the topology can name any.
  */
 const names = {
-  host: /^(audit|etcd|history|invitations|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|rollback\.allow|run\.pid|holdfast\.log)$/,
+  host: /^(audit|etcd|history|invitations|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays|recovery|store-snapshot|freshness-.*)\.json|(audit|people\.json)\.before-.*|etcd\.paused|recovery\.lock|fencer-.*\.(json|sock)|rollback\.allow|run\.pid|holdfast\.log)$/,
   edge: /^(tables|evacuate|(names|trust|certificate|(relayed-)?instances)\.json|(own|acme-(https|sql))\.pem)$/,
   router: /^(router\.lock|haproxy\.(cfg|sock)|holdfast\.map|servers\.state)$/,
   secrets:

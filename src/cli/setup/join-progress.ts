@@ -98,8 +98,8 @@ function reportJoined(view: View, down: readonly string[]): void {
   for (const host of hostViews(view).filter(({ name }) => down.includes(name)))
     printStep(
       "next",
-      livenessOf(host) === "new"
-        ? `${host.name} must join too: on that host, run the "holdfast join" command that was printed for it`
+      livenessOf(host) === "new" || host.isExcluded
+        ? `${host.name} must join too: on that host, run ${host.isExcluded ? '"holdfast join"' : 'the "holdfast join" command that was printed for it'}`
         : `${host.name} has joined, but its agent is down: start it`,
     );
   if (view.dataStores.every(({ primary }) => primary !== null)) process.stdout.write(`\n${view.servedBy}\n`);

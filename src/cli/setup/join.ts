@@ -5,8 +5,13 @@ import { join as pathOf } from "node:path";
 import { makeId } from "../../adapters/adapters.ts";
 import { ownAddresses } from "../../agent/process/addresses.ts";
 import type { JoinResponse } from "../../agent/process/join/protocol.ts";
-import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
+import {
+  hasManagedEtcd,
+  type LocalEtcdMember,
+  localEtcdMember,
+} from "../../agent/process/local-etcd-member.ts";
 import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
+import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
@@ -17,12 +22,13 @@ import { effectiveTopology } from "../topology/effective-topology.ts";
 import { saveHostNetwork } from "../topology/host-network.ts";
 import { requireValid } from "../topology/topology-file.ts";
 import { makeEtcdCertificate } from "./etcd-certificates.ts";
-import { joinCluster, promoteLearner, requireRunningMember } from "./etcd-member.ts";
+import { isMemberRunning, joinCluster, joinRecovery, promoteLearner } from "./etcd-member.ts";
 import { hardenNewHost } from "./harden.ts";
 import {
   chownToServiceUser,
   filesIn,
   type HostArguments,
+  type HostDirectories,
   prepareHost,
   regionOf,
   whyUnwritable,
@@ -32,6 +38,7 @@ import {
 import { surveyAndInstall } from "./install.ts";
 import { callInviter } from "./inviter.ts";
 import { followJoin } from "./join-progress.ts";
+import { describeLastLogError } from "./last-log-error.ts";
 import { previousInstallationProblem, setEarlierWalAside } from "./previous-installation.ts";
 import { printStep } from "./print-step.ts";
 import { closedPorts } from "./reachability.ts";
@@ -70,11 +77,8 @@ export async function join(text: string | undefined, given: JoinArguments): Prom
 
   const member = hasManagedEtcd(files.secrets) ? localEtcdMember(topology, region) : null;
   await makeEtcdCertificate(files.secrets, topology, region);
-  if (member !== null)
-    await whileWaiting(
-      "the other etcd members must accept this host",
-      joinCluster(options, topology, member),
-    );
+  const current = await joinRecovery(options, topology, region);
+  if (member !== null) await addMember(options, current, member);
   chownToServiceUser(options);
   await reportUnmet(topology, region, host, member !== null, options);
   if (!options.start) {
@@ -86,16 +90,39 @@ export async function join(text: string | undefined, given: JoinArguments): Prom
     return;
   }
   printStep("started", startHost(topology, region, options));
-  if (member !== null) {
-    const text = `etcd of this host is replicating the control store; waiting at most ${voteWithinMs / 1000} s`;
-    await whileWaiting(text, promoteLearner(options, topology, member, voteWithinMs));
-    chownToServiceUser(options);
-    await whileWaiting(
-      "etcd of this host does not respond yet",
-      requireRunningMember(options, member, respondWithinMs),
-    );
+  if (member !== null && !(await awaitMember(options, current, member))) {
+    const problem = () =>
+      `etcd of this host has not responded within ${respondWithinMs / 1000} s: ${describeLastLogError(options, "holdfast-etcd")}`;
+    printStep("found", problem());
+    await addMember(options, current, member, { isDamaged: true });
+    startHost(topology, region, options);
+    if (!(await awaitMember(options, current, member)))
+      throw new HoldfastError(
+        "HOLDFAST_STORE_UNREACHABLE",
+        `${problem()}\nIts data is new, so look for another cause, and run this command again`,
+      );
   }
   await followJoin(topology, region, options);
+}
+
+async function addMember(...args: Parameters<typeof joinCluster>): Promise<void> {
+  const kept = await whileWaiting("the other etcd members must accept this host", joinCluster(...args));
+  if (kept !== null) printStep("moved", `the old data of etcd to ${kept}`);
+}
+
+/** Returns whether this host's member has its vote and responds. */
+async function awaitMember(
+  host: HostDirectories,
+  topology: Topology,
+  member: LocalEtcdMember,
+): Promise<boolean> {
+  const text = `etcd of this host is replicating the control store; waiting at most ${voteWithinMs / 1000} s`;
+  await whileWaiting(text, promoteLearner(host, topology, member, voteWithinMs));
+  chownToServiceUser(host);
+  return await whileWaiting(
+    "etcd of this host does not respond yet",
+    isMemberRunning(host, member, respondWithinMs),
+  );
 }
 
 interface KnownHost extends ExistingInstallation {
@@ -182,11 +209,11 @@ function refused(answer: JoinResponse): never {
 }
 
 /** Prints the text while the work takes long. */
-async function whileWaiting(text: string, work: Promise<void>): Promise<void> {
+async function whileWaiting<T>(text: string, work: Promise<T>): Promise<T> {
   const report = () => {
     printStep("waiting", text);
     timer = setTimeout(report, repeatMs);
   };
   let timer = setTimeout(report, quietMs);
-  await work.finally(() => clearTimeout(timer));
+  return await work.finally(() => clearTimeout(timer));
 }

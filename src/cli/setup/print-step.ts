@@ -10,6 +10,7 @@ export type StepVerb =
   | "waiting"
   | "next"
   | "missing"
+  | "risk"
   | "joined"
   | "moved"
   | "ended"
@@ -18,6 +19,6 @@ export type StepVerb =
 export function printStep(deed: StepVerb, text: string): void {
   const paint = paintFor(process.stdout);
   process.stdout.write(
-    `${paint(["waiting", "next", "missing"].includes(deed) ? "yellow" : "green", deed.padEnd(8))} ${text}\n`,
+    `${paint(["waiting", "next", "missing", "risk"].includes(deed) ? "yellow" : "green", deed.padEnd(8))} ${text}\n`,
   );
 }

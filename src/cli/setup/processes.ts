@@ -31,7 +31,7 @@ export interface HostProcess {
   readonly args: readonly string[];
   /** Read for each start, as systemd does: "holdfast join" may have changed it. */
   readonly env: () => Readonly<Record<string, string>>;
-  /** It is not started while this is false. */
+  /** It runs only while this is true. */
   readonly isWanted?: () => boolean;
   /** Defaults to the host's user. */
   readonly account?: ServiceUser;
@@ -94,7 +94,9 @@ export function commandsOf(
               if (existsSync(files.etcd)) return readEnvironment(files.etcd);
               throw new Error('this host has not joined yet: run "holdfast join" again');
             },
-            isWanted: () => existsSync(files.etcd) || localEtcdMember(topology, region) !== null,
+            isWanted: () =>
+              !existsSync(etcdPauseFile(stateDir)) &&
+              (existsSync(files.etcd) || localEtcdMember(topology, region) !== null),
           },
         ]
       : []),
@@ -121,6 +123,9 @@ function withSecretsGroup(one: HostProcess, runner: ServiceUser): HostProcess {
   const args = [`--reuid=${uid}`, `--regid=${gid}`, groupsOption(String(uid)), one.command, ...one.args];
   return { ...one, command: "setpriv", args, account: { uid: 0, gid: 0 } };
 }
+
+/** Exists while a command replaces the data of etcd. */
+export const etcdPauseFile = (stateDir: string) => join(stateDir, "etcd.paused");
 
 /** As in the unit. */
 function etcdArguments(stateDir: string): readonly string[] {

@@ -64,7 +64,7 @@ export function startHost(topology: Topology, region: string, host: HostOptions)
   return `${files.join(", ")}, now and after each reboot; log: journalctl -u "holdfast-*"`;
 }
 
-function systemctl(...args: readonly string[]): void {
+export function systemctl(...args: readonly string[]): void {
   try {
     execFileSync("systemctl", args, { stdio: ["ignore", "ignore", "pipe"] });
   } catch (error) {

@@ -13,7 +13,7 @@ import type { HostProcess } from "./processes.ts";
 
 /** Pauses between restarts, so that a process that cannot start does not use up the host. */
 const restartMs = { first: 100, longest: 5000 };
-const wantedEveryMs = 1000;
+export const wantedEveryMs = 1000;
 /** A process that ran for so long had started well. */
 const wellMs = 10_000;
 /** How long a process may take to exit after SIGTERM. */
@@ -73,8 +73,12 @@ async function keepRunning(
       continue;
     }
     const startedAt = performance.now();
-    const how = await runOnce(one, runner, signal, handover).catch((error: Error) => error.message);
-    if (signal.aborted) return;
+    const unwanted = new AbortController();
+    const timer = one.isWanted && setInterval(() => one.isWanted?.() || unwanted.abort(), wantedEveryMs);
+    const stop = AbortSignal.any([signal, unwanted.signal]);
+    const how = await runOnce(one, runner, stop, handover).catch((error: Error) => error.message);
+    clearInterval(timer);
+    if (stop.aborted) continue;
     if (wellMs < performance.now() - startedAt) pauseMs = restartMs.first;
     say(`${one.name} ended (${how}); it is started again`);
     await sleep(pauseMs, undefined, { signal }).catch(() => undefined);

@@ -38,9 +38,9 @@ export function regionLines(view: StatusView, paint: Paint): readonly string[] {
         (region) =>
           livenessOf(region) === "silent" &&
           !isInMaintenance(region) &&
-          !isStated(view, adviceOnSilent(region.agent)),
+          !isStated(view, adviceOnSilent(region)),
       )
-      .map(({ name, agent }) => `${name}: ${adviceOnSilent(agent)}`),
+      .map((region) => `${region.name}: ${adviceOnSilent(region)}`),
     ...hostViews(view).flatMap(({ name, awaits = {} }) =>
       Object.entries(awaits).map(([process, fields]) => describePendingRestart(name, process, fields)),
     ),

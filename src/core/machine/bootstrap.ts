@@ -162,7 +162,7 @@ function whyNoBootstrap(context: TransitionContext, draft: DataStoreDraft): stri
     else if (report.adoptable) adoptable.push(name);
     else if (report.follows) continue;
     else if (diskEpochOf(report) > 0 || report.state !== "absent")
-      return `the control store has no lease of ${dataStore.name}, but ${name} has data of epoch ${diskEpochOf(report)}: restore the control store. To begin without that data, stop the agent of ${hostOf(location)}, move ${dataDir} and ${dataDir}.holdfast away on its host, and start the agent again`;
+      return `the control store has no lease of ${dataStore.name}, but ${name} has data of epoch ${diskEpochOf(report)}: restore the control store with "holdfast server store recover". To begin without that data, stop the agent of ${hostOf(location)}, move ${dataDir} and ${dataDir}.holdfast away on its host, and start the agent again`;
   }
   if (silent.length > 0 && adoptable.length > 0)
     return `the adoption waits for the agents of all members; no report yet from ${silent.join(", ")}`;

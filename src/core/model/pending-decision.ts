@@ -12,3 +12,8 @@ export interface PendingDecision {
 export function forcedFailoverCommand(dataStore: string, epoch: number, reason = "TEXT"): string {
   return `holdfast failover ${dataStore} --if-epoch ${epoch} --reason ${reason} --allow-data-loss`;
 }
+
+/** The command that continues without the `lost` hosts. */
+export function recoverCommand(lost: readonly string[]): string {
+  return `holdfast server store recover${lost.length > 0 ? ` --confirm-off ${lost.join(",")}` : ""}`;
+}

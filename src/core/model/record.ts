@@ -237,6 +237,8 @@ export interface AgentRecord {
   readonly asks?: Readonly<Record<StoreName, PendingDecision>> | undefined;
   /** The reason for the length of the agent's fitted leases. */
   readonly fit?: string | undefined;
+  /** Written by a recovery of the control store, for a host that must join again. */
+  readonly isExcluded?: true | undefined;
 }
 
 /** The part of a member's inspection that its agent reports to the others. */
@@ -453,6 +455,8 @@ export const recordKeys = {
   drain: (name: string) => `drain/${name}`,
   topology: "topology",
   featureLevel: "feature-level",
+  /** The recovery that created this store: see `features/store-recovery/`. */
+  recovery: "recovery",
   /** How the secrets of all regions were changed last: see `secrets.ts`. Read by `features/secrets/controller.ts` alone. */
   secrets: "secrets",
   /** Users and permissions: see `access/users.ts`. Read only by `features/auth/`. */

@@ -344,6 +344,8 @@ export interface RegionView {
   readonly silentPlanes?: readonly string[];
   /** Whether both heartbeats and beacons have stopped. Set before `agentAlive` becomes false, and never used for failover. */
   readonly isGone?: boolean;
+  /** Whether the control store was recovered without this host, and it has not joined since. */
+  readonly isExcluded?: boolean;
   /** Whether the next heartbeat is overdue, so that the last report may be stale. */
   readonly isLate?: boolean;
   /** Whether the agent has come back within the last half minute. */

@@ -57,6 +57,12 @@ function voterIdOf({ name, region }: Host): VoterId {
   return name === region ? name : `${region}/${name}`;
 }
 
+export function voterIdsOf(topology: Regions, hosts: readonly HostName[]): readonly VoterId[] {
+  return hostsOf(topology)
+    .filter(({ name }) => hosts.includes(name))
+    .map(voterIdOf);
+}
+
 const hostOfVoter = (voterId: VoterId): HostName => voterId.slice(voterId.indexOf("/") + 1);
 
 /** The voting hosts, grouped by region. */

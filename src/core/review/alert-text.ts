@@ -77,8 +77,11 @@ export function notificationOf(
     return until === null && found ? [found.condition] : [];
   });
   // Lost writes are included at any urgency, so that the operator learns at once what a failover has cost.
+  // So is a lost control store while writes have stopped, because its advice says how to continue.
+  const hasStopped = standing.some(({ condition }) => condition.code === "writes-stopped");
+  const always = ["writes-lost", ...(hasStopped ? ["control-store-silent"] : [])];
   const lost = conditionsOf(view).filter(
-    ({ code, key }) => code === "writes-lost" && !stands.some((one) => one.key === key),
+    ({ code, key }) => always.includes(code) && !stands.some((one) => one.key === key),
   );
   stands.push(...lost);
   // Writes that may be lost are named again once they are known to be.

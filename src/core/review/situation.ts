@@ -247,7 +247,7 @@ function byItself(view: StatusView): readonly string[] {
       ];
     }),
     ...regions
-      .filter((region) => livenessOf(region) === "silent")
+      .filter((region) => livenessOf(region) === "silent" && !region.isExcluded)
       .map(({ name }) => `${name} rejoins once its agent runs and is reachable`),
     ...dataStores.flatMap((store) => {
       const isOpen = store.takeover?.needs === "repair" && recoveringKeys(store, view).length > 0;

@@ -134,7 +134,7 @@ export class Containers implements AsyncDisposable {
   }
 
   /** `stop` sends SIGTERM, and resolves with the exit code. */
-  start(region: string, host = region) {
+  start(region: string, host = region, sidecars = "") {
     const volume = this.volume(region);
     mkdirSync(volume, { recursive: true });
     if (account) chownSync(volume, account.uid, account.gid);
@@ -147,6 +147,7 @@ export class Containers implements AsyncDisposable {
         env: {
           ...process.env,
           HOLDFAST_HOST: host,
+          HOLDFAST_SIDECARS: sidecars,
           HOLDFAST_HANDOVER: "40s",
           NODE_COMPILE_CACHE: join(volume, "cache"),
         },
@@ -161,11 +162,48 @@ export class Containers implements AsyncDisposable {
     this.#started.push({ child, exited });
     return {
       exited,
-      stop() {
-        child.kill();
+      stop(signal: NodeJS.Signals = "SIGTERM") {
+        child.kill(signal);
         return exited;
       },
     };
+  }
+
+  /** Starts a container, and the chart's sidecar for its etcd. `interrupt` stops both without a handover. */
+  startPod(region: string) {
+    const shared = join(this.volume(region), "sidecars");
+    for (const path of ["commands", "requests"].map((name) => join(shared, name))) {
+      rmSync(path, { recursive: true, force: true });
+      mkdirSync(path, { recursive: true });
+      if (account) chownSync(path, account.uid, account.gid);
+    }
+    const main = this.start(region, region, "etcd");
+    const script = readFileSync(join(program, "../../charts/holdfast/sidecar.sh"), "utf8");
+    const child = spawn("sh", ["-c", script.replaceAll("/run/sidecar", shared), "sidecar", "etcd"], {
+      ...account,
+      cwd: "/",
+      stdio: "ignore",
+    });
+    const exited = once(child, "exit");
+    this.#started.push({ child, exited });
+    return {
+      async interrupt() {
+        child.kill();
+        await Promise.all([main.stop("SIGINT"), exited]);
+      },
+    };
+  }
+
+  /** Runs a command as `kubectl exec` would. Rejects with its exit code. */
+  async exec(region: string, ...args: readonly string[]): Promise<string> {
+    const volume = this.volume(region);
+    const directories = ["--config-dir", join(volume, "config"), "--state-dir", volume];
+    const options = {
+      ...account,
+      cwd: "/",
+      env: { ...process.env, NODE_COMPILE_CACHE: join(volume, "cache") },
+    };
+    return (await promisify(execFile)(process.execPath, [program, ...args, ...directories], options)).stdout;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

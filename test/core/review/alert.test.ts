@@ -573,3 +573,11 @@ test("the time in which customers were served between two outages of one alarm i
     assert.equal(review?.summary?.[0], "Writes stopped 2 times, for about 20 s at the longest.");
   }
 });
+
+test("the page of the last region names the command that continues there", () => {
+  const world = new World();
+  world.notifiers = [pager];
+  world.view = { ...lost, region: "east", isStoreLost: true };
+  world.tick({ "writes-stopped/shop-db": "page" });
+  assert.match(world.sent[0]?.lines.join("\n") ?? "", /store recover --confirm-off west,north/);
+});

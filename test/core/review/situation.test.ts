@@ -236,7 +236,10 @@ test("a region without the control store does not call people in the name of all
   const alone = { ...whole, region: "east", regions: hidden, isStoreLost: true, storeSeenMsAgo: 30_000 };
   assert.equal(operatorActionText(alone, "act"), "An operator must act now, as far as east can tell");
   assert.equal(operatorActionText(lost, "rest"), "No action is needed before morning");
-  assert.match(about(alone).now[0]?.advice ?? "", /if none answers, bring back the hosts of west and north$/);
+  assert.match(
+    about(alone).now[0]?.advice ?? "",
+    /if none answers, bring back the hosts of west and north;.* store recover --confirm-off west,north$/,
+  );
 });
 
 test("nobody is sent for a host that runs: what it lacks is its copy", () => {

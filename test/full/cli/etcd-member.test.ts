@@ -3,14 +3,14 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
 import { bindToData } from "../../../src/agent/process/etcd-settings.ts";
-import { joinCluster, requireRunningMember, writeFirstMember } from "../../../src/cli/setup/etcd-member.ts";
+import { isMemberRunning, joinCluster, writeFirstMember } from "../../../src/cli/setup/etcd-member.ts";
 import { filesIn } from "../../../src/cli/setup/host.ts";
 import { readEnvironment } from "../../../src/host/files/text-file.ts";
 import { hasEtcd, leaveOut, startCluster } from "../../adapters/etcd/cluster.ts";
@@ -62,7 +62,7 @@ test("the first member starts again with its data, and never as an empty control
   assert.equal(await starts(), false);
 });
 
-test("a host whose member left with its region learns what to move away before it joins again", async (context) => {
+test("a host whose member left with its region moves its data aside, and joins again", async (context) => {
   if (!hasEtcd) return leaveOut(context);
   using host = newHost();
   await using etcd = await startCluster({ size: 1 });
@@ -75,16 +75,14 @@ test("a host whose member left with its region learns what to move away before i
   await joinCluster(host, topology, own);
   mkdirSync(join(host.stateDir, "etcd", "member", "wal"), { recursive: true });
   await joinCluster(host, topology, own);
-  await assert.rejects(requireRunningMember(host, own, 300), { code: "HOLDFAST_STORE_UNREACHABLE" });
-  await requireRunningMember(host, { ...own, client: etcd.endpoints[0] ?? "" }, 30_000);
+  assert.equal(await isMemberRunning(host, own, 300), false);
+  assert.equal(await isMemberRunning(host, { ...own, client: etcd.endpoints[0] ?? "" }, 30_000), true);
   const listed = await etcd.control(["member", "list"]);
   const id = listed
     .split("\n")
     .find((line) => line.includes(own.peer))
     ?.split(",")[0];
   await etcd.control(["member", "remove", id ?? ""]);
-  await assert.rejects(joinCluster(host, topology, own), /move .*state\/etcd away/);
-  rmSync(join(host.stateDir, "etcd"), { recursive: true });
-  await joinCluster(host, topology, own);
+  assert.deepEqual(readdirSync((await joinCluster(host, topology, own)) ?? ""), ["wal"]);
   assert.match(await etcd.control(["member", "list"]), /127\.0\.77\.5/);
 });

@@ -4,7 +4,7 @@ import { exit } from "../../../src/cli/exit.ts";
 import { checkHealthy, checkProtected, checkTls } from "./checks.ts";
 import type { Host } from "./host.ts";
 import { applyArchive, createArchiveDirectory, defineCommands, installPostgres18 } from "./routine-steps.ts";
-import { joinCommands, type Site, secrets } from "./site.ts";
+import { joinCommands, type Site } from "./site.ts";
 import { within } from "./within.ts";
 
 /** major-upgrades.md */
@@ -51,9 +51,6 @@ export async function replacedHost(site: Site): Promise<void> {
   await site.join(host, command);
   await host.run(createArchiveDirectory);
   await applyArchive(site, ["far", "near-2"]);
-  // The daily snapshot of etcd-recovery.md.
-  await host.run(`cd ${secrets}
-    etcdctl --endpoints https://${host.address}:2379 --cacert etcd-ca.pem --cert etcd-cert.pem --key etcd-key.pem snapshot save /root/store.db`);
 }
 
 /** point-in-time-recovery.md, "Recover from the loss of all members". Only the kit and the bucket are left. */

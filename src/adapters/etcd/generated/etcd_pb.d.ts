@@ -126,6 +126,11 @@ export declare type RangeRequest = Message<"etcdserverpb.RangeRequest"> & {
    * @generated from field: bytes range_end = 2;
    */
   rangeEnd: Uint8Array;
+
+  /**
+   * @generated from field: bool serializable = 7;
+   */
+  serializable: boolean;
 };
 
 /**

@@ -15,7 +15,7 @@ export function unlessPlanned({ regions }: StatusView, region: RegionName, sever
 
 /** A region that does not may be the one that is cut off, while the others go on. */
 export function reachesMajority({ regions }: StatusView): boolean {
-  const voters = regions.filter(({ hasAgent }) => hasAgent !== false);
+  const voters = regions.filter(({ hasAgent, isExcluded }) => hasAgent !== false && !isExcluded);
   return voters.length === 0 || majorityOf(voters) <= voters.filter(({ agentAlive }) => agentAlive).length;
 }
 

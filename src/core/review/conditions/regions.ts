@@ -6,6 +6,7 @@ import { hostOf } from "../../model/hosts.ts";
 import type { RegionName } from "../../model/id.ts";
 import { livenessOf } from "../../model/liveness.ts";
 import { hasUnresponsiveGate } from "../../model/member-diagnostic.ts";
+import { recoverCommand } from "../../model/pending-decision.ts";
 import { describeNames } from "../../model/primitives/describe.ts";
 import type { RegionView, StatusView } from "../../model/status.ts";
 import { hostViews } from "../../model/status.ts";
@@ -15,25 +16,25 @@ export function regionConditions(view: StatusView): readonly Diagnostic[] {
   const { regions, links = [], region: self } = view;
   const silent = regions.filter((one) => one.name !== self && livenessOf(one) === "silent");
   return [
-    ...silent.map(({ name, agent }) =>
+    ...silent.map(({ name, ...host }) =>
       diagnostic(
         "region-silent",
         name,
         unlessPlanned(view, name, "error"),
         `the agent of ${name} is silent`,
-        adviceOnSilent(agent),
+        adviceOnSilent(host),
       ),
     ),
     ...regions
       .filter((one) => !silent.includes(one))
       .flatMap(({ hosts = [] }) => hosts.filter((host) => livenessOf(host) === "silent"))
-      .map(({ name, region, agent }) =>
+      .map(({ name, region, ...host }) =>
         diagnostic(
           "host-silent",
           name,
           unlessPlanned(view, name, "warning"),
           `the agent of host ${name} in ${region} is silent`,
-          adviceOnSilent(agent),
+          adviceOnSilent(host),
         ),
       ),
     ...hostViews(view).flatMap(({ name, awaits = {} }) =>
@@ -102,9 +103,10 @@ function unreachedOf(view: StatusView): readonly (readonly [RegionName, RegionNa
   return [...new Set(pairs)].map((pair) => pair.split(" ") as [RegionName, RegionName]);
 }
 
-/** `agent`: URL of the agent. */
-export function adviceOnSilent(agent = ""): string {
+export function adviceOnSilent({ agent = "", isExcluded }: Pick<RegionView, "agent" | "isExcluded">): string {
   const host = hostIn(agent);
+  if (isExcluded)
+    return `the control store was recovered without it: start its host, ${host}, only with a working link to this one, and run there: holdfast join`;
   return `check that its host${host && `, ${host},`} runs and reaches the other regions; on that host, run: systemctl status holdfast-agent`;
 }
 
@@ -151,7 +153,7 @@ export function controlPlaneConditions(view: StatusView): readonly Diagnostic[] 
         region,
         "warning",
         `the control store does not answer the agent of ${region}`,
-        `ask the agent of another region whether it is cut off too; if all are, start the members of the store${hosts}`,
+        `ask the agent of another region whether it is cut off too; if all are, start the members of the store${hosts}${adviceOnLastHost(view)}`,
       ),
     );
   if (!isStoreLost) found.push(...(view.silentStoreMembers ?? []).flatMap((url) => ofStoreMember(url, view)));
@@ -169,6 +171,17 @@ export function controlPlaneConditions(view: StatusView): readonly Diagnostic[] 
   return found;
 }
 
+/** The command itself finds out which hosts respond, and corrects this list. */
+function adviceOnLastHost(view: StatusView): string {
+  const self = hostOf(view);
+  const others = hostViews(view).flatMap(({ name, hasAgent }) =>
+    name === self || hasAgent === false ? [] : name,
+  );
+  return others.length === 0
+    ? ""
+    : `; if they cannot come back, make sure that they are off, and run on ${self}: ${recoverCommand(others)}`;
+}
+
 /** A member whose whole host is lost, or has not joined yet, needs no diagnostic of its own. */
 function ofStoreMember(url: string, view: StatusView): readonly Diagnostic[] {
   const hosts = hostViews(view).filter(({ agent }) => hostIn(agent) === hostIn(url));
@@ -180,7 +193,7 @@ function ofStoreMember(url: string, view: StatusView): readonly Diagnostic[] {
       hostIn(url),
       unlessPlanned(view, hosts[0]?.name ?? "", isLastSpare ? "error" : "warning"),
       `the member of the control store at ${url} does not answer${isLastSpare ? ", and the loss of one more would prevent any failover" : ""}`,
-      'start it; if it was created by "holdfast init" or "join" and has lost its data, stop the agent of its host, and run "holdfast invite REGION" on another host',
+      'start it; if Holdfast created it, run "holdfast join" on its host, which also replaces lost, damaged or outdated data',
     ),
   ];
 }

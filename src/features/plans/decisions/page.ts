@@ -95,7 +95,7 @@ export function rescueSteps(view: PlansView): readonly string[] {
     "`sudo holdfast status` asks all agents. `--agent REGION` asks one.",
     `A failover needs ${view.majority} of ${voters} agents, and the control store. Start what can be started on each host: \`sudo systemctl start holdfast-etcd holdfast-agent holdfast-fencer holdfast-edge\`.`,
     "If a host is lost for good, give a new one its address. `sudo holdfast invite REGION` on a running host prints the command to run on the new host. Never run two agents for one region.",
-    "If the control store has lost its majority for good, restore it first: see `docs/guide/etcd-recovery.md` in the package.",
+    "If the control store has lost its majority for good, power off the lost hosts, and run `sudo holdfast server store recover --dry-run` on a surviving one. It says what may be lost, and prints the command that continues there. See `docs/guide/etcd-recovery.md` in the package.",
   ];
 }
 

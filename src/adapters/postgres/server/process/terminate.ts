@@ -23,6 +23,10 @@ export async function terminateServer(dataDir: string): Promise<boolean> {
   return tree.length > 0;
 }
 
+export function isServerRunning(dataDir: string): boolean {
+  return findTree(dataPathsOf(dataDir)).length > 0;
+}
+
 export function dataPathsOf(dataDir: string): TreePaths {
   return { dataDir, pidFile: `${dataDir}/postmaster.pid` };
 }

@@ -1,0 +1,29 @@
+/** Tells the operator which writes a recovery may lose, from the last lease that is known. */
+import type { HostName } from "../../core/model/id.ts";
+import { describeNames, describeSpan } from "../../core/model/primitives/describe.ts";
+import type { LeaseRecord } from "../../core/model/record.ts";
+import type { DataStore, Topology } from "../../core/model/topology.ts";
+import { votersOf } from "../../core/model/voters.ts";
+import { candidatesOf } from "../../features/store-recovery/decisions.ts";
+
+export function describeLoss(
+  topology: Topology,
+  dataStore: DataStore,
+  lease: LeaseRecord | null,
+  survivors: readonly HostName[],
+): string {
+  const { name, replication, rpoMs } = dataStore;
+  const candidates = candidatesOf(topology, dataStore, survivors).map((member) => member.name);
+  if (candidates.length === 0) return `${name} stays down: no surviving member may become its primary`;
+  const source = `${name} continues with the ${candidates.length > 1 ? "newest " : ""}data of ${describeNames(candidates)}`;
+  if (candidates.length === candidatesOf(topology, dataStore, votersOf(topology)).length)
+    return `${source}. No write is lost if the last primary's disk is intact`;
+  const later = "whatever the lost hosts accepted after they were cut off from here";
+  const primary = lease?.primary?.member ?? "the last primary";
+  if (candidates.includes(primary))
+    return `${source}. ${primary} was the last known primary. You lose ${later}`;
+  if (!lease?.durable.standbys.some(({ member }) => candidates.includes(member)))
+    return `${source}, which was not known to be current. You may lose any number of the writes of ${primary}`;
+  const last = replication === "asynchronous" ? `writes (the RPO is ${describeSpan(rpoMs)})` : "commits";
+  return `${source}, last known to replicate from ${primary}. You lose the last ${last} that had not arrived, and ${later}`;
+}

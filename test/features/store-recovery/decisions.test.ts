@@ -1,0 +1,47 @@
+/** The rules of a recovery that the simulated disasters do not reach. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { DataStore } from "../../../src/core/model/topology.ts";
+import {
+  type Membership,
+  nextMembership,
+  type Recovery,
+  recoveredLease,
+} from "../../../src/features/store-recovery/decisions.ts";
+import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
+
+function recovery(number: number, survivor: string): Recovery {
+  return {
+    schema: 1,
+    id: `${number}-${survivor}`,
+    number,
+    host: survivor,
+    survivors: [survivor],
+    by: "",
+    why: "",
+    at: 0,
+  };
+}
+
+test("RECOVERY-2: a host leaves its store for a newer or a rival recovery, and never goes back", () => {
+  const member: Membership = { recovery: recovery(2, "west"), state: "member" };
+  const excluded: Membership = { recovery: recovery(2, "east"), state: "excluded" };
+  const cases = [
+    [null, recovery(1, "west"), "surviving"],
+    [null, recovery(1, "east"), "excluded"],
+    [member, recovery(1, "east"), undefined],
+    [member, recovery(2, "west"), undefined],
+    [member, recovery(2, "east"), "excluded"],
+    [excluded, recovery(2, "west"), undefined],
+    [excluded, recovery(3, "west"), "returning"],
+  ] as const;
+  for (const [current, found, state] of cases)
+    assert.equal(nextMembership("west", current, found)?.state, state);
+});
+
+test("RECOVERY-4: a second recovery has later epochs than the first, even without its lease", () => {
+  const topology = topologyOf(plainShape);
+  const epochOf = (number: number) =>
+    recoveredLease(topology, topology.dataStores[0] as DataStore, null, recovery(number, "west")).epoch;
+  assert.deepEqual([1, 2].map(epochOf), [1_000_000, 2_000_000]);
+});

@@ -1,0 +1,24 @@
+/** The recovery command, killed at every step, and the return of the old majority. */
+import { test } from "node:test";
+import { plainShape, type Shape } from "../../../src/sim/shapes.ts";
+import { recoveryRun } from "../../sim/recovery/recovery-run.ts";
+
+const shapes: Readonly<Record<string, Shape>> = {
+  "three members": { ...plainShape, edges: 3 },
+  "two members and a witness": { ...plainShape, members: 2, witnesses: 1, hasWalCopy: true },
+  "strict replication": { ...plainShape, strict: true },
+  "asynchronous replication": {
+    ...plainShape,
+    replication: "asynchronous",
+    acknowledgements: 0,
+    rpoMs: 5000,
+  },
+};
+
+for (const [name, shape] of Object.entries(shapes))
+  for (const kind of ["together", "later-epochs", "partitioned", "store-only"] as const)
+    for (const [at, role] of ["primary", "standby"].entries())
+      test(`${name}, ${kind}: a recovery on the ${role}'s host may be killed at every step`, async () => {
+        const steps = await recoveryRun({ shape, at, kind }, 0, 0);
+        for (let step = 1; step <= steps; step++) await recoveryRun({ shape, at, kind }, step, step);
+      });
