@@ -17,9 +17,10 @@ const localMinMs: SpanMs = 150;
 /** OVERFLOW-2: at this excess all new users stay local. Lower: the split swings; higher: the queue is longer. */
 const fullExcessMs: SpanMs = 300;
 /** OVERFLOW-3: a third of the sessions move after 30 s with an excess of 1 s, and proportionally sooner with a larger one. */
-const overload = { excessMs: 1000, forMs: 30_000, atLeastMs: 3000, waiting: 8, step: 1 / 3 };
-/** The time in which a share falls from all to none. */
+const overload = { excessMs: 1000, forMs: 30_000, atLeastMs: 10_000, waiting: 8, step: 1 / 3 };
+/** The time in which a share falls from all to none, and the same once local responses are the slower ones. */
 const returnMs: SpanMs = 300_000;
+const quickReturnMs: SpanMs = 10_000;
 /** A measurement of the queue fades over this time, because an edge that forwards nothing gets no new one. */
 const fadesMs: SpanMs = 3000;
 const localKeptMs: SpanMs = 30_000;
@@ -61,10 +62,11 @@ class StandingDelay {
 interface FallingShare {
   readonly share: number;
   readonly at: InstantMs;
+  readonly overMs?: SpanMs;
 }
 
-function shareAt({ share, at }: FallingShare, now: InstantMs): number {
-  return Math.max(0, share - (now - at) / returnMs);
+function shareAt({ share, at, overMs = returnMs }: FallingShare, now: InstantMs): number {
+  return Math.max(0, share - (now - at) / overMs);
 }
 
 function nextMean(meanMs: SpanMs, ms: SpanMs): SpanMs {
@@ -109,12 +111,14 @@ export class Overflow {
 
   recordLocal(kind: string, tookMs: SpanMs, now: InstantMs): void {
     const fastestMs = this.#fastest.get(kind)?.ms ?? Math.min(tookMs, this.#fastestOfAllMs);
+    const sinceMs = Math.max(0, now - Math.max(this.#queue.at + fadesMs, this.#local.at));
     this.#local = { delayMs: nextMean(this.#localDelayMs(now), tookMs - fastestMs), at: now };
-    const isFaster = this.#local.delayMs < this.#forwardedDelayMs;
-    const share = isFaster ? this.newUserShare(now) : shareAt(this.#newUsers, now) * (1 - mean.weight);
-    this.#newUsers = { share, at: now };
-    // The mean falls without new responses too, or an edge that forwards nothing would remember the queue for ever.
-    if (this.#queue.at + fadesMs < now) this.#forwardedDelayMs = nextMean(this.#forwardedDelayMs, 0);
+    // The mean fades, or an edge that forwards nothing would remember the queue for ever.
+    this.#forwardedDelayMs *= Math.exp(-sinceMs / fadesMs);
+    this.#newUsers =
+      this.#local.delayMs < this.#forwardedDelayMs
+        ? { share: this.newUserShare(now), at: now }
+        : { share: shareAt(this.#newUsers, now), at: now, overMs: quickReturnMs };
   }
 
   #localDelayMs(now: InstantMs): SpanMs {

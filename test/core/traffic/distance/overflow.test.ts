@@ -49,3 +49,14 @@ test("OVERFLOW-3: a few slow requests at a quiet edge move no session", () => {
   for (let count = 1; count <= 40; count++) overflow.recordForwarded("report", 12_000 + count, 3000 * count);
   assert.equal(overflow.sessionShare(120_000), 0);
 });
+
+test("OVERFLOW-2: users return within half a minute after a short queue, even at a quiet edge", () => {
+  for (const everyMs of [100, 1000, 5000]) {
+    const overflow = new Overflow();
+    overflow.recordForwarded("page", 100, 0);
+    for (let now = 500; now <= 4000; now += 500) overflow.recordForwarded("page", 2000 + now, now);
+    assert.equal(overflow.newUserShare(4000), 1);
+    for (let now = 4000; now < 34_000; now += everyMs) overflow.recordLocal("page", 500, now);
+    assert.equal(overflow.newUserShare(34_000), 0, `a request every ${everyMs} ms`);
+  }
+});
