@@ -353,6 +353,7 @@ export function startAgent(options: AgentOptions): Agent {
     everyMs: 500,
     calmEveryMs: 1000,
     isCautious: topology.profile.name === "cautious",
+    hasSlowRequest: trafficFailover.hasSlowRequest,
     prober: parts.prober,
     clock: parts.clock,
     tell: controller.tell,

@@ -12,12 +12,11 @@ import { z } from "zod";
 import { edgeFaultMs } from "../core/model/review/fault.ts";
 import type { SessionMoveSettings } from "../core/model/session.ts";
 import type { Address } from "../core/model/topology.ts";
-import type { PeerLink } from "../core/traffic/distance/link-health.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { createServer } from "../host/network/http.ts";
 import { serveTlsAndPlain } from "../host/trust/dual-protocol.ts";
 import type { EdgeCertificate } from "./edge-certificate.ts";
-import { probeAuthority, respondToProbes } from "./links/link-probe.ts";
+import { type ProbedEdge, probeAuthority, respondToProbes } from "./links/link-probe.ts";
 import { listen, stopServer } from "./listen.ts";
 import type { Relay } from "./relay.ts";
 import type { GateControl } from "./sql/gate/gate-control.ts";
@@ -30,14 +29,12 @@ import type { TimedFault } from "./upstreams/service-backend.ts";
 /** This limit is ample: 1,000 services with three targets each take 0.7 MB. */
 const bodyMaxBytes = 8 * 1024 * 1024;
 
-export interface AdminContext {
+export interface AdminContext extends ProbedEdge {
   readonly tables: TableHolder;
   readonly gates: ReadonlyMap<string, GateControl>;
   readonly trust: Trust;
   readonly certificate: EdgeCertificate;
   readonly relay: Relay;
-  /** The regions that this edge reaches directly, each with the link's cost in milliseconds. */
-  reachableRegions(): PeerLink["reaches"];
   /** The services that this edge can serve now. */
   servableServices(): Promise<readonly string[]>;
   state(): Promise<unknown>;
@@ -130,7 +127,7 @@ export class AdminServer {
       this.#probes.add(socket.on("close", () => this.#probes.delete(socket)));
       socket.setNoDelay(true).on("error", () => socket.destroy());
       socket.write("HTTP/1.1 200 OK\r\n\r\n");
-      respondToProbes(socket, () => context.reachableRegions());
+      respondToProbes(socket, context);
     });
     serveTlsAndPlain(this.#server, context.certificate.live);
   }

@@ -86,6 +86,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     frontend.updatePaths(view, trust.linkKey);
     withdrawal.wake();
   });
+  monitor.onBusy = (instances) => frontend.busy.receive(instances, monotonicNow());
   client.linkKey = trust.linkKey;
   trust.onKeys = (keys) => {
     tables.setKeys(keys);
@@ -221,6 +222,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     trust,
     certificate,
     relay,
+    busyInstances: () => frontend.busy.reported(monotonicNow()),
     reachableRegions: () => monitor.reachableRegions,
     servableServices: async () =>
       (await frontend.checkServices()).flatMap(({ service, canServe }) => (canServe ? service : [])),

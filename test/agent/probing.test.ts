@@ -39,6 +39,7 @@ function servicesAt(count: number, urlOf: (service: number, region: string) => s
 function start(services: readonly Service[], isCautious = false) {
   const looks: { readonly url: string; readonly at: number; readonly timeoutMs: number }[] = [];
   const told: Extract<AgentEventBody, { kind: "sighted" }>[] = [];
+  const slow = new Set<string>();
   const broken = new Set<string>();
   const problems = new Map<string, string>();
   void startProbing({
@@ -46,6 +47,7 @@ function start(services: readonly Service[], isCautious = false) {
     problems,
     everyMs,
     isCautious,
+    hasSlowRequest: (target) => slow.has(target.split("/")[0]!),
     clock: { ...systemClock, now: () => Date.now() },
     prober: {
       http: async (url, timeoutMs) => {
@@ -66,7 +68,7 @@ function start(services: readonly Service[], isCautious = false) {
       await turn();
     }
   };
-  return { looks, told, broken, problems, pass };
+  return { looks, told, slow, broken, problems, pass };
 }
 
 test("a few places are each looked at every second, and a quiet day tells the machine one thing", async () => {
@@ -163,4 +165,23 @@ test("an instance that has accepted a check without responding gets longer for t
     looks.map(({ timeoutMs }) => timeoutMs),
     [1000, 6000],
   );
+});
+
+test("a slow request excuses a check that waits, but neither an error nor a service that is already down", async () => {
+  const { told, slow, broken, pass } = start(
+    servicesAt(2, (index) => (index === 0 ? "http://busy" : "http://bad")),
+  );
+  const sightsOf = (service: string) =>
+    told.flatMap(({ sees }) =>
+      Object.entries(sees).flatMap(([key, sight]) => (key.startsWith(service) ? sight : [])),
+    );
+  broken.add("bad");
+  slow.add("s0").add("s1");
+  await pass(5000);
+  assert.deepEqual([sightsOf("s0"), sightsOf("s1").at(-1)], [[], "down"]);
+  slow.clear();
+  await pass(4000);
+  slow.add("s0");
+  await pass(7000);
+  assert.equal(sightsOf("s0").at(-1), "down");
 });

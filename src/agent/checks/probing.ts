@@ -27,6 +27,8 @@ export interface ProbingOptions {
   readonly calmEveryMs?: SpanMs;
   /** Whether the lease profile is `cautious`. */
   readonly isCautious?: boolean;
+  /** Whether edges report a slow request at a target (`service/region`). A check that waits behind one has not failed. */
+  readonly hasSlowRequest?: (target: string) => boolean;
   readonly prober: Pick<Prober, "http">;
   readonly clock: Pick<Clock, "now" | "after">;
   readonly tell: (event: AgentEventBody) => void;
@@ -125,15 +127,13 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
     place.isUnderWay = true;
     const usualMs = place.timeoutMs * (place.group?.relays ? relayedFactor : 1);
     const timeoutMs = place.isBusy ? Math.max(usualMs, busyTimeoutMs) : usualMs;
-    const {
-      ok,
-      tookMs,
-      problem,
-      wasAccepted = ok,
-    } = await prober.http(place.url, timeoutMs, place.group, place.path);
+    const sample = await prober.http(place.url, timeoutMs, place.group, place.path);
+    const { tookMs, problem, wasAccepted = sample.ok } = sample;
     place.isUnderWay = false;
     place.isBusy = !place.isTimeoutDeclared && wasAccepted && usualMs - lateMs < tookMs;
     if (signal.aborted) return;
+    const isWaiting = place.isBusy && timeoutMs - lateMs < tookMs && before.sight !== "down";
+    const ok = sample.ok || (isWaiting && place.targets.some((target) => options.hasSlowRequest?.(target)));
     if (!ok && timeoutMs + lateMs < tookMs) {
       place.dueAt = beganAt + everyMs + tookMs;
       return scanAt(place.dueAt);

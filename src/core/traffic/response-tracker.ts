@@ -105,6 +105,11 @@ export class ResponseTracker {
     return 0.5 <= this.#waiting;
   }
 
+  /** A few exports look like long polls too, but each of them occupies a worker. */
+  get hasManyLongPolls(): boolean {
+    return this.isLongPoll && concurrentMin <= this.inFlight;
+  }
+
   /**
    * Whether a usually fast upstream has responded to none of the `working` requests, which do not wait on
    * purpose, since `then` (PACE-3). Stays true until the next response.

@@ -7,6 +7,7 @@ import type { InstantMs, SpanMs } from "../model/time.ts";
 /** A slow route may be rare, and requests from other edges occupy the same workers. */
 const slowestKeptMs: SpanMs = 3_600_000;
 const quickMs: SpanMs = 2000;
+const routesMax = 200;
 const kindsMax = 2000;
 const failedSessionsMax = 4096;
 const failureKeptMs: SpanMs = 60_000;
@@ -15,21 +16,27 @@ export class ServiceHabits {
   /** Whether any request had a session, and whether one had it in `Authorization`, where no cookie can keep it in a region. */
   hasSessions = false;
   hasTokens = false;
-  readonly #quickKinds = new Set<string>();
+  readonly #wasSlow = new Map<string, boolean>();
   #slowest = { ms: 0, at: Number.NEGATIVE_INFINITY };
   readonly #failedAt = new Map<number, InstantMs>();
 
   recordResponse(kind: string, tookMs: SpanMs, now: InstantMs): void {
     if (this.#slowest.ms <= tookMs || this.#slowest.at + slowestKeptMs < now)
       this.#slowest = { ms: tookMs, at: now };
-    if (tookMs < quickMs) this.#quickKinds.add(kind);
-    else this.#quickKinds.delete(kind);
-    dropOldest(this.#quickKinds, kindsMax);
+    this.#wasSlow.set(kind, quickMs <= tookMs);
+    dropOldest(this.#wasSlow, kindsMax);
   }
 
   /** Whether this kind of request was slow last time, or is new. A service that has never responded is not known to be alive. */
   mayBeSlow(kind: string): boolean {
-    return 0 < this.#slowest.ms && !this.#quickKinds.has(kind);
+    return 0 < this.#slowest.ms && this.#wasSlow.get(kind) !== false;
+  }
+
+  /** How long a slow kind may occupy a worker; otherwise 0. A new kind does not count where each page has its own path. */
+  slowForMs(kind: string): SpanMs {
+    const wasSlow = this.#wasSlow.get(kind);
+    if (wasSlow !== undefined) return wasSlow ? 2 * this.#slowest.ms : 0;
+    return this.#wasSlow.size < routesMax ? Number.POSITIVE_INFINITY : 0;
   }
 
   /** How long known requests may keep an instance from responding. A retry elsewhere may cost a session, so those wait longer. */
@@ -48,6 +55,6 @@ export class ServiceHabits {
   }
 }
 
-function dropOldest<Key>(known: Set<Key> | Map<Key, unknown>, sizeMax: number): void {
+function dropOldest<Key>(known: Map<Key, unknown>, sizeMax: number): void {
   if (sizeMax < known.size) known.delete(known.keys().next().value as Key);
 }

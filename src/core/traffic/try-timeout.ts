@@ -63,6 +63,11 @@ export function progressCheckEveryMs({ tryTimeoutMs }: ServiceRules): SpanMs {
   return Math.min(checkEveryMaxMs, tryTimeoutMs / 2);
 }
 
+/** How long slow requests can explain a target's silence. The last quarter of the time limit is left for a retry. */
+export function busyMaxMs(rules: ServiceRules): SpanMs {
+  return 0.75 * responseTimeoutOf(rules);
+}
+
 export function decideWait(rules: ServiceRules, facts: WaitFacts): WaitDecision {
   const { quietMs, target, mayRetry, failover } = facts;
   const everyMs = progressCheckEveryMs(rules);

@@ -22,6 +22,8 @@ export class LinkMonitor {
   /** The other voting regions. */
   sites: readonly Site[] = [];
   view = directPaths;
+  /** Gets the `BusyInstances` that another edge reports. */
+  onBusy: ((instances: readonly number[]) => void) | null = null;
 
   constructor(region: string, client: RelayClient, onChange: (view: PathsView) => void) {
     this.region = region;
@@ -51,7 +53,7 @@ export class LinkMonitor {
       edges.map(
         (admin) =>
           previous.find((probe) => probe.region === region && isSameJson(probe.admin, admin)) ??
-          new LinkProbe({ region, admin }, this.#client),
+          new LinkProbe({ region, admin }, this.#client, (instances) => this.onBusy?.(instances)),
       ),
     );
     for (const probe of previous) if (!this.#probes.includes(probe)) probe.close();

@@ -2,6 +2,7 @@
  * Probes one edge of another region, over a connection to its admin address that stays open.
  *
  * Each probe is one byte. Each response is a line of JSON with the regions that the other edge reaches (`PeerLink.reaches`).
+ * Its `BusyInstances` are further entries, under keys that no region has, so that older edges ignore them.
  */
 import type { Socket } from "node:net";
 import { z } from "zod";
@@ -24,6 +25,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 export const probeAuthority = "probe.invalid:1";
 
 const reconnectAfterMs: SpanMs = 1000;
+const busyPrefix = "#";
 const lineMaxLength = 16_384;
 const reachableRegionsSchema = z.record(z.string(), z.number());
 const unreachableCodes = new Set([
@@ -46,13 +48,19 @@ export class LinkProbe implements PeerLink {
   health = unknownLink;
   reaches: PeerLink["reaches"] = {};
   readonly #client: RelayClient;
+  readonly #onBusy: (instances: readonly number[]) => void;
   #socket: Socket | null = null;
   /** Send times of the probes in flight, oldest first. */
   #sentAt: InstantMs[] = [];
   #connectAt: InstantMs = 0;
   #isClosed = false;
 
-  constructor({ region, admin }: PeerEdge, client: RelayClient) {
+  constructor(
+    { region, admin }: PeerEdge,
+    client: RelayClient,
+    onBusy: (instances: readonly number[]) => void,
+  ) {
+    this.#onBusy = onBusy;
     this.region = region;
     this.admin = admin;
     this.#client = client;
@@ -108,16 +116,30 @@ export class LinkProbe implements PeerLink {
     if (sentAt === undefined) return;
     this.health = afterResponse(this.health, monotonicNow() - sentAt, this.#sentAt.length);
     this.reaches = readAs(reachableRegionsSchema, line) ?? {};
+    const busy = Object.entries(this.reaches).flatMap(([key, hash]) =>
+      key.startsWith(busyPrefix) ? hash : [],
+    );
+    if (0 < busy.length) this.#onBusy(busy);
   }
 }
 
+export interface ProbedEdge {
+  /** The regions that this edge reaches directly, each with the link's cost in milliseconds. */
+  reachableRegions(): PeerLink["reaches"];
+  busyInstances(): readonly number[];
+}
+
 /** The other end of a `LinkProbe`. */
-export function respondToProbes(socket: Socket, reachableRegions: () => PeerLink["reaches"]): void {
+export function respondToProbes(socket: Socket, edge: ProbedEdge): void {
+  const response = () => ({
+    ...edge.reachableRegions(),
+    ...Object.fromEntries(edge.busyInstances().map((hash, index) => [busyPrefix + index, hash])),
+  });
   socket
     .setTimeout(10_000, () => socket.destroy())
     .on("end", () => socket.destroy())
     .on("data", ({ length }: Buffer) => {
       if (disconnectAfterProbes < length || socket.writableNeedDrain) socket.destroy();
-      else socket.write(`${JSON.stringify(reachableRegions())}\n`.repeat(length));
+      else socket.write(`${JSON.stringify(response())}\n`.repeat(length));
     });
 }

@@ -4,6 +4,7 @@ import type { RoutingTable } from "../../core/model/routing.ts";
 import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
+import type { BusyInstances } from "../../core/traffic/busy-instances.ts";
 import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import type { ExpectedPrimary } from "../sql/proxy/session-listener.ts";
@@ -24,6 +25,7 @@ export interface Frontend {
   readonly pids: readonly number[];
   /** The oldest table that any of them uses. */
   readonly tableInUse: RoutingTable | null;
+  readonly busy: Pick<BusyInstances, "reported" | "receive">;
   listen(): Promise<ServingAddresses>;
   /** Applies a table that is verified and on disk. `bytes`: the signed table as it arrived. */
   applyTable(table: RoutingTable, bytes: Uint8Array): void;

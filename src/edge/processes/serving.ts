@@ -5,6 +5,7 @@ import type { RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
 import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { version } from "../../core/model/version.ts";
+import type { BusyInstances } from "../../core/traffic/busy-instances.ts";
 import { concurrencyRules } from "../../core/traffic/concurrency.ts";
 import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
@@ -65,6 +66,7 @@ export class Serving implements Frontend {
   readonly levels: EdgeLevels;
   readonly cache: ResponseCache;
   readonly readOnly: ReadOnlyStores;
+  readonly busy: BusyInstances;
   readonly #config: ServingOptions["config"];
   readonly #metrics: Metrics;
   readonly #backends: ServiceBackends;
@@ -191,6 +193,7 @@ export class Serving implements Frontend {
     this.#outages = outages;
     this.levels = levels;
     this.cache = cache;
+    this.busy = backends.busy;
     this.#webSockets = webSockets;
     this.#proxy = proxy;
   }

@@ -38,6 +38,7 @@ export type ToWorker =
   /** Service -> requests per second at the other workers. */
   | { readonly kind: "sibling-load"; readonly rpsByService: Readonly<Record<string, number>> }
   /** Another worker has seen a write, so cached responses for these keys are invalid. */
+  | { readonly kind: "busy"; readonly instances: readonly number[] }
   | { readonly kind: "cache-invalidated"; readonly keys: readonly string[] }
   /** `expected` is null when no new primary is expected any more. */
   | { readonly kind: "expect-primary"; readonly store: string; readonly expected: ExpectedPrimary | null }
@@ -85,6 +86,7 @@ export type CancelMessage =
 
 /** Messages that the main process relays to the other workers. */
 export type ToSiblings =
+  | { readonly kind: "busy"; readonly instance: number }
   | { readonly kind: "gate-update"; readonly member: string; readonly update: GateUpdate }
   /** `member`: the member whose gate received the cancel request; null if an SQL listener received it. */
   | {

@@ -184,6 +184,7 @@ export class WorkerProcess {
         return;
       case "result":
         return this.#pendingRequests.get(message.id)?.(message.value);
+      case "busy":
       case "gate-update":
       case "find-session":
         return owner.relayToSiblings(this, message);

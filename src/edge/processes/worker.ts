@@ -8,6 +8,7 @@
 import { join } from "node:path";
 import { version } from "../../core/model/version.ts";
 import { deferred } from "../../host/deferred.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
 import { dnsCacheFile, installDnsCache } from "../../host/network/dns-cache.ts";
 import { connectLocally } from "../../host/network/nat.ts";
 import { setProcessName } from "../../host/process-name.ts";
@@ -85,6 +86,8 @@ async function handleMessage(message: ToWorker): Promise<void> {
     case "sibling-load":
       if (serving) serving.levels.otherWorkersRps = message.rpsByService;
       return;
+    case "busy":
+      return serving?.busy.receive(message.instances, monotonicNow());
     case "cache-invalidated":
       return serving?.cache.evict(message.keys);
     case "expect-primary":
@@ -139,6 +142,7 @@ async function initialize({ config, workerShare, table }: ToWorker & { kind: "in
     localGates: (at) => localGateAt(gates.byMember, at),
     cancelInOtherWorkers: (request) => findInOtherWorkers(null, request),
   });
+  serving.busy.onReport = (instance) => send({ kind: "busy", instance });
   serving.cache.onInvalidated = (keys) => send({ kind: "cache-invalidated", keys });
   if (table) await applyTable(table);
   send({ kind: "initialized", sequence: table?.sequence ?? 0 });

@@ -24,6 +24,7 @@ import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { version } from "../../core/model/version.ts";
+import { BusyInstances } from "../../core/traffic/busy-instances.ts";
 import { directPaths, type PathsView } from "../../core/traffic/distance/link-health.ts";
 import { mergeChecks, type ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import { type Deferred, deferred } from "../../host/deferred.ts";
@@ -114,12 +115,20 @@ export class Workers implements Frontend, WorkerOwner {
   #isClosing = false;
   #paths = { view: directPaths, linkKey: "" };
   #isRefusing = false;
+  readonly #busy = new BusyInstances();
+  readonly busy: Frontend["busy"] = {
+    reported: (now) => this.#busy.reported(now),
+    receive: (instances) => {
+      for (const worker of this.#joined) worker.send({ kind: "busy", instances });
+    },
+  };
 
   constructor({ config, processes, metrics, logSink, trust = new LiveTrust(null) }: WorkersOptions) {
     this.#trust = trust;
     trust.onChange(() => {
       for (const worker of this.#joined) this.#sendCertificate(worker);
     });
+    this.#busy.onReport = (instance) => this.busy.receive([instance], monotonicNow());
     this.#config = config;
     this.#processes = processes;
     this.#metrics = metrics;
@@ -340,6 +349,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   relayToSiblings(worker: WorkerProcess, message: ToSiblings): void {
+    if (message.kind === "busy") return this.#busy.report(message.instance, monotonicNow());
     if (message.kind === "gate-update")
       return this.#gates.get(message.member)?.broadcastUpdate(worker, message.update);
     const { id, member, request } = message;

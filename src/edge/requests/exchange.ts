@@ -196,12 +196,13 @@ export class Exchange implements AttemptListener {
     const arrival = this.#accounting;
     const facts = { scope: this.#scope, picker: this.#picker, user: this.#user, tried, key, arrival };
     const pinned = pinnedTarget(facts);
-    const preferred = pinned ?? this.#picker.choose(tried, key);
-    if (!preferred) {
+    const drawn = pinned ?? this.#picker.choose(tried, key);
+    if (!drawn) {
       this.#tries.clearTried();
       this.#hold("every target failed");
       return;
     }
+    const preferred = key === null ? this.#picker.avoidBusy(drawn, tried) : drawn;
     const upstream = targetWithCapacity(preferred, facts);
     if (!upstream) {
       this.#handleOverload(degradationAction);
@@ -302,6 +303,7 @@ export class Exchange implements AttemptListener {
       return;
     }
     if (end.kind === "unreadable") logMalformedResponse(current.target, this.#backend.name, end.because);
+    if (end.kind === "not-sent") this.#backend.outliers?.enforceLimit(current.target);
     const isLost = end.kind === "no-answer" && !attempt.isWaitingForClient;
     const isCausedByPrimary = isLost && this.#tries.isCausedByPrimary(current);
     if (isLost && !isCausedByPrimary) current.recordLatency(true);

@@ -1,9 +1,9 @@
 /** One try of a request: its target, its start, the load on the target, and the budgets that it counts against while it runs. */
 import type { Readable } from "node:stream";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import { responseTimeoutOf } from "../../core/model/traffic/rules.ts";
 import { type ResponseTracker, requestKindOf } from "../../core/traffic/response-tracker.ts";
 import {
+  busyMaxMs,
   decideWait,
   isOverdue,
   progressCheckEveryMs,
@@ -205,6 +205,7 @@ export class Try extends Attempt {
     const unreachableMs = liveness === "silent" ? Math.min(noProgressMs, this.#unreachableMs + watchedMs) : 0;
     this.#unreachableMs = unreachableMs;
     this.#checkedAt = now;
+    if (facts.mayBeBusy !== false && 0 < noProgressMs && this.#mayOccupyWorker(now)) target.reportBusy();
     const decision = decideWait(rules, {
       ...facts,
       mayBeBusy: facts.mayBeBusy !== false && this.#mayBeBusy(now),
@@ -220,13 +221,25 @@ export class Try extends Attempt {
     return decision;
   }
 
+  /** Whether the try may be what keeps its target busy. It is not if it has only queued behind other requests. */
+  #mayOccupyWorker(now: InstantMs): boolean {
+    if (this.#hasResponse || this.request.isGrpc || this.#kindTracker.hasManyLongPolls) return false;
+    const { habits, route } = this.#backend;
+    const { liveness } = this.target;
+    const silentSince = liveness.probingSince ?? now;
+    if (silentSince + Math.min(habits.slowForMs(this.kind), busyMaxMs(route.rules)) <= now) return false;
+    const wasFirst = this.#concurrency === 1 && this.#requestSentAt <= silentSince;
+    return (wasFirst && habits.mayBeSlow(this.kind)) || liveness.since(this.#requestSentAt) === "answers";
+  }
+
   #mayBeBusy(now: InstantMs): boolean {
     const { habits, route } = this.#backend;
-    const busyForMs =
-      0 < this.target.slowTries ? Number.POSITIVE_INFINITY : habits.busyForMs(route.rules.tryTimeoutMs);
-    // A queue that moves is no silence. The last quarter of the time limit is left for a retry.
-    const silentMs = now - Math.max(this.#progressAt, this.target.tracker.respondedAt);
-    return !isOverdue({ tryTimeoutMs: Math.min(busyForMs, 0.75 * responseTimeoutOf(route.rules)) }, silentMs);
+    const { slowTries, lastBusyAt, tracker } = this.target;
+    // A queue that moves is no silence.
+    const silentMs = now - Math.max(this.#progressAt, tracker.respondedAt);
+    if (isOverdue({ tryTimeoutMs: busyMaxMs(route.rules) }, silentMs)) return false;
+    const busyForMs = habits.busyForMs(route.rules.tryTimeoutMs);
+    return 0 < slowTries || !isOverdue({ tryTimeoutMs: busyForMs }, Math.min(silentMs, now - lastBusyAt));
   }
 
   /** Releases the try's retry and write slots (SAFE-16), and counts it as a sign of overload (LIMIT-4) or of a failing target. */

@@ -4,7 +4,9 @@ import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { RoutingTable, ServiceRoute, Target } from "../../core/model/routing.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { busyTimeoutMs } from "../../core/model/traffic/health.ts";
 import { rulesOf, type ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
+import { BusyInstances } from "../../core/traffic/busy-instances.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
 import { mayServe } from "../../core/traffic/choose.ts";
 import { type ConcurrencyRules, concurrencyRules } from "../../core/traffic/concurrency.ts";
@@ -143,10 +145,22 @@ export class ServiceBackend {
     this.#sampler?.primaryChanged(now);
   }
 
+  /** The regions in which a health check may have waited behind a slow request. */
+  busyRegionsAt(now: InstantMs): readonly string[] {
+    const busy = this.upstreams.filter(({ lastBusyAt }) => now < lastBusyAt + busyTimeoutMs);
+    return [...new Set(busy.map(({ region }) => region))];
+  }
+
   /** Returns null if the service had no recent requests. */
   trafficAt(now: InstantMs): ServiceTraffic | null {
-    const traffic = this.#sampler?.report(this.name, now) ?? null;
-    return traffic && this.overflow?.newUserShare(now) ? { ...traffic, isFasterLocally: true } : traffic;
+    const traffic = this.#sampler?.report(this.name, now);
+    const busy = this.busyRegionsAt(now);
+    if (!traffic && busy.length === 0) return null;
+    return {
+      ...(traffic ?? this.sampler.totals(this.name, now)),
+      ...(0 < busy.length && { busy }),
+      ...(0 < (this.overflow?.newUserShare(now) ?? 0) && { isFasterLocally: true }),
+    };
   }
 
   /** A request that has waited through a long pause keeps its extended timeouts, because the normal ones would expire at once. */
@@ -188,10 +202,13 @@ export class ServiceBackend {
       ? []
       : this.route.targets.filter(({ priority }: InstanceTarget) => priority !== undefined);
     if (instances.length === 0 && this.outliers === null) return;
-    this.outliers ??= new Outliers((upstream, isEjected) => {
-      upstream.markOutlier(isEjected);
-      if (isEjected) this.#sampler?.instanceEjected();
-    });
+    this.outliers ??= new Outliers(
+      (upstream, isEjected) => {
+        upstream.markOutlier(isEjected);
+        if (isEjected) this.#sampler?.instanceEjected();
+      },
+      ({ isEjected }) => isEjected,
+    );
     const endpoints = [
       ...groupBy(instances, ({ region, isTrial: isCanary }) => `${region} ${isCanary}`).values(),
     ];
@@ -203,7 +220,8 @@ export class ServiceBackend {
   }
 
   /** Called when an upstream was ejected or is back. */
-  invalidatePickers(): void {
+  ejectionChanged(): void {
+    this.outliers?.enforceLimit();
     this.picker.invalidate();
     this.#restrictedPickers = null;
   }
@@ -239,6 +257,7 @@ interface UpstreamEntry {
 }
 
 export class ServiceBackends {
+  readonly busy = new BusyInstances();
   readonly #gauges: EjectionGauges;
   readonly #upstreams = new Map<string, Upstream>();
   readonly #entries = new Map<string, UpstreamEntry>();
@@ -453,8 +472,8 @@ export class ServiceBackends {
 
   #open(key: string, target: Target): UpstreamEntry {
     const backends = new Map<ServiceBackend, string>();
-    const upstream = new Upstream(this.#instances.addressOf(target), this.#limits, () => {
-      for (const backend of backends.keys()) backend.invalidatePickers();
+    const upstream = new Upstream(this.#instances.addressOf(target), this.#limits, this.busy, () => {
+      for (const backend of backends.keys()) backend.ejectionChanged();
     });
     if (target.region !== this.#ownRegion) upstream.pool.keepWarm();
     upstream.peers = () => backends.keys().next().value?.upstreams ?? [];

@@ -38,7 +38,7 @@ const rampStepMs = 100;
 /** After this many tries in a region, retries prefer another, so that a lost region does not cost a timeout per instance. */
 const triesPerRegion = 2;
 
-const random = Math.random;
+const random = (): number => Math.random();
 const acceptAll = (): boolean => true;
 
 export class TargetPicker {
@@ -132,6 +132,17 @@ export class TargetPicker {
     return this.#rules.byLatency
       ? pickCheaperOfTwo(ranking, random, this.#costNow)
       : pickByWeight(ranking, random);
+  }
+
+  /** Slow requests may occupy all workers of `drawn`, so the instance of its endpoint with the fewest requests takes its place. */
+  avoidBusy(drawn: Upstream, tried: readonly Upstream[]): Upstream {
+    const siblings = this.#siblings.get(drawn);
+    if (siblings === undefined || !drawn.isBusy) return drawn;
+    const loadOf = ({ activeTries, isBusy }: Upstream) => activeTries + Number(isBusy);
+    const now = monotonicNow();
+    return siblings
+      .filter((each) => !tried.includes(each) && each.rampAt(now) === 1)
+      .reduce((best, each) => (loadOf(each) < loadOf(best) ? each : best), drawn);
   }
 
   /** A healthy upstream with free capacity in `region` that is not in `tried`, or null. */

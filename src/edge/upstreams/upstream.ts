@@ -3,7 +3,7 @@
  *
  * HEALTH-1. A health check that fails at every upstream of a service ejects none that takes requests. Real responses decide then.
  * HEALTH-2. Without `checks`, a check that the upstream has accepted may be waiting for a worker. Its timeout counts only after
- *     `busyTimeoutMs` without any response.
+ *     `busyTimeoutMs` without any response. Behind a slow request of any edge, it passes.
  */
 
 import type { InstantMs } from "../../core/model/time.ts";
@@ -18,6 +18,7 @@ import {
   isOpen,
   mayProbe,
 } from "../../core/traffic/breaker.ts";
+import type { BusyInstances } from "../../core/traffic/busy-instances.ts";
 import {
   afterResponse,
   type ConcurrencyLimit,
@@ -78,6 +79,7 @@ export class Upstream implements AttemptTarget {
   readonly #trackers = new Map<string, ResponseTracker>();
   healthPath: string;
   readonly #onEjectionChange: () => void;
+  readonly #busy: BusyInstances;
   readonly #check: HealthCheck;
   /** Tries in flight, those that stream included. */
   inFlight = 0;
@@ -105,8 +107,10 @@ export class Upstream implements AttemptTarget {
   constructor(
     target: InstanceTarget & UpstreamAddress,
     limits: ConcurrencyRules,
+    busy: BusyInstances,
     onEjectionChange: () => void,
   ) {
+    this.#busy = busy;
     this.url = target.url;
     this.pathUrl = target.pathUrl ?? target.url;
     this.isInstance = target.priority !== undefined;
@@ -138,8 +142,9 @@ export class Upstream implements AttemptTarget {
     this.pool.bounds = rules.bulkhead;
     if (JSON.stringify(before.checks) === JSON.stringify(rules.checks)) return;
     if (rules.checks === null) this.#setCheckState(unchecked);
-    const onResult = (result: CheckResult) => {
-      this.#recordResult(result);
+    const onResult = (observed: CheckResult) => {
+      this.#recordResult(observed);
+      const result = this.#allowForSlowRequest(observed);
       if (this.#mayWaitForWorker(result)) return;
       const passed = result === "passed" || (result !== "unreachable" && this.#failsOpen());
       if (this.#rules.checks) this.#setCheckState(afterCheck(this.#checkState, passed, this.#rules.checks));
@@ -153,6 +158,26 @@ export class Upstream implements AttemptTarget {
     this.#firstTimeoutAt = result === "timeout" ? (this.#firstTimeoutAt ?? now) : null;
     if (this.#firstTimeoutAt === null || this.#rules.checks !== instanceChecks) return false;
     return now < this.#firstTimeoutAt + busyTimeoutMs;
+  }
+
+  /** HEALTH-2 */
+  #allowForSlowRequest(result: CheckResult): CheckResult {
+    const isDefault = (this.#rules.checks ?? instanceChecks) === instanceChecks;
+    return result === "timeout" && isDefault && this.isBusy ? "passed" : result;
+  }
+
+  /** Whether a slow request of any edge is here. */
+  get isBusy(): boolean {
+    return this.#busy.isBusy(this.hash, monotonicNow());
+  }
+
+  reportBusy(): void {
+    this.#busy.report(this.hash, monotonicNow());
+  }
+
+  /** When an edge last reported a slow request here. */
+  get lastBusyAt(): InstantMs {
+    return this.#busy.lastBusyAt(this.hash);
   }
 
   /** Keeps the upstream out of service until it has passed its first health check. */
@@ -383,7 +408,7 @@ export class Upstream implements AttemptTarget {
   async #probe(): Promise<void> {
     if (this.#retired) return;
     if (!mayProbe(this.#breaker, monotonicNow())) return this.#probeLater();
-    const result = await this.#runCheck();
+    const result = this.#allowForSlowRequest(await this.#runCheck());
     const healthy = result === "passed" || (result === "failed" && this.#failsOpen());
     if (this.#retired) return;
     const now = monotonicNow();

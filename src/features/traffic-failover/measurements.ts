@@ -127,6 +127,13 @@ export class Measurements {
     );
   }
 
+  /** `target` is `service/region`. An old reading does not count, so that it cannot hide a frozen service. */
+  hasSlowRequest(target: string): boolean {
+    const [service = "", region = ""] = target.split("/");
+    const isRecent = this.#parts.clock.now() < this.#readAt + totalsOverMs;
+    return isRecent && (this.#all.get(service)?.busy?.includes(region) ?? false);
+  }
+
   isSurge(service: ServiceName): boolean {
     return isSurge(this.#rates.get(service) ?? unknownRate, this.#rateOf(service));
   }

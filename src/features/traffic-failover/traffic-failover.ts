@@ -43,6 +43,7 @@ export interface TrafficFailover {
   /** `living`: the regions whose reports count. */
   view(living: readonly RegionName[]): TrafficView;
   fasterLocally(living: readonly RegionName[]): Measurements["fasterLocally"];
+  readonly hasSlowRequest: Measurements["hasSlowRequest"];
 }
 
 export const trafficEveryMs = 1000;
@@ -280,6 +281,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
 
   return {
     look,
+    hasSlowRequest: (target) => measurements.hasSlowRequest(target),
     fasterLocally: (living) => living.flatMap((name) => records.reportOf(name).fasterLocally ?? []),
     view(living) {
       const others = living.filter((name) => name !== host).map(records.reportOf);

@@ -89,6 +89,8 @@ export interface ServiceTraffic {
   readonly unreached?: readonly StoreName[];
   /** The data stores whose primary the edge reaches through a third region, if any. */
   readonly detoured?: readonly StoreName[];
+  /** The regions in which an instance works on a slow request of any edge, if any. */
+  readonly busy?: readonly RegionName[];
   /** Requests queue in the primary's region, so the edge serves some locally. */
   readonly isFasterLocally?: true;
 }
@@ -181,6 +183,7 @@ export function mergeTraffic(all: readonly ServiceTraffic[]): readonly ServiceTr
   return [...groupBy(all, ({ service }) => service)].map(([service, reports]) => {
     const successes = reports.flatMap(({ succeededMsAgo }) => succeededMsAgo ?? []);
     const unreachable = [...new Set(reports.flatMap((report) => report.unreached ?? []))];
+    const busy = [...new Set(reports.flatMap((report) => report.busy ?? []))];
     const relayed = [...new Set(reports.flatMap((report) => report.detoured ?? []))];
     const regions = groupBy(
       reports.flatMap((report) => report.regions),
@@ -195,6 +198,7 @@ export function mergeTraffic(all: readonly ServiceTraffic[]): readonly ServiceTr
       slowed: [...new Set(reports.flatMap(({ slowed }) => slowed))],
       samples: reports.flatMap(({ samples }) => samples),
       ...(0 < unreachable.length && { unreached: unreachable }),
+      ...(0 < busy.length && { busy }),
       ...(0 < relayed.length && { detoured: relayed }),
       ...(reports.some(({ isFasterLocally }) => isFasterLocally) && { isFasterLocally: true }),
     };

@@ -2,7 +2,8 @@
  * Ejects an instance that fails more requests than its siblings, the other instances of its endpoint. The balancer gives them all the same
  * kind of requests, so a difference is due to the instance.
  *
- * - OUTLIER-1. An instance is ejected if it fails more than its siblings, by `excessMin` and by more than chance. At most half are ejected.
+ * - OUTLIER-1. An instance is ejected if it fails more than its siblings, by `excessMin` and by more than chance. At least half of the
+ *   instances stay in service, even while others restart.
  * - OUTLIER-2. An ejection is undone if the remaining instances then fail about as much as all did before, as when they are overloaded.
  * - OUTLIER-3. An ejection lasts for a time and a number of requests, and both double when it is repeated.
  */
@@ -48,11 +49,16 @@ interface Endpoint<T> {
 /** The outliers of one service. */
 export class Outliers<T> {
   readonly #onChange: (who: T, isEjected: boolean) => void;
+  readonly #isOutOfService: (who: T) => boolean;
   #endpoints = new Map<T, Endpoint<T>>();
   readonly #ejected = new Map<T, Instance>();
   #requests = 0;
 
-  constructor(onChange: (who: T, isEjected: boolean) => void) {
+  constructor(
+    onChange: (who: T, isEjected: boolean) => void,
+    isOutOfService: (who: T) => boolean = () => false,
+  ) {
+    this.#isOutOfService = isOutOfService;
     this.#onChange = onChange;
   }
 
@@ -68,9 +74,15 @@ export class Outliers<T> {
       const endpoint = { instances, counted: horizons.map(() => 0), trial };
       for (const who of group) this.#endpoints.set(who, endpoint);
     }
+    this.enforceLimit();
+  }
+
+  /** OUTLIER-1. To be called when an instance has left service, or with one that has just refused a connection. */
+  enforceLimit(refusing?: T): void {
     for (const who of this.#ejected.keys()) {
       const endpoint = this.#endpoints.get(who);
-      if (!endpoint || endpoint.instances.size < 2 * this.#ejectedIn(endpoint)) this.#readmit(who);
+      if (!endpoint || endpoint.instances.size < 2 * this.#unavailableIn(endpoint, refusing))
+        this.#readmit(who);
     }
   }
 
@@ -98,7 +110,7 @@ export class Outliers<T> {
       const siblings = { total: all.total - own.total, bad: Math.max(0, all.bad - own.bad) };
       if (shareOf(own) < shareOf(siblings) + excessMin) continue;
       if (logLikelihoodRatio(own, siblings) < evidence.toEject) continue;
-      if (endpoint.instances.size < 2 * (this.#ejectedIn(endpoint) + 1)) return;
+      if (endpoint.instances.size < 2 * (this.#unavailableIn(endpoint) + 1)) return;
       const before = Math.min(shareOf(all), evenShareOf(endpoint, horizon));
       endpoint.trial = { who, failedMax: before - gainMin * (before - shareOf(siblings)) };
       this.#beginTerm(instance, 1, now);
@@ -140,8 +152,10 @@ export class Outliers<T> {
     return at <= now && requests <= this.#requests;
   }
 
-  #ejectedIn({ instances }: Endpoint<T>): number {
-    return [...this.#ejected.keys()].filter((who) => instances.has(who)).length;
+  #unavailableIn({ instances }: Endpoint<T>, refusing?: T): number {
+    return [...instances.keys()].filter(
+      (who) => who === refusing || this.#ejected.has(who) || this.#isOutOfService(who),
+    ).length;
   }
 }
 

@@ -29,6 +29,24 @@ test("OUTLIER-1, OUTLIER-3: a broken instance fails under 1 % of the requests, a
   assert.equal(play((who) => Number(who < 3)).ejectedMax, 2);
 });
 
+test("OUTLIER-1: an instance stays in service while its only sibling restarts", () => {
+  let [isRestarting, isEjected] = [true, false];
+  const onChange = (_: string, value: boolean) => {
+    isEjected = value;
+  };
+  const outliers = new Outliers(onChange, (who) => who === "good" && isRestarting);
+  outliers.follow([["good", "bad"]]);
+  for (let now = 0; now < 20; now++)
+    for (const who of ["good", "bad"]) outliers.count(who, who === "bad", null, now);
+  assert.equal(isEjected, false);
+  isRestarting = false;
+  outliers.count("bad", true, null, 20);
+  assert.equal(isEjected, true);
+  isRestarting = true;
+  outliers.enforceLimit();
+  assert.equal(isEjected, false);
+});
+
 test("equal failures, and those of one sticky client, eject nothing", () => {
   assert.equal(play(() => 0.3).ejectedMax, 0);
   assert.equal(play((who) => Number(who === 0), 7).ejectedMax, 0);

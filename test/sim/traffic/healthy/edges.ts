@@ -2,6 +2,7 @@
 import { startProbing } from "../../../../src/agent/checks/probing.ts";
 import type { RoutingTable } from "../../../../src/core/model/routing.ts";
 import type { Service } from "../../../../src/core/model/topology.ts";
+import { probeEveryMs } from "../../../../src/core/traffic/distance/link-health.ts";
 import { ResponseCache } from "../../../../src/edge/cache/response-cache.ts";
 import type { Responder } from "../../../../src/edge/clients/responder.ts";
 import { EdgeLevels } from "../../../../src/edge/levels.ts";
@@ -39,7 +40,18 @@ const drainMs = 30_000;
 export function startEdges(world: HealthyWorld, instances: readonly Instance[], time: VirtualTime): Balancer {
   const network = new Network(instances, time);
   const edges = world.positionsMs.map((_, region) => edgeIn(names[region]!));
-  startAgent(world, instances, time, (table) => {
+  for (const [from, { backends }] of edges.entries())
+    backends.busy.onReport = (instance) => {
+      // The next response to a link probe carries the report.
+      for (const [to, other] of edges.entries()) {
+        const delayMs = probeEveryMs + Math.abs(world.positionsMs[from]! - world.positionsMs[to]!);
+        if (to !== from) time.after(delayMs, () => other.backends.busy.receive([instance], time.now));
+      }
+    };
+  const hasSlowRequest = (target: string) =>
+    edges[0]!.backends.find("orders", "/")!.trafficAt(time.now)?.busy?.includes(target.split("/")[1]!) ??
+    false;
+  startAgent(world, instances, time, hasSlowRequest, (table) => {
     for (const [region, { backends, context }] of edges.entries()) {
       backends.applyTable(table);
       for (const upstream of backends.upstreams) network.connect(region, upstream);
@@ -100,6 +112,7 @@ function startAgent(
   { positionsMs }: HealthyWorld,
   instances: readonly Instance[],
   time: VirtualTime,
+  hasSlowRequest: (target: string) => boolean,
   apply: (table: RoutingTable) => void,
 ): void {
   const groups = positionsMs.map((_, region) => instances.filter((one) => one.region === region));
@@ -141,6 +154,7 @@ function startAgent(
   void startProbing({
     services,
     everyMs: 1000,
+    hasSlowRequest,
     prober: { http },
     clock: { now: () => time.now, after },
     problems: new Map(),

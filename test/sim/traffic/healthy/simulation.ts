@@ -22,7 +22,7 @@ export async function compareBalancers(world: HealthyWorld) {
   return { edges, local, forward };
 }
 
-async function play(
+export async function play(
   world: HealthyWorld,
   start: (instances: readonly Instance[], time: VirtualTime) => Balancer,
 ) {
@@ -62,7 +62,9 @@ async function play(
     };
     next();
   };
-  for (const [index, one] of world.visits.entries()) time.after(one.at, () => visit(one, `client-${index}`));
+  // A timer that is earlier than all others is the cheapest to add.
+  for (const [index, one] of world.visits.toSorted((a, b) => b.at - a.at).entries())
+    time.after(one.at, () => visit(one, `client-${index}`));
   await time.runUntil(() => visiting === 0);
   timesMs.sort((a, b) => a - b);
   return { ...counts, requests: timesMs.length, p90Ms: Math.round(percentile(timesMs, 0.9) ?? 0) };

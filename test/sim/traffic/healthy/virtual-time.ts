@@ -3,7 +3,7 @@ import type { Random } from "../../../../src/core/model/primitives/random.ts";
 import { monotonicNow } from "../../../../src/host/monotonic.ts";
 
 class Timer {
-  readonly at: number;
+  readonly at: number = Number.NaN;
   run: (() => void) | null;
 
   constructor(at: number, run: () => void) {
@@ -50,7 +50,10 @@ export class VirtualTime {
 
   after(ms: number, run: () => void): Timer {
     const timer = new Timer(this.now + ms, run);
-    this.#timers.splice(this.#timers.findLastIndex(({ at }) => timer.at < at) + 1, 0, timer);
+    const timers = this.#timers;
+    let index = timers.length;
+    for (; 0 < index && timers[index - 1]!.at <= timer.at; index--) timers[index] = timers[index - 1]!;
+    timers[index] = timer;
     return timer;
   }
 
