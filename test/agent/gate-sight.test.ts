@@ -38,3 +38,31 @@ test("an edge that is only late has a minute, and one whose certificate the agen
   const distrusted = unreachable({ code: "CERT_HAS_EXPIRED" });
   assert.equal((await urgenciesAfter(Array(13).fill(distrusted))).indexOf("page"), -1);
 });
+
+test("a primary's inspection names the sessions with long work, and none whose state only keeps them from moving", async () => {
+  const session = (backendPid: number, isWork: boolean) => ({
+    backendPid,
+    address: "10.0.0.1",
+    region: "west",
+    busy: isWork,
+    forMs: 0,
+    atRisk: { because: "test", isWork },
+  });
+  const sessions = [session(7, true), session(8, false)];
+  let now = 0;
+  const complete = withGateObservation(
+    "pg-west",
+    { sessions: async () => sessions },
+    { ...systemClock, now: () => now },
+  );
+  const namedPids = async () => {
+    const primary = inspectionOf("w#1", { state: "primary" });
+    now += 5000;
+    complete(primary);
+    await new Promise(setImmediate);
+    return complete(primary).sessionWork?.match(/PID \d+/g);
+  };
+  assert.deepEqual(await namedPids(), ["PID 7"]);
+  sessions.shift();
+  assert.equal(await namedPids(), undefined);
+});

@@ -3,12 +3,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
 import type { WriteOutcome } from "../../../src/core/machine/event.ts";
+import { ownVersionInfo } from "../../../src/core/model/formats.ts";
 import {
   type AgentRecord,
   type LeaseRecord,
   type RequestRecord,
   recordKeys,
 } from "../../../src/core/model/record.ts";
+import { sessionWaitMs } from "../../../src/core/model/session.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 import { startAgent, type ToldAgent } from "../parts/agent.ts";
 import { committedLease } from "../parts/lease.ts";
@@ -274,4 +276,29 @@ test("SESSIONWAIT-2: a restart after a package update waits until the primary ha
   assert.equal(agent.ops().length, 0);
   agent.look(3);
   assert.deepEqual(agent.ops(), [{ kind: "prepare-stop", unlessSessions: "work" }]);
+});
+
+test("SESSIONWAIT-2: an automatic failback waits beyond a switchover's limit, and begins when the long SQL has finished", () => {
+  const topology = topologyOf({ ...plainShape, failsBack: true });
+  const dataStores = topology.dataStores.map((store) => ({ ...store, members: store.members.toReversed() }));
+  const machine = startAgent("west", plainShape, { ...topology, dataStores, services: [] }, ownVersionInfo);
+  const agent = leadingAgent(machine);
+  agent.tell(key, committedLease);
+  agent.begin();
+  const runFor = (spanMs: number, seen = leadingInspection()) => {
+    for (const until = machine.at + spanMs; machine.at < until; machine.wait(100)) {
+      for (const region of ["central", "east"]) {
+        const members = { [`pg-${region}`]: reportOn(`${region[0]}#1`) };
+        const report = { beat: machine.at, members, topology: topology.digest, reads: ownVersionInfo.reads };
+        agent.tell(recordKeys.agent(region), agentRecord(region, report));
+      }
+      agent.look(1, "pg-west", seen);
+    }
+  };
+  runFor(topology.failback.stableForMs + sessionWaitMs + 1000, leadingInspection({ sessionWork: "PID 7" }));
+  assert.deepEqual([agent.answers(), agent.ops()], [[], []]);
+  assert.match(machine.holding, /PID 7/);
+  runFor(500);
+  assert.partialDeepStrictEqual(agent.request(), { kind: "failback", toRegion: "east", status: "running" });
+  assert.partialDeepStrictEqual(agent.ops(), [{ kind: "prepare-stop", unlessSessions: "work" }]);
 });

@@ -7,6 +7,7 @@ import { type AgentState, initialState } from "../../../src/core/machine/state.t
 import type { MemberName, RegionName } from "../../../src/core/model/id.ts";
 import type { MemberInspection } from "../../../src/core/model/inspection.ts";
 import type { InstantMs, SpanMs } from "../../../src/core/model/time.ts";
+import type { VersionInfo } from "../../../src/core/model/version.ts";
 import { plainShape, type Shape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 
 export interface ToldAgent {
@@ -27,8 +28,9 @@ export function startAgent(
   self: RegionName,
   shape: Shape = plainShape,
   topology = topologyOf(shape),
+  speaks?: VersionInfo,
 ): ToldAgent {
-  let state = initialState({ self, boot: `${self}-2`, topology, at: 1000 });
+  let state = initialState({ self, boot: `${self}-2`, topology, at: 1000, ...(speaks && { speaks }) });
   let at = 1000;
   const tell = (body: AgentEventBody) => {
     at += 10;
