@@ -43,7 +43,7 @@ export const gateMutants: readonly EdgeMutant[] = [
   {
     name: "standby: a request does not wait for holdfast.after",
     file: "gate/gate-session.ts",
-    from: "this.#mustAwaitWalReplay || ",
+    from: "this.#mustAwaitWalReplay() || ",
     to: "",
     tests: "edge/sql/slow-write.test.ts",
     title: "in the same chunk",
@@ -99,7 +99,7 @@ export const gateMutants: readonly EdgeMutant[] = [
   {
     name: "proof: a pipeline is not serialized",
     file: "gate/gate-session.ts",
-    from: " || this.#mustAwaitCommitProof",
+    from: " || this.#mustAwaitCommitProof()",
     to: "",
     tests: "integration/edge/sql/commit-proof.test.ts",
     title: "PROOFSQL-2",

@@ -3,7 +3,7 @@
  * messages will execute.
  */
 import { mentionsCommitLevel } from "../text/effects.ts";
-import { boundStatement, type ClientMessage, nameAt } from "./request.ts";
+import type { ClientMessage } from "./client-message.ts";
 import type { SequenceUse } from "./sequence-values.ts";
 import type { SessionState } from "./session-state.ts";
 import { isSequenceQuery, opaque, type Statement } from "./statement.ts";
@@ -65,23 +65,20 @@ export class Execution {
     const found: (Statement | "sync")[] = [];
     const parsed = new ByName<readonly Statement[]>();
     const bound = new ByName<readonly Statement[]>();
-    for (const { type, text, statements } of messages) {
+    for (const { type, statementName: name, portalName, statements } of messages) {
       if (type === "Q")
         found.push(...statements.slice(0, portalsMax), statements.length > portalsMax ? opaque : "sync");
       else if (type === "S") found.push("sync");
       else if (type === "F") found.push(opaque);
       else if (type === "P") {
-        const name = nameAt(text, 5);
         // If the name is in use, the Parse fails and a later request executes the older statement.
         const isInUse =
           name !== "" && (this.state.prepared(name) !== undefined || parsed.get(name) !== undefined);
         parsed.set(name, isInUse ? [opaque] : statements);
       } else if (type === "B") {
-        const name = boundStatement(text);
-        bound.set(nameAt(text, 5), parsed.get(name) ?? this.state.prepared(name)?.statements ?? [opaque]);
+        bound.set(portalName, parsed.get(name) ?? this.state.prepared(name)?.statements ?? [opaque]);
       } else if (type === "E") {
-        const name = nameAt(text, 5);
-        const executed = bound.get(name) ?? this.#portals.get(name)?.parse?.statements;
+        const executed = bound.get(portalName) ?? this.#portals.get(portalName)?.parse?.statements;
         found.push(...(executed ?? [opaque]));
       }
     }
@@ -90,17 +87,17 @@ export class Execution {
 
   /** The response to an extended-protocol message is complete, without an error. */
   completed(message: ClientMessage, response: string): void {
-    const { type, text } = message;
-    if (type === "P") this.state.prepare(nameAt(text, 5), message);
+    const { type, text, statementName, portalName } = message;
+    if (type === "P") this.state.prepare(statementName, message);
     else if (type === "B") {
       if (mentionsCommitLevel(text)) this.state.isKnown = false;
       if (this.#portals.size >= portalsMax) this.#portals.clear();
-      this.#portals.set(nameAt(text, 5), { parse: this.state.prepared(boundStatement(text)), bind: text });
+      this.#portals.set(portalName, { parse: this.state.prepared(statementName), bind: text });
     } else if (type === "C") {
-      if (text[5] === "S") this.state.close(nameAt(text, 6));
-      else this.#portals.set(nameAt(text, 6), undefined);
+      if (message.isForPortal) this.#portals.set(portalName, undefined);
+      else this.state.close(statementName);
     } else if (type === "E") {
-      const portal = this.#portals.get(nameAt(text, 5));
+      const portal = this.#portals.get(portalName);
       for (const statement of portal?.parse?.statements ?? [opaque]) {
         this.#recordExecution(statement);
         this.#succeeded(
@@ -120,12 +117,12 @@ export class Execution {
     this.#succeeded(statement, response, command && command + bind("", "") + execute(""));
   }
 
-  failed({ type, text, statements }: ClientMessage): void {
+  failed(message: ClientMessage): void {
+    const { type, statementName, statements } = message;
     this.transaction.hasRolledBack = true;
-    if (type === "P" && text[5] === "\0") this.state.prepare("");
+    if (type === "P" && statementName === "") this.state.prepare("");
     // Not all effects of a function are rolled back: a session-level advisory lock stays.
-    const executed =
-      type === "E" ? this.predict([{ type, text, statements }]) : statements.slice(this.#completed);
+    const executed = type === "E" ? this.predict([message]) : statements.slice(this.#completed);
     if (type === "E" || type === "Q")
       for (const one of executed) if (one !== "sync") this.#recordExecution(one);
   }

@@ -6,7 +6,7 @@
  */
 import { lengthAt } from "../../../host/postgres-messages.ts";
 import { mentionsCommitLevel } from "../text/effects.ts";
-import { type ClientMessage, clientMessage, nameAt } from "./request.ts";
+import { type ClientMessage, clientMessage } from "./client-message.ts";
 import type { SessionState } from "./session-state.ts";
 import { isSequenceQuery, type Statement } from "./statement.ts";
 import { type JournalBudget, journalMaxBytes, journalsMaxBytes } from "./transaction.ts";
@@ -122,6 +122,9 @@ export class FastPathRead {
 /** The statement that the messages from `at` on bind to the unnamed portal and execute, or null if they do anything else. */
 function executedAt(text: string, at: number): string | null {
   if (text[at] !== "B" || text[at + 5] !== "\0") return null;
-  const rest = text.slice(at + 1 + uint32At(text, at + 1));
-  return rest === describeFirst || rest === executeAndSync ? nameAt(text, at + 6) : null;
+  const end = at + 1 + uint32At(text, at + 1);
+  const rest = text.slice(end);
+  return rest === describeFirst || rest === executeAndSync
+    ? clientMessage(text.slice(at, end)).statementName
+    : null;
 }

@@ -1,5 +1,6 @@
 /** The messages that were sent to PostgreSQL and await their responses, in order. Source: PostgreSQL 18, "Message Flow". */
-import type { ClientMessage, Request } from "./request.ts";
+import type { ClientMessage } from "./client-message.ts";
+import type { Request } from "./request.ts";
 
 export type MessagePurpose =
   | "client"

@@ -1,18 +1,9 @@
 /** Groups a client's messages into requests: the messages up to one after which the client may wait for a response. */
 
 import { analyzedMaxBytes } from "../protocol/message-splitter.ts";
-import { TextCache } from "../text/cache.ts";
-import { nameMaxBytes } from "../text/tokens.ts";
+import { type ClientMessage, clientMessage } from "./client-message.ts";
 import { ResponseDigest } from "./response-digest.ts";
-import { classify, opaque, type Statement } from "./statement.ts";
-import { type Fragment, Framer, stringAt } from "./wire.ts";
-
-export interface ClientMessage {
-  readonly type: string;
-  readonly text: string;
-  /** The statements in a Query or Parse; empty for other messages. */
-  readonly statements: readonly Statement[];
-}
+import { type Fragment, Framer } from "./wire.ts";
 
 export interface Request {
   readonly messages: readonly ClientMessage[];
@@ -23,29 +14,6 @@ export interface Request {
   readonly delivered: ResponseDigest;
   /** The number of messages whose response is not complete. */
   pendingMessages: number;
-}
-
-const none: readonly Statement[] = [];
-const classified = new TextCache(classify, (statements) =>
-  statements.every(({ name, sql }) => name + sql === ""),
-);
-
-export function clientMessage(text: string, isComplete = true): ClientMessage {
-  const type = text[0] ?? "";
-  if (type !== "Q" && type !== "P") return { type, text, statements: none };
-  if (!isComplete) return { type, text, statements: [opaque] };
-  const sql = stringAt(text, type === "Q" ? 5 : text.indexOf("\0", 5) + 1);
-  return { type, text, statements: type === "Q" ? classified.ofQuery(sql) : classified.ofStatement(sql) };
-}
-
-/** The name of a statement or portal at `at`, as PostgreSQL keeps it. */
-export function nameAt(text: string, at: number): string {
-  return stringAt(text, at).slice(0, nameMaxBytes);
-}
-
-/** The name of the prepared statement in a Bind message. */
-export function boundStatement(text: string): string {
-  return nameAt(text, text.indexOf("\0", 5) + 1);
 }
 
 export class RequestQueue {

@@ -9,8 +9,8 @@
 import { internalName } from "../protocol/message-splitter.ts";
 import { parseSequenceQuery } from "../text/sequence-query.ts";
 import { tokenize } from "../text/tokens.ts";
+import { type ClientMessage, clientMessage } from "./client-message.ts";
 import { anyDeferredTrigger } from "./deferred-triggers.ts";
-import { boundStatement, type ClientMessage, clientMessage, nameAt } from "./request.ts";
 import type { SequenceValues, SessionState } from "./session-state.ts";
 import { isSequenceQuery, type Statement } from "./statement.ts";
 import { closeStatement, encodeMessage, stringAt } from "./wire.ts";
@@ -88,10 +88,9 @@ export function substituteSequenceValues(
 ): readonly Substitution[] {
   const parsed = new Map<string, ClientMessage>();
   return messages.map((message) => {
-    const { type, text } = message;
-    if (type === "P") parsed.set(nameAt(text, 5), message);
-    const name = type === "B" ? boundStatement(text) : null;
-    const source = name === null ? message : (parsed.get(name) ?? state.prepared(name));
+    const { type, text, statementName: name } = message;
+    if (type === "P") parsed.set(name, message);
+    const source = type === "B" ? (parsed.get(name) ?? state.prepared(name)) : message;
     const [statement, second] = source?.statements ?? [];
     if (type === "P" || !source || !statement || second || !isSequenceQuery(statement))
       return { message, before: [], text };

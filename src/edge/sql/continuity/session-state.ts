@@ -7,7 +7,7 @@ import type { PreparedStatement, RestorableState } from "../../../core/sql/move.
 import { int32, message } from "../../../host/postgres-messages.ts";
 import { internalName } from "../protocol/message-splitter.ts";
 import { cachedEffects } from "../text/effects.ts";
-import { type ClientMessage, clientMessage } from "./request.ts";
+import { type ClientMessage, clientMessage } from "./client-message.ts";
 import { closeStatement, parseIn, sync } from "./wire.ts";
 
 /** What a new session needs. `commands`: messages that repeat the settings made since the report. */
@@ -71,7 +71,7 @@ export class SessionState {
   /** Without `parse`, the statement is removed. */
   prepare(name: string, parse?: ClientMessage): void {
     const before = this.#prepared.get(name);
-    if (before === parse) return;
+    if (before === undefined && parse === undefined) return;
     if (!this.#replaced.has(name)) this.#replaced.set(name, before);
     if (parse === undefined) this.#prepared.delete(name);
     else this.#prepared.set(name, parse);

@@ -2,8 +2,8 @@
  * The statements that the edge sends around a write to get its commit ticket, which shows after a failover whether it committed
  * (`ticket-exchange.ts`).
  */
-import { preparedNames } from "../protocol/message-splitter.ts";
-import { clientMessage } from "./request.ts";
+import { internalName } from "../protocol/message-splitter.ts";
+import { clientMessage } from "./client-message.ts";
 import { sequenceValueQueries } from "./sequence-values.ts";
 import { firstTicketQuery, ticketQuery } from "./ticket.ts";
 import {
@@ -81,9 +81,9 @@ function prepared(name: string, sql: string) {
   };
 }
 
-const ticket = prepared(preparedNames.ticket, firstTicketQuery);
-const begin = prepared(preparedNames.begin, "begin");
-const commit = prepared(preparedNames.commit, "commit");
+const ticket = prepared(`${internalName}.ticket`, firstTicketQuery);
+const begin = prepared(`${internalName}.begin`, "begin");
+const commit = prepared(`${internalName}.commit`, "commit");
 
 /**
  * The messages around a pipelined write (CONTINUITY-16). A Bind checks privileges, so it comes before the write, and its failure

@@ -14,10 +14,11 @@
 
 import type { InstantMs } from "../../../core/model/time.ts";
 import { internalName } from "../protocol/message-splitter.ts";
+import { type ClientMessage, clientMessage } from "./client-message.ts";
 import { type DeferredTriggers, triggerCheck } from "./deferred-triggers.ts";
 import type { Execution } from "./execution.ts";
 import { InFlightMessages, type MessagePurpose, type SentMessage } from "./in-flight-messages.ts";
-import { type ClientMessage, clientMessage, nameAt, type Request, RequestQueue } from "./request.ts";
+import { type Request, RequestQueue } from "./request.ts";
 import { preservesSequenceValues, substituteSequenceValues } from "./sequence-values.ts";
 import { opaqueRollback, type Statement } from "./statement.ts";
 import { TicketExchange, type TicketMode } from "./ticket-exchange.ts";
@@ -270,7 +271,7 @@ export class Tracker {
     const isNeeded =
       transaction.ticket === null
         ? takesTicket && transaction.effectSinceTicketQuery !== "read"
-        : transaction.sequences === null && this.#sequenceValuesToRecord !== "none";
+        : transaction.sequences === null && this.#sequenceValuesToRecord() !== "none";
     if (!isNeeded) return false;
     transaction.hasQueriedBeforeCommit = true;
     this.#startTicketExchange("before-commit", null);
@@ -278,7 +279,7 @@ export class Tracker {
   }
 
   /** CONTINUITY-7. Which of `lastval` and `currval` the ticket query also reads. */
-  get #sequenceValuesToRecord() {
+  #sequenceValuesToRecord() {
     return (this.#mayRecordSequences ? this.execution.sequenceUse.calledFunction : null) ?? "none";
   }
 
@@ -302,7 +303,7 @@ export class Tracker {
     const mayPipeline =
       transaction.hasOnlyPrepared && statements.every(({ identifiers }) => identifiers[0] !== "close");
     // Recording sequence values can fail, and so needs a savepoint.
-    const prefersPipeline = this.#policy.isBesidePrimary() && this.#sequenceValuesToRecord === "none";
+    const prefersPipeline = this.#policy.isBesidePrimary() && this.#sequenceValuesToRecord() === "none";
     const isPipelined = mayPipeline && (prefersPipeline || this.isAfterLateCommit);
     if (isPipelined && !isSimple) return "pipelined";
     // CONTINUITY-17.
@@ -361,7 +362,11 @@ export class Tracker {
 
   #startTicketExchange(mode: TicketMode, request: Request | null): void {
     this.#ticketExchange = new TicketExchange(mode, request, this.execution);
-    this.#sendBatch(this.#ticketExchange.ticketQuery(this.#sequenceValuesToRecord), "ticket-query", request);
+    this.#sendBatch(
+      this.#ticketExchange.ticketQuery(this.#sequenceValuesToRecord()),
+      "ticket-query",
+      request,
+    );
   }
 
   /** All responses up to the ReadyForQuery belong to one entry of `inFlight`. */
@@ -427,7 +432,7 @@ export class Tracker {
       this.inFlight.add(message, purpose, request);
       // PREPARED-1. The client may know the statement's columns from another connection, as behind a pooler.
       if (purpose === "client" && isNamedParse(message))
-        this.#send(toMessages([encodeMessage("D", `S${nameAt(message.text, 5)}\0`)]), "description", request);
+        this.#send(toMessages([encodeMessage("D", `S${message.statementName}\0`)]), "description", request);
     }
   }
 
@@ -576,6 +581,6 @@ function isStatementMessage({ messages }: Request): boolean {
   return "PBDECQF".includes(messages[0]?.type ?? "-");
 }
 
-function isNamedParse({ type, text }: ClientMessage): boolean {
-  return type === "P" && text[5] !== "\0" && !text.startsWith(internalName, 5);
+function isNamedParse({ type, statementName }: ClientMessage): boolean {
+  return type === "P" && statementName !== "" && !statementName.startsWith(internalName);
 }

@@ -27,6 +27,16 @@ export function stringAt(text: string, at: number): string {
   return text.slice(at, end < 0 ? text.length : end);
 }
 
+/** Whether `text`, from `at` to its end, equals `bytes[from..to)`. Short texts are cheaper to compare than to decode. */
+export function isTextOf(text: string, at: number, bytes: Buffer, from: number, to: number): boolean {
+  const length = to - from;
+  if (text.length - at !== length) return false;
+  if (256 < length) return text.slice(at) === bytes.toString("latin1", from, to);
+  for (let next = 0; next < length; next++)
+    if (text.charCodeAt(at + next) !== bytes[from + next]) return false;
+  return true;
+}
+
 export const sync = encodeMessage("S");
 export const flush = encodeMessage("H");
 export const parse = (name: string, sql: string): string => encodeMessage("P", `${name}\0${sql}\0\0\0`);

@@ -110,19 +110,19 @@ export class CommitProof {
     return (
       !this.#startup.isReplication &&
       (this.#isCheckOverdue ||
-        this.#mayHideWarnings ||
-        this.#mayBeCancelled ||
+        this.#mayHideWarnings() ||
+        this.#mayBeCancelled() ||
         this.#mayHaveEffect("changesMessageLevel"))
     );
   }
 
-  get #mayHideWarnings(): boolean {
+  #mayHideWarnings(): boolean {
     return (
       this.#warnings !== "visible" || this.#session.catalog.isInvalid || this.#mayHaveEffect("hidesWarnings")
     );
   }
 
-  get #mayBeCancelled(): boolean {
+  #mayBeCancelled(): boolean {
     return this.#cancelledAt !== never && monotonicNow() < this.#cancelledAt + cancelWindowMs;
   }
 
@@ -168,7 +168,7 @@ export class CommitProof {
 
   /** PROOFSQL-3. Closes the session, and returns false, if a cancelled wait for standbys could go unnoticed. */
   #mayForwardUnproven(): boolean {
-    if (!this.#mayBeCancelled || !this.#mayHideWarnings) return true;
+    if (!this.#mayBeCancelled() || !this.#mayHideWarnings()) return true;
     this.#session.destroy();
     return false;
   }
@@ -181,7 +181,7 @@ export class CommitProof {
     this.#isInProgress = true;
     this.#isCheckOverdue = false;
     const cancelledAt = this.#cancelledAt;
-    if (this.#mayBeCancelled) this.#startProofTimeout();
+    if (this.#mayBeCancelled()) this.#startProofTimeout();
     const isConfirmed = await this.#confirm(hasWriteTag);
     clearTimeout(this.#cancelTimer);
     this.#cancelTimer = undefined;
@@ -195,12 +195,12 @@ export class CommitProof {
   /** PROOFSQL-1. Resolves with whether the held response may be forwarded. */
   async #confirm(hasWriteTag: boolean): Promise<boolean> {
     const before = this.#warnings;
-    const mayBeCancelled = this.#mayBeCancelled;
+    const mayBeCancelled = this.#mayBeCancelled();
     await this.#readMessageLevel();
     const hasCatalog = await this.#refreshCatalog();
     const wasVisible =
       before === "visible" || (before === "unknown" && !this.#mayHaveEffect("changesMessageLevel"));
-    const mayBeHidden = !wasVisible || (!hasCatalog && hasWriteTag) || this.#mayHideWarnings;
+    const mayBeHidden = !wasVisible || (!hasCatalog && hasWriteTag) || this.#mayHideWarnings();
     if (!mayBeCancelled && !(mayBeHidden && (hasWriteTag || this.#mayHaveEffect("writes")))) return true;
     const outcome = await this.#prove();
     return outcome === "proven" || (outcome === "not-permitted" && !(mayBeCancelled && mayBeHidden));

@@ -111,7 +111,8 @@ export class GateSession implements ReportedSession, RespondingSession {
   get isBusy(): boolean {
     const { holdsRequests = false, waitsForCatalog = false } = this.#reporter ?? {};
     return (
-      !this.isClosed && (this.#hasWorkInProgress || holdsRequests || waitsForCatalog || this.#isWritePending)
+      !this.isClosed &&
+      (this.#hasWorkInProgress() || holdsRequests || waitsForCatalog || this.#isWritePending)
     );
   }
 
@@ -124,7 +125,7 @@ export class GateSession implements ReportedSession, RespondingSession {
    * Whether a drain waits for the session: it has a transaction or request in progress, or a login that is not stalled at a
    * password prompt.
    */
-  get #hasWorkInProgress(): boolean {
+  #hasWorkInProgress(): boolean {
     if (isLoggedIn(this.#phase)) return this.#protocol.isBusy;
     const isLoggingIn = this.#phase === "logging-in" && this.#reporter !== null;
     return isLoggingIn && monotonicNow() < this.#awaitsClientUntil;
@@ -303,25 +304,27 @@ export class GateSession implements ReportedSession, RespondingSession {
     const mode = this.#owner.forwardingMode();
     if (mode === forwarding.closed) this.destroy();
     // SESSION-8.
-    if (this.#isHeld) return false;
-    return mode === forwarding.everything || (mode === forwarding.inProgressOnly && this.#hasWorkInProgress);
+    if (this.#isHeld()) return false;
+    return (
+      mode === forwarding.everything || (mode === forwarding.inProgressOnly && this.#hasWorkInProgress())
+    );
   }
 
   /** A drain also lets notifications reach an idle session. With one held back, its state could never be queried. */
   #maySend(): boolean {
     return (
       this.#mayForward() ||
-      (this.#protocol.isIdle && !this.#isHeld && this.#owner.forwardingMode() === forwarding.inProgressOnly)
+      (this.#protocol.isIdle && !this.#isHeld() && this.#owner.forwardingMode() === forwarding.inProgressOnly)
     );
   }
 
   /** SESSION-8. Forwarding pauses during an internal query, and while the edge may be moving the session. */
-  get #isHeld(): boolean {
-    return this.#isInternalQueryRunning || this.#reporter?.mayBeMoving === true;
+  #isHeld(): boolean {
+    return this.#isInternalQueryRunning() || this.#reporter?.mayBeMoving === true;
   }
 
   /** The gate is running a query of its own in the session. */
-  get #isInternalQueryRunning(): boolean {
+  #isInternalQueryRunning(): boolean {
     return this.proof?.isInProgress || this.#reporter?.holdsRequests === true;
   }
 
@@ -433,16 +436,16 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   /** Whether the next message of the client must wait for a response. */
-  readonly #mustWait = (): boolean => this.#mustAwaitWalReplay || this.#mustAwaitCommitProof;
+  readonly #mustWait = (): boolean => this.#mustAwaitWalReplay() || this.#mustAwaitCommitProof();
 
   /** STATEQUERY-2. The gate cannot query inside a transaction, and PostgreSQL does not respond to an incomplete request. */
-  get #mustAwaitWalReplay(): boolean {
+  #mustAwaitWalReplay(): boolean {
     if (!this.#reporter?.needsReplayCheck || !this.#protocol.isBetweenRequests) return false;
     return !this.#protocol.hasAllResponses || !this.#protocol.isInTransaction;
   }
 
   /** PROOFSQL-2. A pipelined request waits if the gate may have to confirm that the previous commit has reached the standbys. */
-  get #mustAwaitCommitProof(): boolean {
+  #mustAwaitCommitProof(): boolean {
     const protocol = this.#protocol;
     if (!protocol.isBetweenRequests || protocol.hasAllResponses || protocol.isCopying) return false;
     return !isQueuedPrePromotionLogin(this.#phase) && this.proof?.forbidsPipelining === true;
@@ -520,7 +523,7 @@ export class GateSession implements ReportedSession, RespondingSession {
       // SESSION-1: nothing may run between this check and the write.
       if (this.#client.isBlocked || !(this.#maySend() || (this.#mayLogIn() && isAuthRequest(chunk)))) {
         // STATEQUERY-1, PROOFSQL-1: the response to the gate's own query must still be read.
-        if (!this.#isInternalQueryRunning) this.#server?.pause();
+        if (!this.#isInternalQueryRunning()) this.#server?.pause();
         // A login that is held must not keep other sessions waiting for the login permit.
         if (!isLoggedIn(this.#phase)) this.#owner.releaseLoginPermit(this);
         return;
@@ -530,10 +533,10 @@ export class GateSession implements ReportedSession, RespondingSession {
       hasSent = true;
       if (this.#client.isBlocked || this.#phase !== "active")
         this.#awaitsClientUntil = monotonicNow() + clientRespondsWithinMs;
-      const wasBusy = this.#hasWorkInProgress;
+      const wasBusy = this.#hasWorkInProgress();
       this.#protocol.fromServer(chunk);
       if (this.#phase !== "active") this.#advanceLogin(chunk);
-      hasBecomeIdle ||= wasBusy && !this.#hasWorkInProgress;
+      hasBecomeIdle ||= wasBusy && !this.#hasWorkInProgress();
     }
     if (this.isClosed || this.#client.isBlocked) return;
     if (hasSent) this.#reporter?.responseSent();

@@ -111,10 +111,10 @@ export class StateReporter {
 
   /** STATEQUERY-1. Whether client messages are held. A session that must move is also held while it waits for the catalog. */
   get holdsRequests(): boolean {
-    return this.#isBusy || (this.#mustMove && this.#waitsForCatalog);
+    return this.#isBusy() || (this.#mustMove && this.#waitsForCatalog);
   }
 
-  get #isBusy(): boolean {
+  #isBusy(): boolean {
     return this.#isQuerying || this.#isReadingCatalog || this.#replayTimer !== null;
   }
 
@@ -150,10 +150,10 @@ export class StateReporter {
 
   /** The session is to be queried as soon as it is idle. */
   get isQueryDue(): boolean {
-    return this.#isReportDue || this.needsReplayCheck;
+    return this.#isReportDue() || this.needsReplayCheck;
   }
 
-  get #isReportDue(): boolean {
+  #isReportDue(): boolean {
     return (
       this.#owner.isDraining ||
       this.#nextPrimary !== null ||
@@ -226,7 +226,7 @@ export class StateReporter {
   /** A response was sent to the client, so the session may be idle. */
   responseSent(): void {
     if (this.#owner.isForReaders) this.#awaitWalReplay();
-    if (this.#isReportDue) this.report();
+    if (this.#isReportDue()) this.report();
   }
 
   /** The session has run a state query before. */
@@ -236,7 +236,7 @@ export class StateReporter {
 
   /** Sends a state report if the session is idle. Its state is queried again only if the client has sent anything since. */
   report(): void {
-    if (this.#session.isClosed || this.#isBusy) return;
+    if (this.#session.isClosed || this.#isBusy()) return;
     this.#waitsForCatalog = false;
     if (!this.#session.isIdle) return;
     if (this.#lastResult !== null && this.isReportCurrent) return this.#sendReport(this.#lastResult.decision);

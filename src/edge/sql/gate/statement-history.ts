@@ -6,21 +6,14 @@
  * called (`catalog.ts`).
  */
 import type { StateItem } from "../../../core/sql/move.ts";
+import { type ClientMessage, observedMessage } from "../continuity/client-message.ts";
 import { reportRequest } from "../continuity/tracker.ts";
 import { parseIn } from "../continuity/wire.ts";
-import {
-  code,
-  cstringAt,
-  internalName,
-  isInternalNameAt,
-  type MessageObserver,
-  typeSet,
-} from "../protocol/message-splitter.ts";
+import { internalName, type MessageObserver, typeSet } from "../protocol/message-splitter.ts";
 import { isAsynchronousLevel } from "../protocol/startup-packet.ts";
 import { copyString } from "../text/cache.ts";
 import {
   anyStatement,
-  cachedEffects,
   marker,
   messageLevelSetting,
   minLsnSetting,
@@ -29,7 +22,6 @@ import {
   unknownEffects,
 } from "../text/effects.ts";
 
-const [query, parse, bind] = [..."QPB"].map(code);
 const reportComment = `-- ${reportRequest}`;
 const settingNamesMax = 50;
 /** This many identifiers take about 300 KB. */
@@ -39,7 +31,7 @@ const everyPeriod = 2 ** 30 - 1;
 /** The OIDs of `setseed` and `set_config`, and the first OID that is not PostgreSQL's own. */
 const settingFunctions = [1599, 2078];
 const firstUserOid = 16_384;
-const messageLevelName = Buffer.from(messageLevelSetting).map((byte) => byte | 0x20);
+const messageLevelName = new RegExp(messageLevelSetting, "i");
 
 export class StatementHistory implements MessageObserver {
   readonly types = typeSet("QPBF");
@@ -60,9 +52,8 @@ export class StatementHistory implements MessageObserver {
   #isBusyPeriodOver = false;
   /** Old identifiers were dropped to bound the memory. */
   #hasEvicted = false;
-  /** The body of the Parse message that created the unnamed statement. */
-  #unnamed: string | null = null;
-  #unnamedEffects: TextEffects | null = null;
+  /** The Parse message that created the unnamed statement. */
+  #unnamed: ClientMessage | null = null;
   /** Prepared statements that set `holdfast.after`, or a setting whose name is a parameter. */
   readonly #lsnSetters = new Map<string, "always" | "by-parameter">();
   /** Prepared statements that read no table, such as COMMIT. */
@@ -75,8 +66,8 @@ export class StatementHistory implements MessageObserver {
 
   /** The unnamed prepared statement as a state item, or an empty list if there is none. */
   get unnamed(): readonly StateItem[] {
-    if (this.#unnamed === null) return [];
-    const { text, types } = parseIn(this.#unnamed);
+    if (!this.#unnamed?.isComplete) return [];
+    const { text, types } = parseIn(this.#unnamed.text.slice(5));
     return [{ what: "unnamed", name: "", value: text, types }];
   }
 
@@ -117,36 +108,24 @@ export class StatementHistory implements MessageObserver {
   message(type: number, bytes: Buffer, from: number, to: number, isComplete: boolean): void {
     if (this.#isBusyPeriodOver) this.#busyPeriod = (this.#busyPeriod + 1) % everyPeriod;
     this.#isBusyPeriodOver = false;
-    // Of the edge's own statements only the report request matters, which is a comment.
-    if (
-      type === parse &&
-      isInternalNameAt(bytes, from) &&
-      bytes[from + internalName.length + 1] !== code("-")
-    )
-      return;
-    if (type === query) {
-      this.#unnamed = this.#unnamedEffects = null;
-      this.#add(
-        isComplete ? cachedEffects.ofQuery(bytes.toString("latin1", from, to - 1)) : unknownEffects,
-        null,
-      );
-    } else if (type === parse) this.#parse(bytes.toString("latin1", from, to), isComplete);
+    const message = observedMessage(type, bytes, from, to, isComplete);
+    if (message.type === "Q") {
+      this.#unnamed = null;
+      this.#add(message.effects, null);
+    } else if (message.type === "P") this.#parse(message);
     else {
-      if (mentionsMessageLevel(bytes, from, to)) this.#recordUse(marker.hidesWarnings, this.#busyPeriod);
-      if (type === bind) this.#bind(bytes, from, to);
+      if (messageLevelName.test(message.text)) this.#recordUse(marker.hidesWarnings, this.#busyPeriod);
+      if (message.type === "B") this.#bind(message);
       else if (from + 4 <= to) this.#call(bytes.readUInt32BE(from));
     }
   }
 
-  #parse(body: string, isComplete: boolean): void {
-    const { name, text } = parseIn(body);
-    if (text === reportComment) this.wantsReport = true;
+  #parse(message: ClientMessage): void {
+    const { statementName: name, sql } = message;
+    if (sql === reportComment) this.wantsReport = true;
     if (name === internalName) return;
-    const effects = isComplete ? cachedEffects.ofStatement(text) : unknownEffects;
-    if (name === "") {
-      this.#unnamed = isComplete ? body : null;
-      this.#unnamedEffects = effects;
-    }
+    const { effects } = message;
+    if (name === "") this.#unnamed = message;
     if (this.#lsnSetters.size > 0) this.#lsnSetters.delete(name);
     if (effects.reads !== "no") this.#nonReaders.delete(name);
     else if (this.#nonReaders.size < identifiersMax && !this.#nonReaders.has(name))
@@ -154,21 +133,17 @@ export class StatementHistory implements MessageObserver {
     this.#add(effects, name);
   }
 
-  #bind(bytes: Buffer, from: number, to: number): void {
-    const nameAt = from + cstringAt(bytes, from, to).length + 1;
+  #bind({ statementName: name, text }: ClientMessage): void {
     // The unnamed statement may be from an earlier busy period.
-    const unnamed = bytes[nameAt] === 0 ? this.#unnamedEffects : null;
-    if (unnamed !== null) {
+    const unnamed = name === "" ? this.#unnamed?.effects : undefined;
+    if (unnamed !== undefined) {
       for (const identifier of unnamed.identifiers) this.#recordUse(identifier, this.#busyPeriod);
       this.hasChangedCatalog ||= unnamed.changesCatalog;
     }
     if (this.#lsnSetters.size === 0 && !this.hasUncheckedLsn) return;
-    const name = cstringAt(bytes, nameAt, to);
     const sets = this.#lsnSetters.get(name);
     this.hasUncheckedLsn ||=
-      sets === "by-parameter"
-        ? bytes.toString("latin1", from, to).toLowerCase().includes(minLsnSetting)
-        : sets === "always";
+      sets === "by-parameter" ? text.toLowerCase().includes(minLsnSetting) : sets === "always";
     this.hasUncheckedRead ||= this.hasUncheckedLsn && !this.#nonReaders.has(name);
   }
 
@@ -242,17 +217,4 @@ export class StatementHistory implements MessageObserver {
         lastUsedIn.set(identifier, Math.max(period, lastUsedIn.get(identifier) ?? 0));
     }
   }
-}
-
-/**
- * Searches for `client_min_messages`, ignoring case. The first letter of the name occurs in it only once, so the search never has to go
- * back.
- */
-function mentionsMessageLevel(bytes: Buffer, from: number, to: number): boolean {
-  let matched = 0;
-  for (let at = from; at < to && matched < messageLevelName.length; at++) {
-    const byte = (bytes[at] as number) | 0x20;
-    matched = byte === messageLevelName[matched] ? matched + 1 : Number(byte === messageLevelName[0]);
-  }
-  return matched === messageLevelName.length;
 }

@@ -5,16 +5,12 @@
  *   the same parameter types and result columns there, and no setting that was applied to its text has changed.
  */
 import type { PreparedStatement } from "../../../core/sql/move.ts";
-import { parseIn, typesAt } from "../continuity/wire.ts";
-import {
-  cstringAt,
-  internalName,
-  isInternalNameAt,
-  type MessageObserver,
-  typeSet,
-} from "../protocol/message-splitter.ts";
-import { cachedEffects, type TextEffects, unknownEffects } from "../text/effects.ts";
-import { nameMaxBytes, tokenize } from "../text/tokens.ts";
+import { type ClientMessage, observedMessage } from "../continuity/client-message.ts";
+import { isTextOf, parseIn, typesAt } from "../continuity/wire.ts";
+import { cstringAt, internalName, type MessageObserver, typeSet } from "../protocol/message-splitter.ts";
+import { copyString } from "../text/cache.ts";
+import { type TextEffects, unknownEffects } from "../text/effects.ts";
+import { tokenize } from "../text/tokens.ts";
 import { ParseSettings } from "./parse-settings.ts";
 
 /** The properties that a prepared statement must keep in the next session. */
@@ -38,8 +34,8 @@ export interface Expectations {
 }
 
 interface TrackedStatement {
-  /** The contents of the Parse message, or null if SQL's PREPARE created the statement or the contents are no longer needed. */
-  source: PreparedStatement | null;
+  /** The Parse message, or null if SQL's PREPARE created the statement or the message is no longer needed. */
+  source: ClientMessage | null;
   /** The statement's effects on settings and other prepared statements, or null if it has none. */
   readonly effects: TextEffects | null;
   settingsVersion: number;
@@ -48,12 +44,8 @@ interface TrackedStatement {
 }
 
 /** A client message that awaits its response. */
-interface Pending {
-  readonly type: string;
-  /** The name of a statement, of a portal, or of both. */
-  readonly statement: string | null;
-  readonly portal: string | null;
-  /** The statement in a Parse or Query message; null for other messages. */
+interface Pending extends Pick<ClientMessage, "type" | "statementName" | "portalName" | "isForPortal"> {
+  /** The statement of a Parse, or of a Query with effects; otherwise null. */
   readonly parsed: TrackedStatement | null;
 }
 
@@ -63,24 +55,12 @@ const statementsMax = 5000;
 const reusedPortalsMax = 5;
 /** SQL that contains one of these keywords can succeed without executing its setting assignments. */
 const conditionalWords = ["do", "create", "explain", "declare", "from", "where", "case", "coalesce"];
-/** The client messages that each response can belong to. */
-const requestTypes: Readonly<Record<string, string>> = {
-  1: "P",
-  2: "B",
-  3: "C",
-  t: "D",
-  n: "D",
-  T: "DQ",
-  C: "EQ",
-  I: "EQ",
-  s: "E",
-};
 
 export class PreparedStatements {
   readonly fromClient: MessageObserver = {
     types: typeSet("PBDECSQF"),
     message: (type, bytes, from, to, isComplete) =>
-      void this.#pending.push(pendingOf(String.fromCharCode(type), bytes, from, to, isComplete)),
+      void this.#pending.push(pendingOf(observedMessage(type, bytes, from, to, isComplete))),
   };
   readonly fromServer: MessageObserver = {
     types: typeSet("123tnTCIsEZS"),
@@ -131,7 +111,7 @@ export class PreparedStatements {
       of: (name, text) => this.#expectation(this.#get(name), text),
       customSettings: [...this.#settings.customNames],
       interrupted: lost.flatMap((one) =>
-        one.source ? { ...one.source, ...this.#expectation(one, one.source.text) } : [],
+        one.source ? { ...parseIn(one.source.text.slice(5)), ...this.#expectation(one, one.source.sql) } : [],
       ),
     };
   }
@@ -156,20 +136,21 @@ export class PreparedStatements {
     }
     while (this.#pending[this.#next]?.type === "S") this.#next++;
     const request = this.#pending[this.#next];
-    if (request === undefined || !requestTypes[type]?.includes(request.type)) {
+    if (request === undefined || !canRespondTo(request.type, type)) {
       this.#isReliable = false;
       return;
     }
     if (type !== "t" && request.type !== "Q") this.#next++;
-    const { statement, portal, parsed } = request;
-    const subject = parsed ?? (statement === null ? this.#portals.get(portal ?? "") : this.#get(statement));
-    if (type === "1" && parsed !== null) this.#prepared(statement ?? "", parsed);
-    else if (type === "2") this.#portals.set(portal ?? "", subject);
-    else if (type === "3" && statement !== null) this.#set(statement, undefined);
-    else if (type === "3") this.#portals.delete(portal ?? "");
+    const { statementName, portalName, isForPortal, parsed } = request;
+    if (request.type === "Q" && parsed === null) return;
+    const subject = parsed ?? (isForPortal ? this.#portals.get(portalName) : this.#get(statementName));
+    if (type === "1" && parsed !== null) this.#prepared(statementName, parsed);
+    else if (type === "2") this.#portals.set(portalName, subject);
+    else if (type === "3" && isForPortal) this.#portals.delete(portalName);
+    else if (type === "3") this.#set(statementName, undefined);
     else if (subject === undefined) return;
     else if (type === "t") subject.parameters = bytes.toString("latin1", from, to);
-    else if (type === "T" || type === "n") this.#described(subject, bytes.toString("latin1", from, to));
+    else if (type === "T" || type === "n") this.#described(subject, bytes, from, to);
     else if (type === "C" && subject.effects !== null) {
       this.#executed(subject.effects, cstringAt(bytes, from, to));
       if (request.type === "Q") this.#completed++;
@@ -180,18 +161,19 @@ export class PreparedStatements {
     prepared.settingsVersion = this.#settings.version;
     const lost = this.#interrupted.get(name);
     // A recovery prepares the statement again without describing it.
-    if (lost !== undefined && lost.source?.text === prepared.source?.text) {
+    if (lost !== undefined && lost.source?.sql === prepared.source?.sql) {
       prepared.parameters = lost.parameters;
       prepared.columns = lost.columns;
     }
     this.#set(name, prepared);
   }
 
-  #described(subject: TrackedStatement, columns: string): void {
-    subject.columns = columns;
+  #described(subject: TrackedStatement, bytes: Buffer, from: number, to: number): void {
+    if (subject.columns === null || !isTextOf(subject.columns, 0, bytes, from, to))
+      subject.columns = bytes.toString("latin1", from, to);
     const command = subject.effects?.commands[this.#completed];
     const executed = command?.kind === "execute" ? this.#get(command.name) : undefined;
-    if (executed !== undefined) executed.columns = columns;
+    if (executed !== undefined) executed.columns = subject.columns;
   }
 
   #executed({ assignments, commands, hasPrepare, identifiers }: TextEffects, tag: string): void {
@@ -245,44 +227,36 @@ export class PreparedStatements {
     if (name === "" || name === internalName) return;
     if (!this.#replaced.has(name)) this.#replaced.set(name, this.#statements.get(name));
     if (prepared === undefined) this.#statements.delete(name);
-    else if (this.#statements.size < statementsMax) this.#statements.set(name, prepared);
+    else if (this.#statements.size < statementsMax) this.#statements.set(copyString(name), prepared);
     else this.#isReliable = false;
     if (this.#replaced.get(name) === this.#statements.get(name)) this.#replaced.delete(name);
   }
 }
 
-function pendingOf(type: string, bytes: Buffer, from: number, to: number, isComplete: boolean): Pending {
-  let statement: string | null = null;
-  let portal: string | null = null;
-  let parsed: TrackedStatement | null = null;
-  if (type === "P" && isInternalNameAt(bytes, from)) statement = internalName;
-  else if (type === "P") {
-    const source = parseIn(bytes.toString("latin1", from, to));
-    statement = source.name;
-    parsed = isComplete
-      ? preparedOf(source, cachedEffects.ofStatement(source.text))
-      : preparedOf(null, unknownEffects);
-  } else if (type === "Q")
-    parsed = preparedOf(
-      null,
-      isComplete ? cachedEffects.ofQuery(bytes.toString("latin1", from, to - 1)) : unknownEffects,
-    );
-  else if (type === "B" || type === "E") {
-    portal = cstringAt(bytes, from, to);
-    if (type === "B") statement = cstringAt(bytes, from + portal.length + 1, to);
-  } else if (type === "D" || type === "C") {
-    const name = cstringAt(bytes, from + 1, to);
-    if (bytes[from] === 0x53) statement = name;
-    else portal = name;
-  }
-  return { type, statement: statement?.slice(0, nameMaxBytes) ?? null, portal, parsed };
+function pendingOf(message: ClientMessage): Pending {
+  const { type, statementName, portalName, isForPortal, isComplete } = message;
+  const isTracked =
+    type === "P" ? statementName !== internalName : type === "Q" && hasEffects(message.effects);
+  const parsed = isTracked ? preparedOf(type === "P" && isComplete ? message : null, message.effects) : null;
+  return { type, statementName, portalName, isForPortal, parsed };
 }
 
-function preparedOf(source: PreparedStatement | null, effects: TextEffects): TrackedStatement {
-  const hasEffects = effects.assignments.length > 0 || effects.commands.some((command) => command !== null);
+function canRespondTo(request: string, response: string): boolean {
+  if (request === "Q") return response === "T" || response === "C" || response === "I";
+  if (request === "E") return response === "C" || response === "I" || response === "s";
+  if (request === "D") return response === "T" || response === "t" || response === "n";
+  if (request === "B") return response === "2";
+  return request === "P" ? response === "1" : request === "C" && response === "3";
+}
+
+function hasEffects({ assignments, commands }: TextEffects): boolean {
+  return assignments.length > 0 || commands.some((command) => command !== null);
+}
+
+function preparedOf(source: ClientMessage | null, effects: TextEffects): TrackedStatement {
   return {
     source,
-    effects: hasEffects ? effects : null,
+    effects: hasEffects(effects) ? effects : null,
     settingsVersion: 0,
     parameters: null,
     columns: null,

@@ -6,13 +6,6 @@ export const analyzedMaxBytes = 256 * 1024;
 
 /** The name of the edge's own prepared statement and portal. The unnamed ones belong to the client. */
 export const internalName = "holdfast.own";
-/** The edge's statements that stay prepared (CONTINUITY-16), and their portals. */
-export const preparedNames = {
-  ticket: "holdfast.own.ticket",
-  begin: "holdfast.own.begin",
-  commit: "holdfast.own.commit",
-};
-const ownNames = [internalName, ...Object.values(preparedNames)];
 
 export const code = (letter: string): number => letter.charCodeAt(0);
 
@@ -145,14 +138,5 @@ function endOfCompleteMessage(chunk: Buffer, at: number): number {
 export function cstringAt(bytes: Buffer, from: number, to: number): string {
   let end = from;
   while (end < to && bytes[end] !== 0) end++;
-  if (end === from) return "";
-  for (const name of ownNames)
-    if (name.length === end - from && isInternalNameAt(bytes, from, name)) return name;
   return bytes.toString("latin1", from, end);
-}
-
-/** Most messages around a write are the edge's own. Comparing their name is cheaper than decoding it. */
-export function isInternalNameAt(bytes: Buffer, from: number, name = internalName): boolean {
-  for (let at = 0; at < name.length; at++) if (bytes[from + at] !== name.charCodeAt(at)) return false;
-  return bytes[from + name.length] === 0;
 }

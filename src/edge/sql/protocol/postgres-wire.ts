@@ -62,7 +62,7 @@ export class ProtocolState {
 
   /** A transaction is open, or a request is in flight. */
   get isBusy(): boolean {
-    return this.#isLoginComplete && (this.#inTransaction || this.#isInFlight);
+    return this.#isLoginComplete && (this.#inTransaction || this.#isInFlight());
   }
 
   get isInTransaction(): boolean {
@@ -71,7 +71,7 @@ export class ProtocolState {
 
   /** Every request has its complete response, and neither side is closing the session. */
   get hasAllResponses(): boolean {
-    return this.#isLoginComplete && !this.#isInFlight && !this.#mayBeClosing;
+    return this.#isLoginComplete && !this.#isInFlight() && !this.#mayBeClosing;
   }
 
   /** The last message was an error that may be fatal, or the client has sent Terminate. */
@@ -114,7 +114,7 @@ export class ProtocolState {
     return this.#fromServer.isBetweenMessages;
   }
 
-  get #isInFlight(): boolean {
+  #isInFlight(): boolean {
     return (
       this.#unsynced ||
       this.#isInRequest ||

@@ -18,7 +18,7 @@ const quote = 0x27;
 const backslash = 0x5c;
 const dollar = 0x24;
 
-/** The last result is cached, because the edge and the gate of one process tokenize the same text one after the other. */
+/** The last result is cached, because a text is classified and then analyzed for its effects. */
 let last: { readonly sql: string; readonly statements: readonly Tokenized[] | null } | null = null;
 
 /** Splits a text into statements. Returns null if the text is malformed, or its meaning depends on the session's settings. */
