@@ -52,10 +52,14 @@ export class FailoverWorld implements AsyncDisposable {
   #history: StoreHistory = { intactSince: 0 };
   /** What passes between the primary and its standby. */
   replication: "both" | "no-acknowledgements" | "nothing" = "both";
+  /** How much later the primary receives its standby's acknowledgements. */
+  acknowledgementDelayMs = 0;
   /** For the next routing table. */
   replayAfterLocks = false;
   /** For the next routing table: whether the edge takes the primary to be on its own host, or in another region. */
   isBesidePrimary = false;
+  /** For the next routing table: the port of a relay in front of each member's gate. */
+  readonly gateRelays = new Map<string, number>();
   edge!: EdgeHere;
   /** A superuser at the primary, whose commits do not wait for the standby. */
   observer!: Client;
@@ -249,7 +253,11 @@ export class FailoverWorld implements AsyncDisposable {
   #relay(standby: Socket): void {
     if (this.replication !== "both") return void standby.destroy();
     const primary = connect({ host, port: this.#portOf(this.#epoch), noDelay: true });
-    standby.setNoDelay(true).on("data", (bytes) => this.replication === "both" && primary.write(bytes));
+    const acknowledge = (bytes: Buffer) => this.replication === "both" && primary.write(bytes);
+    standby.setNoDelay(true).on("data", (bytes: Buffer) => {
+      if (this.acknowledgementDelayMs === 0) acknowledge(bytes);
+      else setTimeout(acknowledge, this.acknowledgementDelayMs, bytes);
+    });
     primary.on("data", (bytes) => this.replication !== "nothing" && standby.write(bytes));
     for (const socket of [primary, standby]) {
       this.#linked.add(socket);
@@ -293,7 +301,7 @@ export class FailoverWorld implements AsyncDisposable {
     return {
       member,
       region: this.isBesidePrimary ? "west" : "east",
-      gate: this.edge.gates[member] ?? { host, port: 0 },
+      gate: { host, port: this.gateRelays.get(member) ?? this.edge.gates[member]?.port ?? 0 },
     };
   }
 
