@@ -27,7 +27,7 @@ export function stringAt(text: string, at: number): string {
   return text.slice(at, end < 0 ? text.length : end);
 }
 
-/** Whether `text`, from `at` to its end, equals `bytes[from..to)`. Short texts are cheaper to compare than to decode. */
+/** Whether `text`, from `at` to its end, equals `bytes[from..to)`. A short text is compared without an allocation. */
 export function isTextOf(text: string, at: number, bytes: Buffer, from: number, to: number): boolean {
   const length = to - from;
   if (text.length - at !== length) return false;
