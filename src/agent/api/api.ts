@@ -122,6 +122,9 @@ export function createApi(options: ApiOptions): Api {
     limited(2 * topologyBytesMax),
   ];
   app.use((c, next) => {
+    // The middleware builds a web stream for each body, which costs more than a peer's whole request.
+    const isSmall = Number(c.req.header("content-length")) <= Math.min(bodyBytesMax, foreignBytesMax);
+    if (isSmall && c.req.header("transfer-encoding") === undefined) return next();
     const isForeign = c.req.path.startsWith("/alarm/") || c.req.path === routes.login.path;
     return (c.req.path === routes.changeTopology.path ? many : isForeign ? foreign : few)(c, next);
   });

@@ -59,19 +59,31 @@ export function startCollector(
     if (reading) onReading(edge, reading);
   };
 
+  /** Unlike `clock.timeout`, this leaves no timer that wakes an idle agent after every read. */
+  const withTimeout = async <T>(read: (signal: AbortSignal) => Promise<T>): Promise<T> => {
+    const controller = new AbortController();
+    const abort = () => controller.abort();
+    const cancel = clock.after(timeoutMs, abort);
+    signal.addEventListener("abort", abort);
+    try {
+      signal.throwIfAborted();
+      return await read(controller.signal);
+    } finally {
+      cancel();
+      signal.removeEventListener("abort", abort);
+    }
+  };
+
   const readEdge = async ({ name }: Edge) => {
-    const body = await sources.readEdge(name, clock.timeout(timeoutMs, signal));
+    const body = await withTimeout((within) => sources.readEdge(name, within));
     const reading = body === null ? null : (edgeReading.parse(body) as EdgeReading);
     accept(reading?.edge ?? name, reading);
   };
 
   const readAgent = async (host: HostName, own: readonly Edge[]) => {
     const wanted = topology.edges.filter((edge) => own.includes(edge) || unreachable.has(hostOf(edge)));
-    const body = await sources.readAgent(
-      host,
-      wanted.map(({ name }) => name),
-      clock.timeout(timeoutMs, signal),
-    );
+    const names = wanted.map(({ name }) => name);
+    const body = await withTimeout((within) => sources.readAgent(host, names, within));
     const report = body === null ? null : (outcomeReport.parse(body) as OutcomeReport);
     for (const reading of report?.readings ?? []) accept(reading.edge, reading);
     for (const { name } of own) if (!report || report.unsupported.includes(name)) accept(name, null);
