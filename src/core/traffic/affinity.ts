@@ -12,7 +12,7 @@ export function affinityKey(
     case "client":
       return client;
     case "header":
-      return fieldOf(headers, rules.name);
+      return fieldOf(headers, rules.name.toLowerCase());
     case "cookie": {
       const cookies = fieldOf(headers, "cookie");
       return cookies === null ? null : cookieOf(cookies, rules.name);
@@ -34,11 +34,11 @@ export function attributesOfSetCookie(headers: readonly string[], name: string):
   return value?.replace(/^[^;]*/, "") ?? null;
 }
 
-export function fieldOf(headers: readonly string[], name: string): string | null {
-  const lower = name.toLowerCase();
+export function fieldOf(headers: readonly string[], lowerName: string): string | null {
   for (let at = 0; at < headers.length; at += 2) {
     const field = headers[at] as string;
-    if (field.length === lower.length && field.toLowerCase() === lower) return headers[at + 1] as string;
+    if (field.length === lowerName.length && field.toLowerCase() === lowerName)
+      return headers[at + 1] as string;
   }
   return null;
 }

@@ -88,10 +88,6 @@ export class RequestAccounting implements PendingRequest {
     context.counters.responded(labels, { status, code, seconds: tookMs / 1000, isLate });
   }
 
-  setUpstreamTime(upstreamMs: number): void {
-    if (this.#scope.request.record !== null) this.#scope.request.record.upstreamMs = upstreamMs;
-  }
-
   addBytes(bytes: number): void {
     if (this.#scope.request.record !== null) this.#scope.request.record.bytes += bytes;
   }

@@ -201,11 +201,11 @@ export class Tries {
     const { context, backend, request } = this.#scope;
     const { hedgePercentile } = backend.rules;
     // For a hedged pair, measure the first try: its latency would have been at least this.
-    const { elapsedMs } = this.#main ?? current;
+    const first = this.#main ?? current;
     if (hedgePercentile !== null && isPlainRead(request) && !current.isLongPoll)
-      backend.hedgeAfterMs = updatePercentile(backend.hedgeAfterMs, elapsedMs, hedgePercentile);
+      backend.hedgeAfterMs = updatePercentile(backend.hedgeAfterMs, first.elapsedMs, hedgePercentile);
     this.abandonOther(current);
-    this.#accounting.setUpstreamTime(current.elapsedMs);
+    if (request.record !== null) request.record.upstreamMs = current.elapsedMs;
     // A refusal may be one client's rate limit, and its time says nothing about capacity.
     if (status !== 503 && status !== 429) current.recordLatency(false);
     if (!context.outages.hadOutageSince(backend.route.dataStores, current.since))
