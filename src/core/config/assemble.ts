@@ -38,6 +38,7 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
   const {
     mode,
     handOverAtShutdown,
+    backupSchedule,
     leaseProfile,
     store,
     failback,
@@ -46,7 +47,9 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     tracing,
     metrics,
   } = whole(topology);
-  const dataStores = drafts.DataStore.flatMap((draft) => dataStore(draft, drafts.Region, baseDir));
+  const dataStores = drafts.DataStore.flatMap((draft) =>
+    dataStore(draft, drafts.Region, baseDir, backupSchedule),
+  );
   const edges = drafts.Edge.map((draft) => withParts(edge(draft, baseDir), dataStores));
   const isLed = (name: string) => dataStores.some((store) => store.name === name);
   return {
@@ -120,6 +123,7 @@ function dataStore(
   draft: Draft<"DataStore">,
   regions: readonly Draft<"Region">[],
   baseDir: string,
+  backupSchedule: SpecOf<"Topology">["backupSchedule"],
 ): readonly DataStore[] {
   const {
     engine,
@@ -172,7 +176,7 @@ function dataStore(
         testMaxAgeMs: backups.testMaxAge,
       },
     }),
-    ...(archive && { archive: assembleArchive(archive, baseDir) }),
+    ...(archive && { archive: assembleArchive(archive, baseDir, backupSchedule === "adaptive") }),
     ...(walCopy && {
       walCopy: {
         name: walCopyName(nameOf(draft)),

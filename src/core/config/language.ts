@@ -48,6 +48,10 @@ const topology = object({
     flag,
     "Whether a host that shuts down cleanly first switches its primaries over, without an approval. Absent: only in mode `auto`. Pods always do.",
   ),
+  backupSchedule: optional(
+    choice("daily", "adaptive"),
+    "When archives without `backupEvery` take base backups. `adaptive`: weekly, and sooner when there is much WAL to replay; `holdfast init` writes it. Absent: `daily`.",
+  ),
   leaseProfile: byDefault(
     choice("fitted", "fast", "balanced", "cautious"),
     "fitted",

@@ -237,6 +237,8 @@ export interface ArchivePolicy {
   readonly backupHour: number;
   /** Interval between base backups. The default is one day. */
   readonly backupEveryMs?: SpanMs;
+  /** Whether much WAL causes an earlier base backup even without `restoreWithinMs`. */
+  readonly isAdaptive?: boolean;
   /** The retention period. */
   readonly keepMs: SpanMs;
   /** The number of past months whose first base backup is kept. */

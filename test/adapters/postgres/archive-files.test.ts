@@ -23,6 +23,7 @@ import { WalFeed } from "../../../src/adapters/postgres/archive/wal-feed.ts";
 import { crc32c } from "../../../src/adapters/postgres/replication/crc32c.ts";
 import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import type { Server } from "../../../src/adapters/postgres/server/server.ts";
+import { defaultRates } from "../../../src/core/archive/estimate.ts";
 import { walName } from "../../../src/core/archive/layout.ts";
 import type {
   ArchivedBackup,
@@ -31,8 +32,11 @@ import type {
   ArchiveRecord,
 } from "../../../src/core/model/archive.ts";
 import { formatLsn } from "../../../src/core/model/database/lsn.ts";
-import { backupDueAfter, restoreMsOf } from "../../../src/features/archive/decisions/schedule.ts";
+import type { ArchivePolicy } from "../../../src/core/model/topology.ts";
+import { backupDueAfter } from "../../../src/features/archive/decisions/schedule.ts";
 import type { Objects } from "../../../src/ports/objects.ts";
+import { newArchivePolicy } from "../../features/archive/new-policy.ts";
+import { thoroughTest } from "../../thorough.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-archive-files-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -46,9 +50,13 @@ const noon = Date.UTC(2026, 11, 1, 12);
 
 /** WAL as PostgreSQL 15 writes it, of commits alone. */
 class MadeWal {
-  readonly bytes = Buffer.alloc(16 * segment);
+  readonly bytes: Buffer;
   at = segment;
   #previous = 0;
+
+  constructor(segments = 16) {
+    this.bytes = Buffer.alloc(segments * segment);
+  }
 
   commit(at: number): void {
     const data = Buffer.alloc(10);
@@ -726,33 +734,55 @@ test("the routine check downloads the record of one backup", async (t) => {
   );
 });
 
-test("a terabyte with 2 % daily change and weekly backups keeps four of them at most, and meets its objectives", async () => {
-  const place = placeIn();
+/**
+ * Simulates 30 days of a terabyte, and returns the most base backups that were stored at once, including a running one.
+ * One segment stands for the WAL of a day. After each pruning, it plans restores across the retention period.
+ */
+async function peakBackups(policy: ArchivePolicy, walBytesPerDay: number): Promise<number> {
+  const [place, wal, hours] = [placeIn(), new MadeWal(34), 30 * 24];
+  const backupHours = Math.ceil(1e12 / defaultRates.copy / 3600);
+  const timeOf = (at: number) => noon + at * hour;
+  const positions = Array.from({ length: hours + 24 }, (_, at) => {
+    wal.commit(timeOf(at));
+    wal.fill(2600);
+    return wal.at;
+  });
   await addTimeline(place, id);
-  const policy = {
-    places: [],
-    backupHour: 2,
-    backupEveryMs: 7 * day,
-    keepMs: 14 * day,
-    proveEveryMs: day,
-    restoreWithinMs: 5 * hour,
+  await addWal(place, id, wal);
+  const prune = async (at: number) => {
+    const kept = await pruneArchive(place, policy.keepMs, timeOf(at), within());
+    for (let to = Math.max(backupHours, at - policy.keepMs / hour); to <= at; to += 24)
+      assert.ok((await planRestore(place, timeOf(to), within())).isProven);
+    return kept;
   };
-  let kept: readonly ArchivedBackup[] = [];
-  for (let now = noon; now <= noon + 30 * day; now += hour) {
-    const position = Math.round((20e9 * (now - noon)) / day);
-    const [first, last] = [kept[0], kept.at(-1)];
-    const record = { upTo: { timeline: id, position }, backups: last && { first, last } } as ArchiveRecord;
-    assert.ok((restoreMsOf(record) ?? 0) <= policy.restoreWithinMs);
-    assert.ok((first?.endedAt ?? noon) <= Math.max(noon, now - policy.keepMs));
-    if (last && backupDueAfter(record, now, policy) <= last.takenAt) continue;
-    await addBackup(place, String(now), {
-      begin: position,
-      end: position,
-      takenAt: now,
-      endedAt: now,
-      bytes: 1e12,
+  let last: ArchivedBackup | undefined;
+  let peak = 0;
+  for (let at = 0; at <= hours; at++) {
+    if (last) {
+      const position = last.end + (walBytesPerDay * (timeOf(at) - last.takenAt)) / day;
+      const record = { upTo: { timeline: id, position }, backups: { first: last, last } };
+      if (backupDueAfter(record as unknown as ArchiveRecord, timeOf(at), policy) <= last.takenAt) continue;
+    }
+    peak = Math.max(peak, (await prune(at)).length + 1);
+    const start = { begin: positions[at] ?? 0, takenAt: timeOf(at), bytes: 1e12 };
+    at += backupHours;
+    await addBackup(place, String(start.takenAt), {
+      ...start,
+      end: positions[at - 1] ?? 0,
+      endedAt: timeOf(at),
     });
-    kept = await pruneArchive(place, policy.keepMs, now, within());
-    assert.ok(kept.length <= 4);
+    last = (await prune(at)).at(-1);
   }
-});
+  return peak;
+}
+
+thoroughTest(
+  "a terabyte with 2 % daily change needs a quarter of the base backups of a daily schedule",
+  { timeout: 300_000 },
+  async () => {
+    assert.equal(await peakBackups(newArchivePolicy("backupEvery: 1d"), 20e9), 16);
+    // With full-page writes, the WAL may be several times the size of the change.
+    for (const walBytes of [20e9, 60e9]) assert.equal(await peakBackups(newArchivePolicy(), walBytes), 4);
+    assert.equal(await peakBackups(newArchivePolicy("restoreWithin: 5h"), 20e9), 4);
+  },
+);

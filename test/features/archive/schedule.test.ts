@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
 import { backupDueAfter, nextRestoreTest } from "../../../src/features/archive/decisions/schedule.ts";
+import { newArchivePolicy } from "./new-policy.ts";
 
 const hour = 3_600_000;
 const policy = { places: [], backupHour: 2, keepMs: 336 * hour, proveEveryMs: 168 * hour };
@@ -38,4 +39,29 @@ test("a failed restore test is retried with the same target, after growing pause
   assert.deepEqual(next("damaged", 3, 5), { to, xids: { before: "1", after: "2" } });
   assert.equal(next("damaged", 5, 7), null);
   assert.equal(next("", 3, 5), null);
+});
+
+test("a new installation backs up weekly unless replay takes long, and an existing one daily", () => {
+  const dueAfter = (archive: ReturnType<typeof newArchivePolicy>, walBytes: number) => {
+    const record = {
+      upTo: { position: walBytes },
+      backups: { last: { bytes: 1e12, end: 0 } },
+    } as ArchiveRecord;
+    return new Date(backupDueAfter(record, Date.parse("2026-12-29T15:00Z"), archive))
+      .toISOString()
+      .slice(8, 13);
+  };
+  const [sunday, today, hourAgo] = ["27T02", "29T02", "29T14"];
+  assert.equal(dueAfter(newArchivePolicy(), 400e9), sunday);
+  assert.equal(dueAfter(newArchivePolicy(), 600e9), today);
+  assert.equal(dueAfter(newArchivePolicy("restoreWithin: 5h"), 400e9), hourAgo);
+  assert.equal(dueAfter(newArchivePolicy("restoreWithin: 24h"), 600e9), sunday);
+  assert.equal(dueAfter(newArchivePolicy("backupEvery: 7d"), 600e9), sunday);
+  assert.equal(
+    dueAfter(
+      newArchivePolicy("", (text) => text.replace("backupSchedule: adaptive", "")),
+      0,
+    ),
+    today,
+  );
 });

@@ -93,7 +93,7 @@ export const archiveKind = object({
   ),
   backupEvery: optional(
     duration("7d", 3_600_000),
-    "Interval between base backups, counted from `backupHour`: `6h` takes four a day, and `7d` one each Sunday. Absent: `1d`.",
+    "Interval between base backups, counted from `backupHour`: `6h` takes four a day, and `7d` one each Sunday. Absent: the topology's `backupSchedule` decides.",
   ),
   keep: byDefault(
     duration("14d", 3_600_000),
@@ -123,10 +123,15 @@ export const archiveKind = object({
   ),
 });
 
-export function assembleArchive(spec: ValueOf<typeof archiveKind>, baseDir: string): ArchivePolicy {
+export function assembleArchive(
+  spec: ValueOf<typeof archiveKind>,
+  baseDir: string,
+  isAdaptive: boolean,
+): ArchivePolicy {
   return {
     backupHour: spec.backupHour,
     ...(spec.backupEvery !== null && { backupEveryMs: spec.backupEvery }),
+    ...(spec.backupEvery === null && isAdaptive && { backupEveryMs: 7 * 86_400_000, isAdaptive }),
     keepMs: spec.keep,
     ...(spec.keepMonthly !== null && { keepMonths: spec.keepMonthly }),
     proveEveryMs: spec.proveEvery,

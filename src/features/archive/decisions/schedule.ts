@@ -12,6 +12,8 @@ const hourMs = 3_600_000;
  * while the next backup runs.
  */
 const replayShareMax = 0.8;
+/** A shorter replay does not justify another base backup, however small the data is. */
+const shortReplayMs: SpanMs = 600_000;
 
 /** 1970-01-04: weekly backups fall on Sundays. */
 const firstSunday: WallMs = 3 * 24 * hourMs;
@@ -75,17 +77,20 @@ export function restoreMsOf(record: ArchiveRecord | null, wal?: number): SpanMs 
 export function backupDueAfter(
   record: ArchiveRecord | null,
   now: WallMs,
-  { backupHour, backupEveryMs, restoreWithinMs = Number.POSITIVE_INFINITY }: ArchivePolicy,
+  { backupHour, backupEveryMs, isAdaptive, restoreWithinMs = Number.POSITIVE_INFINITY }: ArchivePolicy,
 ): WallMs {
   // A new backup only reduces the WAL to replay. If restoring the backup alone takes too long, hourly backups
   // would only fill the destination.
   const copyMs = restoreMsOf(record, 0) ?? 0;
   const replayMs = (restoreMsOf(record) ?? 0) - copyMs;
   const isTooLong = copyMs <= restoreWithinMs && replayShareMax * (restoreWithinMs - copyMs) < replayMs;
+  // Without an objective that it can meet, an adaptive schedule becomes daily while replay outlasts the copy.
+  const hasObjective = Number.isFinite(restoreWithinMs) && copyMs <= restoreWithinMs;
+  const isDaily = isAdaptive && !hasObjective && Math.max(copyMs, shortReplayMs) < replayMs;
   // The time of a request comes from another host, whose clock may be ahead.
   const { backupRequestedAt = 0 } = record ?? {};
   return Math.max(
-    lastHour(now, backupHour, backupEveryMs),
+    lastHour(now, backupHour, isDaily ? 24 * hourMs : backupEveryMs),
     brokenAt(record),
     backupRequestedAt <= now ? backupRequestedAt : 0,
     isTooLong ? now - hourMs : 0,
