@@ -13,21 +13,28 @@ set -eu
 # pgbouncer, python3-psycopg, python3-psycopg2, golang-go, golang-github-lib-pq-dev: SQL clients and the services of the guide
 # patroni, python3-etcd: adoption from Patroni; zsh, fish: shell completion; nginx, wrk: benchmarks
 # redis-server: the Valkey recipe, which also runs with Redis; gcc, libc6-dev: an extension that writes its own WAL
+# pgbackrest, and on Debian 12 pg_cron, pg_partman and pgaudit: a DBA's tasks
 # seaweedfs (an S3 server), age, helm and grpcurl come from conda-forge, if micromamba is installed
 # --peers: also what the benchmarks compare Holdfast with
 # --kubernetes: also a Kubernetes node, Gitea and a base image (1.5 GB), for test/full/kubernetes/
 # --lifecycle: also the disk of a host that boots systemd (600 MB), for test/full/lifecycle/
+# --minio: also MinIO, for the archive tests with HOLDFAST_TEST_S3=minio
 # --drivers: also the SQL drivers of `lab chaos --drivers`
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
 parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
-parts="$parts golang-go golang-github-lib-pq-dev redis-server gcc libc6-dev"
+parts="$parts golang-go golang-github-lib-pq-dev redis-server gcc libc6-dev pgbackrest"
+if grep -qs '^12\.' /etc/debian_version; then
+  parts="$parts postgresql-15-cron postgresql-15-partman postgresql-15-pgaudit"
+fi
 
+minio=false
 kubernetes=false
 lifecycle=false
 for option in "$@"; do
   case $option in
-    --peers) parts="$parts postgresql-15 pg-auto-failover-cli postgresql-15-auto-failover gdnsd dnsperf pgbackrest" ;;
+    --peers) parts="$parts postgresql-15 pg-auto-failover-cli postgresql-15-auto-failover gdnsd dnsperf" ;;
     --drivers) parts="$parts default-jdk-headless libpostgresql-jdbc-java php-cli php-pgsql ruby-activerecord ruby-pg" ;;
+    --minio) minio=true ;;
     --kubernetes)
       kubernetes=true
       parts="$parts mmdebstrap buildah containerd runc containernetworking-plugins catatonit"
@@ -37,7 +44,7 @@ for option in "$@"; do
       parts="$parts mmdebstrap dpkg-dev"
       ;;
     *)
-      echo "usage: $0 [--peers] [--kubernetes] [--lifecycle] [--drivers]" >&2
+      echo "usage: $0 [--peers] [--kubernetes] [--lifecycle] [--drivers] [--minio]" >&2
       exit 2
       ;;
   esac
@@ -101,6 +108,7 @@ from_conda() {
 }
 
 from_conda /opt/holdfast-parts seaweedfs age kubernetes-helm grpcurl
+if $minio; then from_conda /opt/holdfast-parts minio-server minio-client; fi
 # Major upgrades need a second version with pg_upgrade, which the npm package lacks.
 from_conda /opt/holdfast-postgres/18 postgresql=18
 from_conda /opt/holdfast-postgres/17 postgresql=17

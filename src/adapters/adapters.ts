@@ -109,6 +109,7 @@ export { mergeUserSettings } from "./postgres/server/settings/user-settings.ts";
 export { readAdoptedSettings } from "./postgres/server/storage/adopted-settings.ts";
 export { syncDirectory } from "./postgres/server/storage/durable-file.ts";
 export type { Handover } from "./postgres/server/storage/handover.ts";
+export { localRoleOf, superuserShell } from "./postgres/superuser-shell.ts";
 export { type FoundTable, findTable } from "./postgres/table-copy/find-table.ts";
 export { copyTables } from "./postgres/table-copy/table-copy.ts";
 export { openWalCopy } from "./postgres/wal-copy/wal-copy.ts";

@@ -45,6 +45,7 @@ export const commands = {
   plan: () => import("./commands/plan.ts"),
   practice: () => import("./commands/practice.ts"),
   probe: () => import("./commands/probe.ts"),
+  psql: () => import("./commands/psql.ts"),
   readiness: () => import("./commands/readiness.ts"),
   release: () => import("./commands/release.ts"),
   replay: () => import("./commands/replay.ts"),

@@ -35,7 +35,8 @@ import {
   isStarting,
   messageOf,
 } from "./server/process/connection-errors.ts";
-import { PostmasterWatch, rotateLogIfLarge } from "./server/process/postmaster.ts";
+import { rotateLogIfLarge } from "./server/process/log-rotation.ts";
+import { PostmasterWatch } from "./server/process/postmaster.ts";
 import { isStopped } from "./server/process/process-tree.ts";
 import { statusOf } from "./server/process/starting.ts";
 import type { Server } from "./server/server.ts";

@@ -112,7 +112,7 @@ export async function openMember(request: OpenRequest, programs?: Programs): Pro
 }
 
 /** The path of a socket may have 107 bytes at most, and a data directory may have a long path. */
-function socketDirectory(stateDir: string, member: Member): string {
+export function socketDirectory(stateDir: string, member: Member): string {
   const plain = join(stateDir, "socket");
   if (plain.length + "/.s.PGSQL.65535.lock".length <= 100) return plain;
   const digest = createHash("sha256").update(member.dataDir).digest("hex").slice(0, 16);

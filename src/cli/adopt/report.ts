@@ -24,7 +24,10 @@ export function reportLines(
         "service",
         service === "" ? "the agent starts the cluster from now on" : `${service} is stopped and disabled`,
       ),
-      row("log", `${member.dataDir}.holdfast/postgresql.log`),
+      row(
+        "log",
+        `${member.dataDir}.holdfast/postgresql.log, unless logging_collector or log_destination sends it elsewhere`,
+      ),
       ...(former.socketDir === "" ? [] : [row("socket", socketLine(former, member))]),
     ]),
     "",

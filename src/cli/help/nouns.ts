@@ -10,7 +10,7 @@ export const tasks: Readonly<Record<string, readonly string[]>> = {
   Diagnose: ["status", "console", "doctor", "readiness"],
   "Fail over": ["switchover", "failover", "failback", "approve"],
   Operate: ["maintenance", "restart", "reseed", "upgrade", "plan"],
-  Data: ["backup", "restore", "kit", "conflicts"],
+  Data: ["psql", "backup", "restore", "kit", "conflicts"],
 };
 
 /** Noun -> its subcommands. */

@@ -69,6 +69,7 @@ export async function takeCluster({ root, members, binDir }: ClusterPlace, kept:
   const { dataDir, address } = primary;
   const conf = join(dataDir, "postgresql.conf");
   const text = readFileSync(conf, "utf8")
+    .replace(/^# Line checksums .*\n/m, "")
     .replaceAll(made.root, root)
     .replace(`port = '${made.port}'`, `port = '${address.port}'`);
   writeFileSync(conf, text);

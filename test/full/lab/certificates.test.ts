@@ -162,7 +162,7 @@ test("at each port a process that shows no good certificate is refused, and told
   };
   // Such as PostgreSQL's OpenSSL has it.
   const alerts = {
-    ...{ plain: /no pg_hba.conf entry .*no encryption/, none: /requires a valid client certificate/ },
+    ...{ plain: /pg_hba.conf rejects .*no encryption/, none: /requires a valid client certificate/ },
     ...{ expired: /certificate expired/, revoked: /certificate revoked/, foreign: /unknown ca/ },
   };
   const ports = {

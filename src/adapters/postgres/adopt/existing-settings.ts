@@ -11,8 +11,6 @@ export interface ClassifiedSetting {
   readonly because: string;
 }
 
-const readsLog = "the agent parses the log, which must be in English";
-
 /** Settings that only describe how the old service found its files and its clients. */
 const serviceSettings: Readonly<Record<string, string>> = {
   external_pid_file: "the setting belongs to the former service",
@@ -20,7 +18,6 @@ const serviceSettings: Readonly<Record<string, string>> = {
   ident_file: "Holdfast generates this file",
   stats_temp_directory: "the setting belongs to the former service",
   wal_log_hints: "pg_rewind needs it",
-  logging_collector: readsLog,
   update_process_title: "its agent reads the titles of its processes",
   // The following have no effect on this primary, but would affect its standbys.
   restore_command: "a standby gets its WAL from the primary, and a promotion would wait for this command",
@@ -41,21 +38,30 @@ export async function findSettings(client: Client): Promise<readonly ClassifiedS
        select name, setting, seqno from pg_file_settings where applied or error = 'setting could not be applied'
        union all
        select name, current_setting(name), 1000000 from pg_settings
-         where source = 'command line' and name not in ('config_file', 'data_directory')) as said
+         where source = 'command line' and name not in ('config_file', 'data_directory')
+       union all
+       select 'max_wal_senders', current_setting('max_wal_senders'), 0) as said
      order by lower(name), seqno desc`,
   );
-  return rows.map(({ name, value }) => ({ name, value, because: whyReplaced(name, value) }));
+  const isArchived = rows.some(
+    ({ name, value }) => name === "archive_mode" && !/^(off|false|no|0)$/i.test(value),
+  );
+  return rows.map(({ name, value }) => ({ name, value, because: whyReplaced(name, value, isArchived) }));
 }
 
-function whyReplaced(name: string, value: string): string {
+function whyReplaced(name: string, value: string, isArchived: boolean): string {
   const owned = managedSettingReason(name, value).replace("Holdfast sets it: ", "");
   if (owned !== "") return owned;
   if (Object.hasOwn(serviceSettings, name)) return serviceSettings[name] as string;
   if (name === "huge_pages" && /^(on|true|yes|1)$/i.test(value))
     return "a host with too few huge pages could not start its standby; the default, try, uses them when they are available";
-  if (name === "log_destination" && value.toLowerCase() !== "stderr") return readsLog;
   if (name === "lc_messages" && !/^(|c|posix|en)([._].*)?$/i.test(value))
-    return `${readsLog}; for clients: alter database ... set lc_messages = '${value}'`;
+    return `the agent parses the log, which must be in English; for clients: alter database ... set lc_messages = '${value}'`;
+  // The recovery of an earlier backup stops where the WAL raises this setting. PostgreSQL's default is enough for a few standbys.
+  if (name === "max_wal_senders" && isArchived)
+    return 10 <= Number(value)
+      ? ""
+      : "standbys need 16; to recover an earlier backup past the adoption, set 16 there too";
   const needed = minimums[name];
   return needed !== undefined && Number(value) < needed ? `standbys need ${needed}` : "";
 }

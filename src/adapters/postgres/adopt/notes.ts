@@ -98,6 +98,8 @@ const backupTools = /pgbackrest|wal-g|barman/i;
 
 function noteOnArchive(archiver: string, { address, dataDir }: Member): string {
   const [tool] = backupTools.exec(archiver) ?? [];
-  const where = `port ${address.port} and the socket in ${dataDir}.holdfast/socket`;
-  return `${tool ?? "its archive_command"} continues archiving WAL, on whichever member is the primary: set it up on the hosts of all members, or WAL fills the disk of one that lacks it${tool === undefined ? "" : `. On this host ${tool} finds the server at ${where} from then on`}`;
+  const where = /pgbackrest/i.test(archiver)
+    ? `pg1-path=${dataDir}, pg1-port=${address.port} and pg1-socket-path=${dataDir}.holdfast/socket`
+    : `port ${address.port} and the socket in ${dataDir}.holdfast/socket`;
+  return `${tool ?? "its archive_command"} continues archiving WAL, on whichever member is the primary: set it up on the hosts of all members, or WAL fills the disk of one that lacks it${tool === undefined ? "" : `. On this host ${tool} finds the server at ${where} from then on: change its configuration`}`;
 }

@@ -11,6 +11,7 @@ import {
   findUnreadable,
   type Obstacle,
 } from "./cluster-obstacles.ts";
+import { planCronJobs } from "./cron-jobs.ts";
 import { type ClassifiedSetting, findIdent, findRules, findSettings } from "./existing-settings.ts";
 import {
   type ClusterConnection,
@@ -69,6 +70,8 @@ export async function surveyConnection(cluster: ClusterConnection, member: Membe
     );
     const rules = convertRulesForGate(await findRules(client), md5Role !== undefined);
     const databases = await findDatabases(client, cluster);
+    const cron = await planCronJobs(cluster, databases);
+    const kept = settings.filter(({ because }) => because === "").map(({ name, value }) => [name, value]);
     const tablespaces = await rowsOf<{ name: string; location: string }>(
       client,
       "select spcname as name, pg_tablespace_location(oid) as location from pg_tablespace where spcname !~ '^pg_' order by 1",
@@ -95,14 +98,13 @@ export async function surveyConnection(cluster: ClusterConnection, member: Membe
       notes: [
         ...notesOn(cluster, member, counted, tablespaces.length, databases),
         ...(await noteOnLogins(client, cluster)),
+        ...cron.notes,
       ],
       brings: {
         schema: 1,
         database: maintenanceDatabase,
         superuser: cluster.superuser,
-        settings: Object.fromEntries(
-          settings.filter(({ because }) => because === "").map(({ name, value }) => [name, value]),
-        ),
+        settings: { ...Object.fromEntries(kept), ...cron.settings },
         hba: rules.flatMap(({ becomes }) => (becomes === null ? [] : [becomes])),
         ident: await findIdent(client, cluster.major),
       },

@@ -33,7 +33,7 @@ import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { blockAllCommitsNames } from "../server/settings/settings.ts";
 import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
-import { isMountPoint, moveToRetainedDirectory } from "../server/storage/data-directory.ts";
+import { isMountPoint, moveToRetainedDirectory, saveAllEdits } from "../server/storage/data-directory.ts";
 import {
   findLinkedWal,
   retainedDirectoryIn,
@@ -286,6 +286,7 @@ export async function activateStagedRestore(
   }
   if (phase === "aside") {
     await makePrivateDirectory(retainedDirectoryIn(stateDir), account);
+    await saveAllEdits(file, dataDir);
     const kept = await moveToRetainedDirectory(dataDir, found.kept, account);
     const isUndone = !found.data.startsWith(folderOf(conf.member));
     await writeDurable(

@@ -16,7 +16,7 @@ import { treePathsOf } from "../server/process/postmaster.ts";
 import { killTree } from "../server/process/process-tree.ts";
 import { dropSharedMemory } from "../server/process/shared-memory.ts";
 import type { Server } from "../server/server.ts";
-import { moveToRetainedDirectory } from "../server/storage/data-directory.ts";
+import { moveToRetainedDirectory, saveAllEdits } from "../server/storage/data-directory.ts";
 import { retainedDirectoryName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
 import {
   makePrivateDirectory,
@@ -88,6 +88,7 @@ export async function switchData(
       `${member} lacks its data for the other PostgreSQL version: move ${dataDir} away, and its agent clones the primary`,
     );
   await dropSharedMemory(dataDir);
+  await saveAllEdits(file, dataDir);
   await writeDurable(journalOf(file), JSON.stringify({ from, to, source, isAside: false }), file.account);
   await finishSwitch(dataDir, file);
 }

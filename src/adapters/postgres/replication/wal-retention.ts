@@ -11,9 +11,9 @@ import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { BackgroundTask } from "../background-task.ts";
 import type { Server } from "../server/server.ts";
-import { autoConfFile } from "../server/settings/configuration.ts";
 import { userSettingsOf } from "../server/settings/settings.ts";
 import { measureWal, slotLimitMb } from "../server/settings/wal-budget.ts";
+import { autoConfFile } from "../server/storage/manual-edits.ts";
 import { WalDemand } from "./wal-demand.ts";
 
 /** The lag from which a standby counts as behind. It is far below the default `wal_keep_size`, so that the setting is raised in time. */

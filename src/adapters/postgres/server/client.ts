@@ -94,6 +94,7 @@ export function agentOptions(major: number): string {
     log_statement: "none",
     log_min_duration_statement: -1,
     log_duration: "off",
+    "pgaudit.log": "none",
     session_preload_libraries: "",
     // A login trigger that writes would lock the agent out of a standby.
     ...(17 <= major && { event_triggers: "off", transaction_timeout: 0 }),

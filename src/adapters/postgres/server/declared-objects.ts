@@ -9,6 +9,7 @@ import { defaultDatabase, defaultRole, type PostgresConfig } from "../../../core
 import { messageOf } from "../../../core/model/error-code.ts";
 import { secondLoginOf } from "../../../core/model/secrets.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { revokeTerminateSql } from "./initialize.ts";
 import { matchesVerifier, mirrorRoleSql, verifierOf } from "./passwords.ts";
 import { quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
@@ -191,9 +192,7 @@ async function setUpDatabase(
 ): Promise<void> {
   const session = server.openSession("holdfast-declared", database);
   try {
-    // Terminating a commit that waits for synchronous replication makes its rows visible at once.
-    if (isNew)
-      await query(session, "revoke execute on function pg_terminate_backend(integer, bigint) from public");
+    if (isNew) await query(session, revokeTerminateSql);
     const installed = await query<{ name: string }>(session, "select extname as name from pg_extension");
     const [hasPublic] = await query(session, "select from pg_namespace where nspname = 'public'");
     const schema = hasPublic ? "schema public" : "";

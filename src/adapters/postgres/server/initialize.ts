@@ -10,6 +10,7 @@ import type { OsUser } from "./os-user.ts";
 import { runTool } from "./process/postmaster.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
+import { cronDefaults } from "./settings/cron-settings.ts";
 import { blockAllCommitsNames, defaultsFile, type ServerConfig } from "./settings/settings.ts";
 import { type AdoptedSettings, adoptedFile, maintenanceDatabase } from "./storage/adopted-settings.ts";
 import {
@@ -82,10 +83,9 @@ export async function initializeMember(
   } finally {
     await rm(passwordFile, { force: true });
   }
-  await saveTextSearchDefault(staging.staged, account);
-  const layout = customLayout(conf);
-  if (layout)
-    await writeDurable(join(staging.staged, adoptedFile), `${JSON.stringify(layout, null, 2)}\n`, account);
+  await saveDefaults(staging.staged, account);
+  const layout = layoutOf(conf);
+  await writeDurable(join(staging.staged, adoptedFile), `${JSON.stringify(layout, null, 2)}\n`, account);
   const incarnation = newIncarnation();
   await file.writeMarker(staging.staged, incarnation);
   await file.update({ unfinished: "initialize", floor: epoch, sealedBasis: 0, sealedPosition: 0 });
@@ -107,23 +107,25 @@ export async function initializeMember(
 }
 
 /** initdb chooses a text search configuration by the locale, and writes it to the file that Holdfast replaces. */
-async function saveTextSearchDefault(dataDir: string, account: OsUser): Promise<void> {
+async function saveDefaults(dataDir: string, account: OsUser): Promise<void> {
   const written = await readFile(join(dataDir, "postgresql.conf"), "utf8");
-  const defaults = { default_text_search_config: /^default_text_search_config = '(.+)'/m.exec(written)?.[1] };
+  const defaults = {
+    ...cronDefaults,
+    default_text_search_config: /^default_text_search_config = '(.+)'/m.exec(written)?.[1],
+  };
   await writeDurable(join(dataDir, defaultsFile), `${JSON.stringify(defaults)}\n`, account);
 }
 
-/** Returns null if the cluster gets the default database and role, because the topology names no others. */
-function customLayout({ store, database, appRole }: ServerConfig): AdoptedSettings | null {
+function layoutOf({ store, database, appRole }: ServerConfig): AdoptedSettings {
   const { hasDatabase, hasRole } = defaultsOf(store);
-  if (hasDatabase && hasRole) return null;
   return {
     schema: 1,
     database: hasDatabase ? database : maintenanceDatabase,
     ...(hasRole && appRole !== null && { appRole }),
     superuser: "holdfast",
     settings: {},
-    hba: [],
+    // The rule is stored with the data, so that older and adopted clusters admit no more roles than before.
+    hba: ["host all all samehost scram-sha-256"],
     ident: [],
   };
 }
@@ -139,6 +141,10 @@ export const disableLoginTriggersSql = `
     end if;
   end`)};`;
 
+/** Terminating a commit that waits for synchronous replication makes its rows visible at once. */
+export const revokeTerminateSql =
+  "revoke execute on function pg_terminate_backend(integer, bigint) from public";
+
 async function createRoles(server: Server): Promise<void> {
   const { conf, secrets } = server.context;
   const app = conf.appRole === null ? null : quoteIdentifier(conf.appRole);
@@ -153,6 +159,7 @@ async function createRoles(server: Server): Promise<void> {
       "grant pg_checkpoint to replicator",
       disableLoginTriggersSql,
       publicSearchPathSql,
+      revokeTerminateSql,
       ...(app === null ? [] : [`create role ${app} login password ${quoteText(secrets.app)}`]),
       ...(isDefault ? [`create database ${database} template template0 encoding 'UTF8'`] : []),
     ];
@@ -160,6 +167,8 @@ async function createRoles(server: Server): Promise<void> {
   } finally {
     postgresSession.close();
   }
+  const templateSession = server.openSession("holdfast-initialize", "template1");
+  await templateSession.query(revokeTerminateSql, [], 30_000).finally(() => templateSession.close());
   const grants =
     app === null || !isDefault
       ? ""
@@ -170,8 +179,7 @@ async function createRoles(server: Server): Promise<void> {
     await appSession.query(
       `revoke all on database ${database} from public;
      ${grants}
-     -- Terminating a commit that waits for synchronous replication makes its rows visible at once.
-     revoke execute on function pg_terminate_backend(integer, bigint) from public;
+     ${revokeTerminateSql};
      ${epochSchemaSql(conf.appRole)}`,
       [],
       30_000,

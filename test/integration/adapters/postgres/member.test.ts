@@ -198,7 +198,7 @@ void test("the application may make tables, and may not end or cancel what waits
   await assert.rejects(client.query("select pg_terminate_backend(1)"), /permission denied/);
   await assert.rejects(client.query("update holdfast.epoch set epoch = 9"), /permission denied/);
   await client.end();
-  await assert.rejects(lab.client("pg-a", "holdfast"), /no pg_hba.conf entry/);
+  await assert.rejects(lab.client("pg-a", "holdfast"), { code: "28000" });
 });
 
 void test("a port that is taken is told as such", { timeout: 60_000 }, async () => {

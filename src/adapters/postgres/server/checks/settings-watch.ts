@@ -9,18 +9,22 @@ import {
   type PendingSetting,
 } from "../../../../core/model/database/postgres.ts";
 import type { SpanMs } from "../../../../core/model/time.ts";
+import { BackgroundTask } from "../../background-task.ts";
 import { quoteIdentifier } from "../quote.ts";
 import type { Server } from "../server.ts";
 import type { PreparedQuery } from "../session.ts";
-import { autoConfFile } from "../settings/configuration.ts";
-import { enforcedSettings, userSettingsOf } from "../settings/settings.ts";
+import { pathsOf } from "../settings/configuration.ts";
+import { cronWarning } from "../settings/cron-settings.ts";
+import { enforcedSettings, type Settings, userSettingsOf } from "../settings/settings.ts";
+import { autoConfFile } from "../storage/manual-edits.ts";
 import { AsyncCommitWatch } from "./async-commits.ts";
+import { editWarnings } from "./edit-warnings.ts";
 import { archivingWarning } from "./failed-archiving.ts";
+import { LogAdvice } from "./log-advice.ts";
 import { missingExtensions } from "./missing-extensions.ts";
 import { readEffectiveSettings } from "./pending-settings.ts";
 import { psqlInstruction } from "./psql-command.ts";
 import { findSandboxConflicts } from "./sandbox-conflicts.ts";
-import { SandboxDenials } from "./sandbox-denials.ts";
 import { wraparoundWarning } from "./wraparound.ts";
 
 const everyMs: SpanMs = 6000;
@@ -29,7 +33,11 @@ const reloadedAfterMs: SpanMs = 300;
 
 export class SettingsWatch {
   readonly #server: Server;
-  readonly #sandboxDenials = new SandboxDenials();
+  readonly #logAdvice = new LogAdvice();
+  readonly #editCheck = new BackgroundTask();
+  #editWarnings: readonly string[] = [];
+  #serverWarnings: readonly string[] = [];
+  #fileSettings: Settings = {};
   #nextAt = 0;
   #nextFileCheckAt = 0;
   #hasAllExtensions = false;
@@ -43,12 +51,15 @@ export class SettingsWatch {
   hotStandbyLimits: HotStandbySettings | undefined;
   asyncCommits: readonly AsyncCommits[] = [];
   readonly #asyncCommitWatch: AsyncCommitWatch;
-  /** The warnings of the last check, joined by semicolons; empty if there are none. */
-  warnings = "";
 
   constructor(server: Server) {
     this.#server = server;
     this.#asyncCommitWatch = new AsyncCommitWatch(server);
+  }
+
+  /** The warnings of the last check, joined by semicolons; empty if there are none. */
+  get warnings(): string {
+    return [...this.#serverWarnings, ...this.#editWarnings].filter(Boolean).join("; ");
   }
 
   /** `loadedAt`: when the server last read its files. */
@@ -60,6 +71,7 @@ export class SettingsWatch {
       this.changed = found.names.length > 0 ? found : null;
       if (found.userAltered.join() !== this.#userAltered.join()) this.refreshSoon();
       this.#userAltered = found.userAltered;
+      this.#fileSettings = found.all;
       this.#loadedAt = loadedAt;
       this.#nextFileCheckAt = 0;
     }
@@ -69,10 +81,12 @@ export class SettingsWatch {
     this.pending = pending;
     this.hotStandbyLimits = hotStandbyLimits;
     this.asyncCommits = role === "primary" ? await this.#asyncCommitWatch.check(timeoutMs) : [];
+    const { store } = this.#server.context.conf;
     const warnings = [
       this.#alterSystemWarning(),
       ...this.#sandboxWarnings(),
-      this.#sandboxDenials.check(this.#server.logFile, performance.now()),
+      this.#logAdvice.check(this.#server.logFile, performance.now()),
+      role === "primary" ? cronWarning(this.#fileSettings, store.name) : "",
       await hbaWarning(this.#server, timeoutMs),
       await collationWarning(this.#server, timeoutMs),
       role === "primary" ? await expiredPasswords(this.#server, timeoutMs) : "",
@@ -83,7 +97,15 @@ export class SettingsWatch {
     ];
     // Stop checking once all are installed: packages stay, and the query reads a control file for each extension.
     this.#hasAllExtensions ||= role === "standby" && warnings.at(-1) === "";
-    this.warnings = warnings.filter(Boolean).join("; ");
+    this.#serverWarnings = warnings;
+    // This runs in the background, so that a slow disk delays no inspection.
+    this.#editCheck.run(0, async () => {
+      this.#editWarnings = await editWarnings(
+        pathsOf(this.#server.context),
+        store.name,
+        this.#userAltered.length > 0,
+      );
+    });
   }
 
   /** Warns about ALTER SYSTEM settings: the next start rewrites postgresql.auto.conf, and other members do not have them. */
@@ -184,6 +206,8 @@ interface FileRow {
 }
 
 export interface ChangedSettings {
+  /** Every setting in the files. */
+  readonly all: Settings;
   /** The Holdfast-managed settings that were changed. */
   readonly names: readonly string[];
   /** Whether any of them was changed in postgresql.conf, rather than only by ALTER SYSTEM. */
@@ -202,6 +226,7 @@ export async function changedSettings(server: Server, timeoutMs: number): Promis
     altered ? managedSettingReason(name, value ?? "") !== "" : (enforcedSettings[name] ?? value) !== value,
   );
   return {
+    all: Object.fromEntries(rows.map(({ name, value }) => [name, value ?? ""])),
     names: changed.map(({ name }) => name),
     isInPostgresqlConf: changed.some(({ altered }) => !altered),
     userAltered: rows

@@ -1,17 +1,7 @@
 /** Starts and finds a postmaster, which outlives its agent. Also reads its log and runs PostgreSQL's other programs. */
 
 import { type ChildProcess, spawn } from "node:child_process";
-import {
-  closeSync,
-  copyFileSync,
-  fchownSync,
-  fstatSync,
-  openSync,
-  readSync,
-  rmSync,
-  statSync,
-  truncateSync,
-} from "node:fs";
+import { closeSync, fchownSync, fstatSync, openSync, readSync, rmSync } from "node:fs";
 import { setPriority } from "node:os";
 import { dirname, join } from "node:path";
 import { noInspector } from "../../../../host/exec.ts";
@@ -22,6 +12,7 @@ import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 import type { Binaries } from "./binaries.ts";
 import { hasSandbox, type Sandbox } from "./landlock.ts";
+import { rotateLogIfLarge } from "./log-rotation.ts";
 import {
   findPostmasterByPidFile,
   findTree,
@@ -30,9 +21,6 @@ import {
   type TreeProcess,
 } from "./process-tree.ts";
 import { type Access, hostSandbox } from "./sandbox.ts";
-
-/** The maximum size of the log. Older content moves to a file beside it. */
-const logMaxBytes = 8 * 1024 * 1024;
 
 function resetPriority({ pid }: ChildProcess): void {
   try {
@@ -152,20 +140,6 @@ function openLog(path: string, account: OsUser): number {
   const log = openSync(path, "a", 0o600);
   if (account.switches) fchownSync(log, account.uid, account.gid);
   return log;
-}
-
-/**
- * Rotates the log when it is too large: a standby without an upstream logs fifty times a second that it waits for WAL (4 kB/s,
- * PostgreSQL 15 and later). The server opened the file for appending, so it continues at the new end.
- */
-export function rotateLogIfLarge(path: string): void {
-  try {
-    if (statSync(path).size <= logMaxBytes) return;
-    copyFileSync(path, `${path}.1`);
-    truncateSync(path);
-  } catch {
-    // There is no log yet.
-  }
 }
 
 /** The last lines of the log, from byte `from` on, that explain a failure. */

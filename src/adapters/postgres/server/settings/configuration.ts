@@ -12,6 +12,13 @@ import { findLowSettings, maxLimits, readPrimaryLimits } from "../hot-standby-li
 import type { OsUser } from "../os-user.ts";
 import { writeDurable } from "../storage/durable-file.ts";
 import {
+  autoConfFile,
+  type Files,
+  type MemberPaths,
+  saveEdits,
+  withChecksums,
+} from "../storage/manual-edits.ts";
+import {
   configuredLimitsOf,
   defaultsFile,
   hbaConf,
@@ -26,6 +33,7 @@ import { measureWal, withWalBudget } from "./wal-budget.ts";
 interface ConfigurationContext {
   readonly conf: ServerConfig;
   readonly account: OsUser;
+  readonly stateDir: string;
   /** Logs a line for operators. */
   readonly log?: ((text: string) => void) | undefined;
   readonly binaries: { readonly major: number };
@@ -39,9 +47,6 @@ export function startsWithRaisedSettings(context: ConfigurationContext): boolean
   const required = maxLimits(readPrimaryLimits(conf.member.dataDir), configuredLimitsOf(context));
   return 0 < findLowSettings(required, maxLimits(null, minimumLimits)).length;
 }
-
-/** Name in the data directory -> text. */
-type Files = Readonly<Record<string, string>>;
 
 export async function configurationFor(
   context: ConfigurationContext,
@@ -58,8 +63,11 @@ export async function configurationFor(
   const resolved = await resolveHosts(hostsOfMembers(conf.store));
   const hostDefaults = await defaultsFor(conf);
   return {
-    "postgresql.conf": postgresqlConf({ ...conf, hostDefaults }, resolved, low),
     ...accessFiles(context, resolved),
+    "postgresql.conf": withChecksums(
+      conf.member.name,
+      postgresqlConf({ ...conf, hostDefaults }, resolved, low),
+    ),
   };
 }
 
@@ -83,12 +91,25 @@ function accessFiles(
   resolved: ReadonlyMap<string, readonly string[]>,
 ): Files {
   const users = [...new Set([account.name, agentUserName()])].filter((name) => name !== "");
-  return { "pg_ident.conf": identConf(users, conf.adopted), "pg_hba.conf": hbaConf(conf, resolved, users) };
+  return {
+    "pg_ident.conf": withChecksums(conf.member.name, identConf(users, conf.adopted)),
+    "pg_hba.conf": withChecksums(conf.member.name, hbaConf(conf, resolved, users)),
+  };
 }
 
-export async function writeFiles({ conf, account }: ConfigurationContext, files: Files): Promise<void> {
+export function pathsOf({ conf: { member }, stateDir, account }: ConfigurationContext): MemberPaths {
+  return { member: member.name, dataDir: member.dataDir, stateDir, account };
+}
+
+export async function writeFiles(
+  context: ConfigurationContext,
+  files: Files,
+  write = writeDurable,
+): Promise<void> {
+  const paths = pathsOf(context);
+  await saveEdits(paths, files);
   for (const [name, text] of Object.entries(files))
-    await writeDurable(join(conf.member.dataDir, name), text, account);
+    await write(join(paths.dataDir, name), text, paths.account);
 }
 
 /** Files whose content differs from that on disk. */
@@ -100,9 +121,6 @@ export async function changedFiles({ conf }: ConfigurationContext, files: Files)
   }
   return changed;
 }
-
-/** Written by ALTER SYSTEM, and read last. */
-export const autoConfFile = "postgresql.auto.conf";
 
 /** The text of postgresql.auto.conf without Holdfast-managed settings; null if it contains none. */
 export async function autoConfWithoutManaged(dataDir: string): Promise<string | null> {

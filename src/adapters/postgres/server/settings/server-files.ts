@@ -12,9 +12,9 @@ import { type Binaries, majorOf } from "../process/binaries.ts";
 import { findPostmaster, signalReload } from "../process/postmaster.ts";
 import { readAdoptedSettings, withReadableFiles } from "../storage/adopted-settings.ts";
 import { makePrivateDirectory, writeDurable, writeUnsynced } from "../storage/durable-file.ts";
+import { autoConfFile } from "../storage/manual-edits.ts";
 import {
   accessFilesFor,
-  autoConfFile,
   autoConfWithoutManaged,
   changedFiles,
   configurationFor,
@@ -175,9 +175,9 @@ export class ServerFiles {
     const { account, conf } = this.#context;
     await makePrivateDirectory(conf.socketDir, account);
     await this.useReplicatorPassword(this.replicatorPassword);
-    await writeFiles(this.#context, await configurationFor(this.#context, role));
-    // PostgreSQL reads this file last, and it would override Holdfast's settings.
-    await writeDurable(join(this.dataDir, autoConfFile), "", account);
+    const files = await configurationFor(this.#context, role);
+    // PostgreSQL reads the file of ALTER SYSTEM last, and it would override Holdfast's settings.
+    await writeFiles(this.#context, { [autoConfFile]: "", ...files });
   }
 
   /**
@@ -187,8 +187,7 @@ export class ServerFiles {
   async preparePrimaryRestart(): Promise<void> {
     await this.resolveBinaries();
     const changed = await changedFiles(this.#context, await configurationFor(this.#context, "primary"));
-    for (const [name, text] of Object.entries({ ...changed, [autoConfFile]: "" }))
-      await writeUnsynced(join(this.dataDir, name), text, this.#context.account);
+    await writeFiles(this.#context, { ...changed, [autoConfFile]: "" }, writeUnsynced);
   }
 
   /**
@@ -220,9 +219,8 @@ export class ServerFiles {
 
   /** Reverts external changes to Holdfast-managed settings. Changes to other settings are kept. */
   async revertManagedSettings(isInPostgresqlConf = false): Promise<void> {
-    const { account } = this.#context;
     const altered = await autoConfWithoutManaged(this.dataDir);
-    if (altered !== null) await writeDurable(join(this.dataDir, autoConfFile), altered, account);
+    if (altered !== null) await writeFiles(this.#context, { [autoConfFile]: altered });
     const files = isInPostgresqlConf ? await configurationFor(this.#context, this.roleOnDisk()) : {};
     await this.#rewrite(files);
   }

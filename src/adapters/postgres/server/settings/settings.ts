@@ -14,7 +14,7 @@ import type { Address, DataStore, Member } from "../../../../core/model/topology
 import { localHost } from "../../../../host/network/nat.ts";
 import type { Upstream } from "../../../../ports/database.ts";
 import { type HotStandbyLimits, type LowSetting, limitsFromSettings } from "../hot-standby-limits.ts";
-import type { AdoptedSettings } from "../storage/adopted-settings.ts";
+import { type AdoptedSettings, maintenanceDatabase } from "../storage/adopted-settings.ts";
 import { clientTls, type MemberTls, replicatorAccess, serverTls } from "./member-tls.ts";
 import { toSafeSettings } from "./safe-settings.ts";
 
@@ -102,7 +102,7 @@ export interface ServerConfig {
   readonly overrides: Settings;
   /** Defaults that fit this host. */
   readonly hostDefaults?: Settings;
-  /** The field is absent or null if Holdfast created the data with the default database and role. */
+  /** The field is absent or null if a version before 0.6 created the data with the default database and role. */
   readonly adopted?: AdoptedSettings | null;
   /** Whether the adopted cluster used TLS, even if this host cannot enable it. */
   readonly hadTls?: boolean;
@@ -139,7 +139,7 @@ export function postgresqlConf(
     shared_preload_libraries: preloaded,
   };
   const lines = Object.entries(all).map(([name, value]) => `${name} = ${quoteSetting(value)}`);
-  return `# Written by Holdfast at each start of ${config.member.name}: changes are lost.\n${lines.join("\n")}\ninclude '${roleFile}'\n`;
+  return `# Written by Holdfast at each start of ${config.member.name}. Make changes in spec.settings of the DataStore.\n${lines.join("\n")}\ninclude '${roleFile}'\n`;
 }
 
 /** The configured values of settings that a standby needs at least as high as its primary has them. */
@@ -251,13 +251,13 @@ export function hbaConf(
       ]
     : [];
   return [
-    "# Written by Holdfast at each start: changes are lost.",
+    "# Written by Holdfast at each start. Make changes in spec.hba of the DataStore.",
     // The agent is known by its operating-system user, so a changed password cannot lock it out. Only that user may enter the
     // socket's directory.
     agentUsers.length === 0 ? "local all holdfast scram-sha-256" : `local all holdfast peer map=${agentMap}`,
     `local all ${readerRole} peer map=${agentMap}`,
     // Clients connect through the gate, which runs beside the member (LEASE-7). Databases that the topology names follow below.
-    ...(appRole === null || adopted
+    ...(appRole === null || config.database === maintenanceDatabase
       ? []
       : [
           `host ${quoteName(config.database)} ${quoteName(appRole)},${quoteName(secondLogin(appRole))} samehost scram-sha-256`,

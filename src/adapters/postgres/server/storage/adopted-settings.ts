@@ -1,6 +1,6 @@
 /**
- * Settings that are stored with a cluster's data: an adopted cluster's configuration, or the location of Holdfast's tables if
- * a new cluster has non-default databases or roles. The file is in the data directory, so base backups and pg_rewind copy it
+ * Settings that are stored with a cluster's data: an adopted cluster's configuration, or a new cluster's access rule
+ * and the location of Holdfast's tables in it. The file is in the data directory, so base backups and pg_rewind copy it
  * to the standbys in other regions.
  */
 import { accessSync, constants, readFileSync, statSync } from "node:fs";
@@ -24,7 +24,7 @@ export interface AdoptedSettings {
   readonly ident: readonly string[];
 }
 
-/** Returns null if Holdfast created the data with the default database and role, or there is no data. */
+/** Returns null if a version before 0.6 created the data with the default database and role, or there is no data. */
 export function readAdoptedSettings(dataDir: string): AdoptedSettings | null {
   try {
     return JSON.parse(readFileSync(join(dataDir, adoptedFile), "utf8")) as AdoptedSettings;

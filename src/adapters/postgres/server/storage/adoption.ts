@@ -62,15 +62,15 @@ export interface Adoption {
   readonly problem: string;
 }
 
-const fileName = "adoption.json";
+export const adoptionFile = "adoption.json";
 
 /** Reads the adoption marker; null if there is none. */
 export function readAdoption(stateDir: string): Adoption | null {
-  return readMarker(join(stateDir, fileName), "it records how the cluster ran before its adoption");
+  return readMarker(join(stateDir, adoptionFile), "it records how the cluster ran before its adoption");
 }
 
 export async function writeAdoption(stateDir: string, adoption: Adoption, account: OsUser): Promise<void> {
-  await writeDurable(join(stateDir, fileName), `${JSON.stringify(adoption, null, 2)}\n`, account);
+  await writeDurable(join(stateDir, adoptionFile), `${JSON.stringify(adoption, null, 2)}\n`, account);
 }
 
 /** Whether the directory holds a cluster that is still to be adopted (ADOPT-2). */

@@ -28,6 +28,7 @@ import {
   moveManaged,
   moveWal,
 } from "./managed-files.ts";
+import { saveEdits } from "./manual-edits.ts";
 import type { MemberFile } from "./member-file.ts";
 
 interface StagingPaths {
@@ -51,6 +52,11 @@ async function stagingIn(dataDir: string): Promise<Staging> {
   return { ...pathsIn(dataDir), wal: wal === null ? null : { ...pathsIn(wal), directory: wal } };
 }
 
+/** Call this before the member's data is replaced, which replaces its configuration files too. */
+export function saveAllEdits({ state, stateDir, account }: MemberFile, dataDir: string): Promise<void> {
+  return saveEdits({ member: state.member, dataDir, stateDir, account });
+}
+
 /** Prepares the data directory for new data, and removes what an earlier attempt has left. */
 export async function prepareStaging(file: MemberFile, dataDir: string, account: OsUser): Promise<Staging> {
   const { member, unfinished } = file.state;
@@ -63,6 +69,7 @@ export async function prepareStaging(file: MemberFile, dataDir: string, account:
       { retryable: true },
     );
   await ensureOwnerAndMode(dataDir, member, account);
+  await saveAllEdits(file, dataDir);
   const staging = await stagingIn(dataDir);
   if (staging.wal) await ensureOwnerAndMode(staging.wal.directory, member, account);
   await removeStaging(dataDir);

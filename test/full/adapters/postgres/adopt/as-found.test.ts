@@ -139,7 +139,7 @@ test("what would fail without a word after an adoption is named before it", {
   const { settings, ident: map } = adoption.brings;
   assert.deepEqual(
     [settings.log_destination, settings.lc_messages, settings.log_directory],
-    [undefined, undefined, "log"],
+    ["syslog", undefined, "log"],
   );
   assert.deepEqual(map, [ident]);
 

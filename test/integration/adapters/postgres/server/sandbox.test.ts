@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { SandboxDenials } from "../../../../../src/adapters/postgres/server/checks/sandbox-denials.ts";
+import { LogAdvice } from "../../../../../src/adapters/postgres/server/checks/log-advice.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../../src/adapters/postgres/server/process/binaries.ts";
 import { hasSandbox } from "../../../../../src/adapters/postgres/server/process/landlock.ts";
@@ -55,7 +55,7 @@ for (const { name, binDir } of await installations())
       await admin.query(`copy (select where false) to program 'mkdir ${beside}'`);
       await admin.query(`create tablespace beside location '${beside}'`);
       await admin.query(`copy (select 1) to program 'cat > ${disk}/export'`);
-      const denials = new SandboxDenials();
+      const denials = new LogAdvice();
       const warningAt = (now: number) => denials.check(`${dataDir}.holdfast/postgresql.log`, now);
       assert.equal(warningAt(0), "");
       const newDisk = join(lab.root, "new-disk");

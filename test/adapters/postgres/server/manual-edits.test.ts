@@ -1,0 +1,52 @@
+/** Manual edits of generated files are found, saved when they are dropped, and forgotten once the topology has them. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import {
+  findEdits,
+  reviewSavedEdits,
+  saveEdits,
+  withChecksums,
+} from "../../../../src/adapters/postgres/server/storage/manual-edits.ts";
+
+const rules = withChecksums("pg-a", "local all a peer\nlocal all b peer\n");
+
+function member(t: TestContext) {
+  const root = mkdtempSync(join(tmpdir(), "holdfast-edits-"));
+  t.after(() => rmSync(root, { recursive: true }));
+  const write = (name: string, text: string) => writeFileSync(join(root, name), text);
+  write("postgresql.conf", withChecksums("pg-a", "port = '1'\n"));
+  const account = { name: "", uid: 0, gid: 0, switches: false };
+  return { write, paths: { member: "pg-a", dataDir: root, stateDir: root, account } };
+}
+
+test("added, changed and removed lines are edits, but comments and the files of others are not", async (t) => {
+  const { write, paths } = member(t);
+  for (const [text, count] of [
+    [`${rules}# a comment\n`, undefined],
+    ["# Written by Holdfast at each start: changes are lost.\nlocal all a peer\n", undefined],
+    [`local all c peer\n${rules}local all d peer`, 2],
+    [rules.replace("a peer", "a md5"), 1],
+    [rules.replace("local all a", "#local all a"), 1],
+    ["local all all peer\n", 1],
+  ] as const) {
+    write("pg_hba.conf", text);
+    assert.equal((await findEdits(paths)).get("pg_hba.conf")?.length, count, text);
+    assert.equal((await findEdits({ ...paths, member: "pg-b" })).size, 0);
+  }
+});
+
+test("a dropped edit is reported until a generated file has it", async (t) => {
+  const { write, paths } = member(t);
+  write("pg_hba.conf", `${rules}local\tall  c peer # for c\n`);
+  write("postgresql.auto.conf", "work_mem = '7MB'\n");
+  await saveEdits(paths, { "pg_hba.conf": "local all c peer\n" });
+  assert.equal((await reviewSavedEdits(paths)).size, 0);
+  await saveEdits(paths);
+  const saved = await reviewSavedEdits(paths);
+  assert.equal(readFileSync(saved.get("postgresql.auto.conf") ?? "", "utf8"), "work_mem = '7MB'\n");
+  write("postgresql.conf", withChecksums("pg-a", "work_mem = '7MB'\n"));
+  assert.deepEqual([...(await reviewSavedEdits(paths)).keys()], ["pg_hba.conf"]);
+});
