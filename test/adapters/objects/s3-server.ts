@@ -1,27 +1,21 @@
-/** A real server that speaks S3 (SeaweedFS), with a bucket, and a way to it that can be disturbed. */
-import { type ChildProcess, spawn } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+/** A real server that speaks S3, with a bucket, and a way to it that can be disturbed. */
+import { spawn } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, request, type ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { pipeline } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { BucketObjects } from "../../../src/adapters/objects/bucket.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import type { ArchiveBucket } from "../../../src/core/model/topology.ts";
 import { sha256, signForAws } from "../../../src/host/network/aws-signature.ts";
-
-/** Where `scripts/install-test-parts.sh` puts it. */
-const partsFolder = "/opt/holdfast-parts/bin";
-
-const program = [...(process.env.PATH ?? "").split(delimiter), partsFolder]
-  .map((folder) => join(folder, "weed"))
-  .find((path) => existsSync(path));
+import { adminKey, isInstalled, s3Program, writerKey } from "./s3-programs.ts";
 
 /** Why tests with a real server cannot run here; empty: they can. */
-export const whyNoS3 = program
+export const whyNoS3 = isInstalled
   ? ""
-  : "SeaweedFS is not installed: scripts/install-test-parts.sh does it where micromamba is";
+  : "the S3 server is not installed: scripts/install-test-parts.sh does it where micromamba is";
 
 /**
  * What happens to a request: `pass` it on, answer with a status, cut the answer in half, delay it, or never answer. `replace`: it reaches the
@@ -30,8 +24,6 @@ export const whyNoS3 = program
 export type Fault = "pass" | "half" | "never" | "slow" | "replace" | number;
 
 type Choice = (method: string, path: string) => Fault | Promise<Fault>;
-
-const ownKey = { id: "holdfast", secret: "secret", sessionToken: "" };
 
 export interface S3Server extends AsyncDisposable {
   readonly place: ArchiveBucket;
@@ -45,43 +37,17 @@ export interface S3Server extends AsyncDisposable {
 
 export async function startS3(): Promise<S3Server> {
   const root = mkdtempSync(join(tmpdir(), "holdfast-s3-"));
-  const credentialsFile = join(root, "credentials");
-  writeFileSync(credentialsFile, "[default]\naws_access_key_id = holdfast\naws_secret_access_key = secret\n");
-  const identity = {
-    ...{ name: "holdfast", actions: ["Admin", "Read", "Write", "List"] },
-    credentials: [{ accessKey: "holdfast", secretKey: "secret" }],
+  const fileFor = ({ id, secret }: typeof writerKey) => {
+    const file = join(root, `${id}.credentials`);
+    writeFileSync(file, `[default]\naws_access_key_id = ${id}\naws_secret_access_key = ${secret}\n`);
+    return file;
   };
-  const writeOnlyFile = join(root, "write-only");
-  writeFileSync(writeOnlyFile, "[default]\naws_access_key_id = writer\naws_secret_access_key = other\n");
-  const writer = {
-    name: "writer",
-    actions: ["Write"],
-    credentials: [{ accessKey: "writer", secretKey: "other" }],
-  };
-  writeFileSync(join(root, "s3.json"), JSON.stringify({ identities: [identity, writer] }));
-  const [master, volume, filer, s3, front] = (await findFreePorts(5)) as [
-    number,
-    number,
-    number,
-    number,
-    number,
-  ];
-  // Each of them has a second port for its own protocol.
-  const grpc = (await findFreePorts(4)) as [number, number, number, number];
-  const server: ChildProcess = spawn(
-    program ?? "weed",
-    [
-      ...["server", `-dir=${root}`, "-ip=127.0.0.1", "-volume.max=40", "-master.volumeSizeLimitMB=64"],
-      ...[`-master.port=${master}`, `-master.port.grpc=${grpc[0]}`],
-      ...[`-volume.port=${volume}`, `-volume.port.grpc=${grpc[1]}`],
-      ...["-filer", `-filer.port=${filer}`, `-filer.port.grpc=${grpc[2]}`],
-      ...["-s3", `-s3.port=${s3}`, `-s3.port.grpc=${grpc[3]}`, `-s3.config=${join(root, "s3.json")}`],
-      // Its port is the same for all, and a second server would end.
-      "-s3.port.iceberg=0",
-    ],
-    // Its logs go to the folder for temporary files.
-    { stdio: "ignore", cwd: root, env: { ...process.env, TMPDIR: root } },
-  );
+  const [credentialsFile, writeOnlyFile] = [fileFor(adminKey), fileFor(writerKey)];
+  const [s3, front] = (await findFreePorts(2)) as [number, number];
+  const program = await s3Program(root, s3);
+  // SeaweedFS logs to the directory for temporary files.
+  const env = { ...process.env, ...program.env, TMPDIR: root };
+  const server = spawn(program.file, program.args, { stdio: "ignore", cwd: root, env });
   let choose: Choice = () => "pass";
   const relay = async (asked: IncomingMessage, answer: ServerResponse) => {
     const fault = await choose(asked.method ?? "", asked.url ?? "");
@@ -129,19 +95,17 @@ export async function startS3(): Promise<S3Server> {
       server.exitCode === null ? server.once("close", resolve) : resolve(null),
     );
     rmSync(root, { recursive: true, force: true });
-    // It has a socket for each port, in a folder that cannot be chosen.
-    const sockets = ["master", "volume", "filer", "s3"].map((part, at) => `${part}-grpc-${grpc[at]}`);
-    for (const name of [...sockets, `filer-${filer}`, `s3-${s3}`])
-      rmSync(`/tmp/seaweedfs-${name}.sock`, { force: true });
+    for (const file of program.leftovers ?? []) rmSync(file, { force: true });
   };
   for (let left = 600; ; left--) {
     if (await makeBucket(place)) break;
     if (left === 0) {
       await close();
-      throw new Error("SeaweedFS did not start");
+      throw new Error("the S3 server did not start");
     }
     await sleep(200);
   }
+  await program.setUp?.();
   return {
     place,
     writeOnlyFile,
@@ -163,7 +127,7 @@ function withoutCondition({ url: path = "", method = "", headers }: IncomingMess
   );
   const payload = kept["x-amz-content-sha256"] ?? "";
   const asked = { method, url, headers: kept, payload, region: "us-east-1", service: "s3", at: new Date() };
-  return { ...signForAws(asked, ownKey), "content-length": headers["content-length"] };
+  return { ...signForAws(asked, adminKey), "content-length": headers["content-length"] };
 }
 
 /** The client of the product makes no buckets. `rest`: after the name of the bucket. */
@@ -171,7 +135,10 @@ function ask({ endpoint, bucket, region }: ArchiveBucket, method: string, rest =
   const url = new URL(`${endpoint}/${bucket}${rest}`);
   const payload = sha256(body);
   const headers = { ...own, "x-amz-content-sha256": payload };
-  const signed = signForAws({ method, url, headers, payload, region, service: "s3", at: new Date() }, ownKey);
+  const signed = signForAws(
+    { method, url, headers, payload, region, service: "s3", at: new Date() },
+    adminKey,
+  );
   return fetch(url, { method, headers: signed, signal: AbortSignal.timeout(20_000), ...(body && { body }) });
 }
 
@@ -182,7 +149,7 @@ async function lock(place: ArchiveBucket) {
     await ask(place, "PUT", "", { "x-amz-bucket-object-lock-enabled": "true" }),
     await ask(place, "PUT", "?object-lock=", {}, settings),
   ])
-    if (!answer.ok) throw new Error(`SeaweedFS locks no bucket: ${await answer.text()}`);
+    if (!answer.ok) throw new Error(`the S3 server locks no bucket: ${await answer.text()}`);
   const destroy = async (name: string) => {
     const path = `/${place.prefix}/${name}`;
     const version = (await ask(place, "HEAD", path)).headers.get("x-amz-version-id");

@@ -11,6 +11,7 @@ import { verifyArchive } from "../../../../../src/adapters/postgres/archive/veri
 import type { ArchiveDestination } from "../../../../../src/core/model/topology.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import type { Objects } from "../../../../../src/ports/objects.ts";
+import { lockedStatus } from "../../../../adapters/objects/s3-programs.ts";
 import { type Fault, startS3, whyNoS3 } from "../../../../adapters/objects/s3-server.ts";
 import { backUp, fill, restoredRows, shipAll } from "../../../../adapters/postgres/archive/archived.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
@@ -95,7 +96,7 @@ test(
     const rows = await fill(lab, "pg-b", 10);
     await shipAll(b, writing, upTo, signal);
     await assert.rejects(writing.get(`backups/${name}.json`, signal), /403/);
-    assert.equal(await locked.destroy(`orders-db/backups/${name}.json`), 403, "the lock holds");
+    assert.equal(await locked.destroy(`orders-db/backups/${name}.json`), lockedStatus, "the lock holds");
     await pruneArchive(reading, 0, Date.now(), signal);
     await requireWhole(lab, reading, rows, signal);
   },
