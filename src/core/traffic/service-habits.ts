@@ -10,6 +10,8 @@ const quickMs: SpanMs = 2000;
 const routesMax = 200;
 const kindsMax = 2000;
 const failedSessionsMax = 4096;
+/** The parallel requests of a page are lost together. */
+const sameLossMs: SpanMs = 1000;
 const failureKeptMs: SpanMs = 60_000;
 
 export class ServiceHabits {
@@ -18,6 +20,7 @@ export class ServiceHabits {
   hasTokens = false;
   readonly #wasSlow = new Map<string, boolean>();
   #slowest = { ms: 0, at: Number.NEGATIVE_INFINITY };
+  readonly #lostAt = new Map<number, InstantMs>();
   readonly #failedAt = new Map<number, InstantMs>();
 
   recordResponse(kind: string, tookMs: SpanMs, now: InstantMs): void {
@@ -47,6 +50,15 @@ export class ServiceHabits {
   recordFailure(session: number, now: InstantMs): void {
     this.#failedAt.set(session, now);
     dropOldest(this.#failedAt, failedSessionsMax);
+  }
+
+  /** A restarting instance resets the connections in its queue, so only a repeated loss counts as a failure. */
+  recordLoss(session: number, now: InstantMs): void {
+    const sinceMs = now - (this.#lostAt.get(session) ?? Number.NEGATIVE_INFINITY);
+    if (sinceMs < sameLossMs) return;
+    if (sinceMs < failureKeptMs) this.recordFailure(session, now);
+    this.#lostAt.set(session, now);
+    dropOldest(this.#lostAt, failedSessionsMax);
   }
 
   /** Whether a request of this session has failed recently. */

@@ -34,6 +34,7 @@ export class Measurement {
   #affinityHash: number | null = null;
   #sample: OpenSample | null = null;
   #wasOverdue = false;
+  #isConnectionLost = false;
   /** When the headers of a gRPC response arrived whose status is still pending; otherwise null. */
   headAt: number | null = null;
 
@@ -118,6 +119,7 @@ export class Measurement {
 
   /** `isCausedByPrimary`: the primary caused the failure. Targets that accept no connection are left to the circuit breaker. */
   failed(end: TryOutcome, isCausedByPrimary: boolean): void {
+    this.#isConnectionLost = end.kind === "no-answer";
     // A request lost on the way to another region may be the fault of the link.
     const isCausedByRegion =
       end.kind === "answered" || this.#region === this.#scope.backend.sampler.ownRegion;
@@ -155,7 +157,7 @@ export class Measurement {
     if (outcome === "open" && !isUnserved) return;
     const { backend } = this.#scope;
     const isFailed = outcome === "failed";
-    if (isFailed) this.#user.recordFailure();
+    if (isFailed) this.#user.recordFailure(this.#isConnectionLost);
     if (region !== null)
       backend.sampler.tried(
         region,

@@ -65,8 +65,10 @@ export class UserRegion {
     return habits.hasFailed(this.#hash, monotonicNow());
   }
 
-  recordFailure(): void {
-    this.#scope.backend.habits.recordFailure(this.#hash, monotonicNow());
+  recordFailure(isConnectionLost: boolean): void {
+    const { habits } = this.#scope.backend;
+    if (isConnectionLost) habits.recordLoss(this.#hash, monotonicNow());
+    else habits.recordFailure(this.#hash, monotonicNow());
   }
 
   moveTo(region: string): void {
