@@ -123,10 +123,24 @@ async function untilOpen(
     });
 }
 
+const ignore = () => undefined;
+
+/**
+ * After a GOAWAY, the library destroys an idle session with an error, which Node emits when the socket has closed. A call in
+ * between makes the library remove its listener, and the error would then crash the process.
+ */
+class SessionManager extends Http2SessionManager {
+  override async request(...args: Parameters<Http2SessionManager["request"]>) {
+    const stream = await super.request(...args);
+    stream.session?.off("error", ignore).on("error", ignore);
+    return stream;
+  }
+}
+
 function connect(url: string, { ca, certificate, key }: Tls = {}): Connection {
   // The end of a session leaves a socket that still connects, which keeps a process for two minutes if its host is switched off.
   const ended = new AbortController();
-  const session = new Http2SessionManager(
+  const session = new SessionManager(
     url,
     {},
     {
