@@ -5,12 +5,14 @@
 
 import { join } from "node:path";
 import { hostOf } from "../../../core/model/hosts.ts";
+import type { Epoch } from "../../../core/model/id.ts";
 import type { ArchiveDestination } from "../../../core/model/topology.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import type { ArchivedBaseBackup, BaseBackupTarget } from "../changes/seed.ts";
 import { DatabaseError } from "../database-error.ts";
 import { DirectorySink } from "../replication/base-backup.ts";
 import { writeUnsynced } from "../server/storage/durable-file.ts";
+import { readCatalogue } from "./catalogue.ts";
 import { ConfinedWal } from "./confined-wal.ts";
 import { fetchBase } from "./fetch-base.ts";
 import { planRestore, type RestorePlan } from "./plan-restore.ts";
@@ -39,7 +41,11 @@ export function reachableDestinations(
  */
 export async function findArchivedCopy(
   places: readonly ReachableDestination[],
-  { systemId, timeline }: { readonly systemId: string; readonly timeline: number },
+  {
+    systemId,
+    timeline,
+    epoch,
+  }: { readonly systemId: string; readonly timeline: number; readonly epoch: Epoch },
   isOnly: boolean,
   signal: AbortSignal,
 ): Promise<ArchivedBaseBackup | null> {
@@ -49,6 +55,12 @@ export async function findArchivedCopy(
     signal.throwIfAborted();
     // It would end in a history that the primary has left.
     if (plan?.backup.systemId !== systemId || plan.timeline !== timeline) continue;
+    // A primary that was promoted on the other side of a partition may have archived a timeline with the same number.
+    const catalogue = await readCatalogue(place, signal).catch(() => null);
+    const namesakes = [...(catalogue?.timelines.values() ?? [])].filter(
+      (one) => one.systemId === systemId && one.timeline === timeline,
+    );
+    if (namesakes.at(-1)?.epoch !== epoch) continue;
     const walBytes = plan.segments.length * plan.segmentBytes;
     if (isOnly || walBytes <= Math.max(plan.backup.bytes, smallBytes))
       return { title: place.title, copy: (target, within) => copyArchived(place, plan, target, within) };

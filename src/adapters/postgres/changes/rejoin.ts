@@ -47,7 +47,7 @@ export interface MissingWalSource {
 export interface SeedingArchive {
   /** Finds an archived backup that is preferable to copying the primary, or is the only option; null if there is none. */
   find(
-    source: { readonly systemId: string; readonly timeline: number },
+    source: { readonly systemId: string; readonly timeline: number; readonly epoch: Epoch },
     isOnlyOption: boolean,
     signal: AbortSignal,
   ): Promise<ArchivedBaseBackup | null>;
@@ -289,7 +289,9 @@ async function seed(
     );
     // Damaged pages may be in the archive too.
     const mayUseArchive = !isSeededFromStandby && !request.replace && !archive.isOutdated;
-    const archived = mayUseArchive ? await archive.find(source, backoff.hasFailed, signal) : null;
+    const archived = mayUseArchive
+      ? await archive.find({ ...source, epoch: upstream.epoch }, backoff.hasFailed, signal)
+      : null;
     if (archived) {
       archive.isOutdated = true;
       await seedMember(server, file, { ...request, systemId, archived }, signal);

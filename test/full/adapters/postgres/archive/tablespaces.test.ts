@@ -84,7 +84,10 @@ for (const { name, binDir } of await installations())
     await t.test("a standby is not seeded from WAL that creates a tablespace", async () => {
       const { backup, timeline } = (await archive.plan(null)).plan;
       const near = [{ objects: archive.place, isHere: true }];
-      const found = await findArchivedCopy(near, { systemId: backup.systemId, timeline }, false, signal);
+      const find = (epoch: number) =>
+        findArchivedCopy(near, { systemId: backup.systemId, timeline, epoch }, false, signal);
+      assert.equal(await find(2), null, "another primary's timeline may have the same number");
+      const found = await find(1);
       const into = { folder: join(lab.root, "seed"), tablespaces: join(lab.root, "seed-spaces", "1") };
       await assert.rejects(async () => found?.copy({ ...into, account, onProgress }, signal), {
         code: "HOLDFAST_PG_SEED",
