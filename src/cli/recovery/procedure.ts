@@ -6,6 +6,7 @@ import { recoverCommand } from "../../core/model/pending-decision.ts";
 import { describeNames } from "../../core/model/primitives/describe.ts";
 import {
   type AgentRecord,
+  awaitsPromotion,
   type LeaseRecord,
   type RequestRecord,
   recordKeys,
@@ -14,7 +15,6 @@ import {
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { isVoteQuorum, votersOf, votersOn } from "../../core/model/voters.ts";
 import {
-  awaitsPromotion,
   candidatesOf,
   newestOf,
   type Recovery,
@@ -37,6 +37,8 @@ export interface RecoveryHost {
   readonly name: HostName;
   readonly topology: Topology;
   readonly clock: Clock;
+  /** Whether the command ran on two hosts at once, which stops the agents of both stores. */
+  readonly isContested: boolean;
   print(verb: StepVerb, text: string): void;
   /** Returns the other hosts on which no process responds. */
   findSilent(): Promise<readonly HostName[]>;
@@ -83,16 +85,22 @@ export async function recover(host: RecoveryHost, order: RecoveryOrder): Promise
   }
 
   const before = await host.salvage(live);
+  const source = decodeRecovery(before[recordKeys.recovery]);
   const recovery: Recovery = {
     schema: 1,
     id: order.id,
-    number: (newestOf([known, decodeRecovery(before[recordKeys.recovery])])?.number ?? 0) + 1,
+    number: (newestOf([known, source])?.number ?? 0) + 1,
     host: host.name,
     survivors,
     by: order.by,
     why: order.why,
     at: clock.wall(),
   };
+  if (known && !known.survivors.some((name) => survivors.includes(name)) && known.id !== source?.id)
+    host.print(
+      "risk",
+      `${known.by} recovered the control store on ${known.host} at ${new Date(known.at).toISOString()}, and these records are from another store. Unless a surviving host has joined since, you lose every write accepted there`,
+    );
   for (const dataStore of topology.dataStores)
     host.print("risk", describeLoss(topology, dataStore, leaseIn(before, dataStore.name), survivors));
   if (order.isDryRun) return recovery;
@@ -108,7 +116,7 @@ function servableBy(topology: Topology, survivors: readonly HostName[]): readonl
 
 async function readCurrentStore(host: RecoveryHost) {
   const known = await host.findRecovery();
-  const store = await host.open(known);
+  const store = host.isContested ? null : await host.open(known);
   const live = store && (await readAll(host, store));
   await store?.close();
   return { known: newestOf([known, decodeRecovery(live?.[recordKeys.recovery])]), live };

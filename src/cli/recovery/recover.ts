@@ -20,7 +20,7 @@ import { describeNames } from "../../core/model/primitives/describe.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
-import { newestOf } from "../../features/store-recovery/decisions.ts";
+import { isContested, newestOf } from "../../features/store-recovery/decisions.ts";
 import type { Records } from "../../features/store-recovery/record.ts";
 import { Agent, request } from "../../host/network/undici.ts";
 import type { Store } from "../../ports/store.ts";
@@ -88,6 +88,7 @@ export async function recoverStore(options: RecoverOptions): Promise<void> {
     name,
     topology,
     clock: systemClock,
+    isContested: isContested(name, readMembership(stateDir)),
     print: printStep,
     findSilent: () => findSilent(local, name),
     findRecovery: async () =>

@@ -1,7 +1,13 @@
 /** Handles an expired or vacant lease: seals the local member, and claims the next epoch if that member should take over. */
 
 import { decideClaim } from "../decide/claim.ts";
-import { hasFinalPosition, prove, type SealedMember, trustedMembers } from "../decide/proof.ts";
+import {
+  hasFinalPosition,
+  prove,
+  type SealedMember,
+  sealedMembers,
+  trustedMembers,
+} from "../decide/proof.ts";
 import { effectiveProfile, type ObservedLease, sealRevisionOfLease } from "../lease/lease.ts";
 import { withoutPromotion } from "../lease/promotion-wal.ts";
 import { unusableAfterMs } from "../model/database/reachability.ts";
@@ -9,7 +15,7 @@ import { hostOfMember } from "../model/hosts.ts";
 import type { HostName, Revision } from "../model/id.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
 import { hostRank, sealsNeeded } from "../model/promotion.ts";
-import { abandonedPrimaryOf, type LeaseRecord } from "../model/record.ts";
+import { abandonedPrimaryOf, awaitsPromotion, diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import { whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
@@ -112,8 +118,8 @@ function isNeeded(
 }
 
 /**
- * Starts fetching missing WAL if the local member has no proof without it (PROOF-8), and returns whether it did. The member
- * and the source must both be sealed against this lease.
+ * Starts fetching missing WAL if the local member has no proof without it (PROOF-8), and returns whether the claim must wait.
+ * The member and the source must both be sealed against this lease.
  */
 function fetchMissingWal(
   context: TransitionContext,
@@ -133,13 +139,15 @@ function fetchMissingWal(
     return false;
   if (whyNotPermitted(dataStore, context.state.topology.regions, member) !== "") return false;
   const trusted = trustedMembers(record, sealRevision, reportsOf(context, draft));
+  const survivor = survivorWithMissingWal(context, draft, record, sealRevision);
   const source =
+    survivor ??
     standbyWithMissingWal(context, draft, record, trusted) ??
     trusted.find((sealed) => sealed.member === walCopy?.name);
   if (!source || prove(record, trusted, member).kind === "proven") return false;
   if (context.at < local.retryAt) {
     scheduleWakeUp(draft, local.retryAt);
-    return false;
+    return survivor !== undefined;
   }
   const region = hostOfMember(dataStore, source.member) ?? "";
   const op = {
@@ -153,6 +161,30 @@ function fetchMissingWal(
     note(context, "info", dataStore.name, `${member} is fetching the newest WAL from ${source.member}`);
   runOp(context, draft, op, context.state.timing.takeWalWithinMs);
   return true;
+}
+
+/** A recovery must finish even if the survivor's WAL does not continue the member's. */
+const recoveryFetchAttempts = 3;
+
+/** After a recovery, finds the copy with the most WAL among those that cannot take over themselves (RECOVERY-5). */
+function survivorWithMissingWal(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+  sealRevision: Revision,
+): SealedMember | undefined {
+  const inspection = inspectionOf(draft.local);
+  if (!inspection || !awaitsPromotion(record) || recoveryFetchAttempts <= draft.local.failures)
+    return undefined;
+  // A member fetches only once, and the request comes after the last seal.
+  if (!approvalFor(context, draft, record)) return undefined;
+  const reports = reportsOf(context, draft);
+  return sealedMembers(sealRevision, reports).find(
+    ({ member, position }) =>
+      inspection.position < position &&
+      diskEpochOf(inspection) <= diskEpochOf(reports.get(member)) &&
+      whyNotPermitted(draft.dataStore, context.state.topology.regions, member) !== "",
+  );
 }
 
 /** Finds a less preferred standby that has the few commits this member missed (CLAIM-3, CLAIM-4). The fetch is tried only once. */

@@ -506,6 +506,14 @@ export function diskEpochOf(member: MemberFacts | null | undefined): Epoch {
   return member?.floor ?? 0;
 }
 
+/** The last primary's incarnation in a recovered control store. No member has it, so none counts as that primary (PROOF-3). */
+export const unknownIncarnation = "unknown";
+
+/** Whether the data store has had no primary since the control store was recovered. */
+export function awaitsPromotion({ primary }: LeaseRecord): boolean {
+  return primary?.incarnation === unknownIncarnation;
+}
+
 export function isChosenByOperator(primary: LeaseRecord["primary"]): boolean {
   return primary?.asked === true;
 }

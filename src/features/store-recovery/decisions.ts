@@ -9,6 +9,8 @@
  *   member. It is requested once every surviving member is sealed for the new store: none is a primary of the old one then.
  * RECOVERY-4. Epochs continue above any that the old store can reach. Members and edges order by epoch, so those of returning
  *   hosts accept the new primary and its routing tables.
+ * RECOVERY-5. A survivor that cannot be promoted, such as a witness, may have the only copy of the last commits. So it is sealed
+ *   too, and a candidate fetches that WAL before it claims.
  */
 import { hostOf } from "../../core/model/hosts.ts";
 import type { HostName } from "../../core/model/id.ts";
@@ -17,9 +19,15 @@ import {
   isSealedAt,
   type LeaseRecord,
   type RequestRecord,
+  unknownIncarnation,
 } from "../../core/model/record.ts";
 import type { WallMs } from "../../core/model/time.ts";
-import { type DataStore, type Topology, whyNotPermitted } from "../../core/model/topology.ts";
+import {
+  type DataStore,
+  membersAndWalCopy,
+  type Topology,
+  whyNotPermitted,
+} from "../../core/model/topology.ts";
 import { voterIdsOf } from "../../core/model/voters.ts";
 
 export interface Recovery {
@@ -54,7 +62,13 @@ export function nextMembership(
     return current?.state === "excluded" ? null : { recovery: found, state: "excluded" };
   if (!found.survivors.includes(host)) return { recovery: found, state: "excluded" };
   const wasAway = current?.state === "excluded" || current?.state === "returning";
-  return { recovery: found, state: wasAway ? "returning" : "surviving" };
+  // The host that ran the command is the source of the users and the audit log, so it keeps them.
+  return { recovery: found, state: wasAway && found.host !== host ? "returning" : "surviving" };
+}
+
+/** Whether the host has stopped for one of two rival recoveries that both count on it. Neither store can serve then. */
+export function isContested(host: HostName, membership: Membership | null): boolean {
+  return membership?.state === "excluded" && membership.recovery.survivors.includes(host);
 }
 
 /** Returns the first of the recoveries with the highest number. */
@@ -67,8 +81,6 @@ export function newestOf(all: readonly (Recovery | null | undefined)[]): Recover
 
 /** A failover every five seconds needs two months for this many. It also advances a DNS serial by less than 2^31 (RFC 1982). */
 const epochsPerRecovery = 1_000_000;
-/** No member has this incarnation, so none counts as the last primary (PROOF-3). */
-const unknownIncarnation = "unknown";
 
 /** RECOVERY-3, RECOVERY-4. `before` is null if the data store's lease was lost too. */
 export function recoveredLease(
@@ -97,11 +109,6 @@ export function recoveredLease(
   };
 }
 
-/** Whether the data store has had no primary since the recovery. */
-export function awaitsPromotion({ primary }: LeaseRecord): boolean {
-  return primary?.incarnation === unknownIncarnation;
-}
-
 /** Keeps what the agent says about its version, and drops its votes and observations (RECOVERY-1). */
 export function recoveredAgent(before: AgentRecord, { survivors }: Recovery): AgentRecord {
   const { schema, region, boot, beat, applied, topology, version, reads, beside } = before;
@@ -127,14 +134,14 @@ export function candidatesOf({ regions }: Topology, dataStore: DataStore, surviv
   );
 }
 
-/** RECOVERY-3. Describes each surviving member that the forced failover must wait for. */
+/** RECOVERY-3, RECOVERY-5. Describes each surviving member or WAL copy that the forced failover must wait for. */
 export function unsealedMembers(
-  { members }: DataStore,
+  dataStore: DataStore,
   { basis }: LeaseRecord,
   { survivors }: Recovery,
   agentOf: (host: HostName) => AgentRecord | null,
 ): readonly string[] {
-  return members.flatMap((member) => {
+  return membersAndWalCopy(dataStore).flatMap((member) => {
     const host = hostOf(member);
     if (!survivors.includes(host)) return [];
     const report = agentOf(host)?.members[member.name];

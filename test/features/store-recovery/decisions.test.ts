@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DataStore } from "../../../src/core/model/topology.ts";
 import {
+  isContested,
   type Membership,
   nextMembership,
   type Recovery,
@@ -33,10 +34,21 @@ test("RECOVERY-2: a host leaves its store for a newer or a rival recovery, and n
     [member, recovery(2, "west"), undefined],
     [member, recovery(2, "east"), "excluded"],
     [excluded, recovery(2, "west"), undefined],
-    [excluded, recovery(3, "west"), "returning"],
+    [excluded, recovery(3, "west"), "surviving"],
+    [excluded, { ...recovery(3, "west"), host: "east" }, "returning"],
   ] as const;
   for (const [current, found, state] of cases)
     assert.equal(nextMembership("west", current, found)?.state, state);
+});
+
+test("two recoveries of the same survivors are contested, but a host that was lost contests nothing", () => {
+  const first = nextMembership("west", null, recovery(1, "west"));
+  const rival = nextMembership("west", first, { ...recovery(1, "east"), survivors: ["west", "east"] });
+  const lost = nextMembership("west", null, recovery(1, "east"));
+  assert.deepEqual(
+    [null, first, rival, lost].map((one) => isContested("west", one)),
+    [false, false, true, false],
+  );
 });
 
 test("RECOVERY-4: a second recovery has later epochs than the first, even without its lease", () => {

@@ -22,3 +22,8 @@ for (const [name, shape] of Object.entries(shapes))
         const steps = await recoveryRun({ shape, at, kind }, 0, 0);
         for (let step = 1; step <= steps; step++) await recoveryRun({ shape, at, kind }, step, step);
       });
+
+test("RECOVERY-5: commits that only a surviving witness has are kept, even if its agent is slow", async () => {
+  const shape = shapes["two members and a witness"] as Shape;
+  for (const seed of [0, 1, 2, 3]) await recoveryRun({ shape, at: 1, kind: "store-and-primary" }, seed, 0);
+});

@@ -31,8 +31,9 @@ export interface Disaster {
    * - `later-epochs`: before that, they change their primary twice while the survivor is cut off.
    * - `partitioned`: they boot without a link to the survivor, which comes back later.
    * - `store-only`: all hosts survive, with a snapshot from before the last switchover.
+   * - `store-and-primary`: the store and the first host are lost, and only the last host has the newest commits.
    */
-  readonly kind: "together" | "later-epochs" | "partitioned" | "store-only";
+  readonly kind: "together" | "later-epochs" | "partitioned" | "store-only" | "store-and-primary";
 }
 
 const pollEvery = seconds(2);
@@ -81,7 +82,9 @@ export async function recoveryRun(
   const chance = kernel.chance(`kill at ${killAt}`);
   const faults = new FaultInjector(world);
   const survivor = siteList[at] as Site;
-  const lost = kind === "store-only" ? [] : siteList.filter((site) => site !== survivor);
+  const others = siteList.filter((site) => site !== survivor);
+  const lost = kind === "store-only" ? [] : kind === "store-and-primary" ? others.slice(0, 1) : others;
+  const isLossless = lost.length < others.length;
   const poll = (site: Site) => {
     if (site.agent.process.running && learn(site.region)) {
       site.agent.kill();
@@ -149,15 +152,21 @@ export async function recoveryRun(
     changePrimary(survivor, () => faults.ask("switchover", null));
     world.store.down = true;
   }
+  if (kind === "store-and-primary") {
+    links("cut");
+    run(seconds(2));
+    world.store.down = true;
+  }
   for (const site of lost) powerOff(site);
   if (kind === "later-epochs") links("mend");
   run(millis(chance.between(100, 10_000)));
   const { timeline: ownTimeline, position: ownPosition = 0 } = survivor.postgres?.disk ?? {};
 
   // The other survivors may have newer data, and be slow to switch.
-  if (kind === "store-only" && seed % 2 === 1)
+  if (isLossless && seed % 2 === 1)
     for (const [a, site] of siteList.entries())
-      if (site !== survivor) faults.inflict(fault("pause-agent", kernel.now, { a, lasts: seconds(10) }));
+      if (site !== survivor && site.host.up)
+        faults.inflict(fault("pause-agent", kernel.now, { a, lasts: seconds(10) }));
 
   let [steps, attempts] = [0, 0];
   for (let isDone = false; !isDone; run(millis(chance.between(0, 6000)))) {
@@ -172,6 +181,7 @@ export async function recoveryRun(
       name: region,
       topology: world.topology,
       clock: simulatedClock(kernel, survivor.host, life),
+      isContested: false,
       print: () => void step(),
       findSilent: async () => siteList.filter((site) => !site.host.up).map((site) => site.region),
       findRecovery: async () => served ?? memberships.get(region)?.recovery ?? null,
@@ -228,6 +238,7 @@ export async function recoveryRun(
   const firstEpoch = leaseAt(survivor)?.epoch ?? 0;
   let oldStopsBy = acks.find(({ timeline }) => timeline.epoch === firstEpoch)?.at ?? 0;
 
+  if (kind === "store-and-primary") links("mend");
   if (kind === "partitioned") links("cut");
   for (const site of lost) {
     site.host.boot(1000);
@@ -258,8 +269,7 @@ export async function recoveryRun(
   for (const { at, timeline, position } of acks) {
     const isOld = timeline.epoch < firstEpoch;
     check(!isOld || at < oldStopsBy, `${timeline.member} acknowledged a write for the old store`);
-    const hasSurvived =
-      lost.length === 0 || (ownTimeline && holds(ownTimeline, ownPosition, timeline, position));
+    const hasSurvived = isLossless || (ownTimeline && holds(ownTimeline, ownPosition, timeline, position));
     if (isOld ? hasSurvived : isSynchronous || at < failedAt)
       check(
         holds(final, Number.POSITIVE_INFINITY, timeline, position),
