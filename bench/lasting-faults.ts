@@ -21,11 +21,11 @@ import type { RunningSystem, System } from "./peers-parts/system.ts";
 
 const published = {
   "members/primary":
-    "cut-off sends-nothing loss-30 flapping gate-blocked replication-blocked edge-frozen edge-down agent-frozen postgres-frozen",
+    "cut-off lossy-etcd-leader flapping gate-blocked replication-blocked edge-frozen edge-down agent-frozen postgres-frozen",
   "members/standby": "cut-off flapping edge-frozen",
   "witness/primary": "cut-off flapping gate-blocked replication-blocked edge-frozen",
   "witness/standby": "flapping",
-  "witness/witness": "flapping slow-etcd-leader",
+  "witness/witness": "slow-etcd-leader lossy-etcd-leader",
   "patroni/primary": "cut-off flapping replication-blocked edge-frozen postgres-frozen",
 };
 const defaults = {
