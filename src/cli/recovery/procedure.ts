@@ -1,6 +1,6 @@
 /** The steps of `holdfast server store recover`. All progress is in the stores, so a second run continues the first. */
 import { recordIn } from "../../agent/store/decode.ts";
-import { hostOfMember } from "../../core/model/hosts.ts";
+import { hostOf, hostOfMember } from "../../core/model/hosts.ts";
 import type { HostName } from "../../core/model/id.ts";
 import { recoverCommand } from "../../core/model/pending-decision.ts";
 import { describeNames } from "../../core/model/primitives/describe.ts";
@@ -69,6 +69,10 @@ export async function recover(host: RecoveryHost, order: RecoveryOrder): Promise
   const [silent, { known, live }] = await Promise.all([host.findSilent(), readCurrentStore(host)]);
   const survivors = votersOf(topology).filter((name) => !silent.includes(name));
   const leases = servableBy(topology, survivors).map(({ name }) => live && leaseIn(live, name));
+  if (leases.length === 0 && topology.dataStores.length > 0)
+    refuse(
+      "no host that responds has a member that may become primary. Start a database host, or restore from the archive: docs/guide/point-in-time-recovery.md",
+    );
   const hasQuorum = (lease: LeaseRecord | null): lease is LeaseRecord =>
     lease !== null && isVoteQuorum(votersOn(lease, topology), (name) => survivors.includes(name));
   const isUsable = live !== null && leases.every(hasQuorum);
@@ -103,6 +107,14 @@ export async function recover(host: RecoveryHost, order: RecoveryOrder): Promise
     );
   for (const dataStore of topology.dataStores)
     host.print("risk", describeLoss(topology, dataStore, leaseIn(before, dataStore.name), survivors));
+  for (const member of topology.dataStores.flatMap((one) => candidatesOf(topology, one, survivors))) {
+    const report = decodedIn<AgentRecord>(before, recordKeys.agent(hostOf(member)))?.members[member.name];
+    if (report?.incarnation === null)
+      host.print(
+        "risk",
+        `${member.name} last reported no complete copy of the data, without which it cannot become primary`,
+      );
+  }
   if (order.isDryRun) return recovery;
   await host.install(recoveredRecords(topology, before, recovery));
   host.print("created", `a new control store for ${describeNames(survivors)}`);

@@ -93,7 +93,11 @@ export function recoveredLease(
   const voters = voterIdsOf(topology, recovery.survivors);
   if (before?.phase === "released") return { ...before, epoch, voters };
   const holder = before?.primary?.member ?? dataStore.members[0]?.name ?? "";
+  // Once upgraded data has had a primary, every member must switch to it, and the archive continues with it.
+  const { cutover, primary } = before ?? {};
+  const isUpgraded = cutover && primary && cutover.epoch < primary.epoch;
   return {
+    ...(isUpgraded && { cutover }),
     schema: 1,
     epoch,
     phase: "vacant",

@@ -1,4 +1,5 @@
 /** The rules of a recovery that the simulated disasters do not reach. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DataStore } from "../../../src/core/model/topology.ts";
@@ -10,6 +11,7 @@ import {
   recoveredLease,
 } from "../../../src/features/store-recovery/decisions.ts";
 import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
+import { committedLease } from "../../core/parts/lease.ts";
 
 function recovery(number: number, survivor: string): Recovery {
   return {
@@ -56,4 +58,14 @@ test("RECOVERY-4: a second recovery has later epochs than the first, even withou
   const epochOf = (number: number) =>
     recoveredLease(topology, topology.dataStores[0] as DataStore, null, recovery(number, "west")).epoch;
   assert.deepEqual([1, 2].map(epochOf), [1_000_000, 2_000_000]);
+});
+
+test("a recovered lease keeps a major upgrade once the new data has had a primary", () => {
+  const topology = topologyOf(plainShape);
+  const kept = (epoch: number) => {
+    const before = { ...committedLease, cutover: { id: "upgrade", epoch, members: {}, intactSince: 0 } };
+    return recoveredLease(topology, topology.dataStores[0]!, before, recovery(1, "west")).cutover?.id;
+  };
+  assert.equal(kept(committedLease.epoch - 1), "upgrade");
+  assert.equal(kept(committedLease.epoch), undefined);
 });
