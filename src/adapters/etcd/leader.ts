@@ -71,7 +71,7 @@ export async function resignNearestLeader(
     const { url, client, status } = await Promise.any(members.map(withStatus));
     if (status.header?.memberId !== status.leader) return false;
     const cluster = new EtcdCluster([url], (await options.access?.())?.tls);
-    const voters = (await cluster.members().finally(() => cluster.close())).filter(
+    const voters = (await cluster.members().finally(() => void cluster.close())).filter(
       ({ isLearner }) => !isLearner,
     );
     const successors = voters.map(({ id }) => BigInt(id)).filter((id) => id !== status.leader);

@@ -11,7 +11,7 @@ export async function planCronJobs(
   const database = databases.find(({ extensions }) => extensions.includes("pg_cron"));
   if (!database) return { settings: cronDefaults, notes: [] };
   const client = await cluster.connect(database.name);
-  const servers = await findOtherServers(client).finally(() => client.end());
+  const servers = await findOtherServers(client).finally(() => void client.end());
   if (servers.length === 0) {
     const note = `the jobs of pg_cron continue on whichever member is the primary, in background workers (${cronWorkersSetting} = on): max_worker_processes limits how many run at once`;
     return { settings: cronDefaults, notes: [note] };
