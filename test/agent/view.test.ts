@@ -181,7 +181,7 @@ test("an agent that has just started does not say that nobody serves", () => {
   const state = initialState({ self: "east", boot: "east-3", topology, at: 1000 });
   assert.match(
     viewStatus(state, 1010).servedBy,
-    /^this agent does not know whether writes to orders-db are served: it has just started /,
+    /^this agent does not know whether writes to orders-db are served: it has not read the control store /,
   );
 });
 

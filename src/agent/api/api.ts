@@ -123,8 +123,10 @@ export function createApi(options: ApiOptions): Api {
   ];
   app.use((c, next) => {
     // The middleware builds a web stream for each body, which costs more than a peer's whole request.
-    const isSmall = Number(c.req.header("content-length")) <= Math.min(bodyBytesMax, foreignBytesMax);
-    if (isSmall && c.req.header("transfer-encoding") === undefined) return next();
+    const { headers } = c.req.raw;
+    const isSmall =
+      Number(headers.get("content-length") ?? Number.NaN) <= Math.min(bodyBytesMax, foreignBytesMax);
+    if (isSmall && !headers.has("transfer-encoding")) return next();
     const isForeign = c.req.path.startsWith("/alarm/") || c.req.path === routes.login.path;
     return (c.req.path === routes.changeTopology.path ? many : isForeign ? foreign : few)(c, next);
   });
