@@ -42,7 +42,13 @@ const registry = [
 ];
 
 /** They compute without ever waiting. */
-const wholeCore = ["sim/", "integration/sim/", "full/sim/", ...registry];
+const wholeCore = [
+  "integration/edge/sql/moving.test.ts",
+  "sim/",
+  "integration/sim/",
+  "full/sim/",
+  ...registry,
+];
 
 export const declaredNeeds = { wholeMachine, deployment, registry, wholeCore };
 
