@@ -41,7 +41,7 @@ const registry = [
   "full/lifecycle/lifecycle.",
 ];
 
-/** They compute without ever waiting. */
+/** They compute without ever waiting, or must meet a time limit of the product while they compute. */
 const wholeCore = [
   "integration/edge/sql/moving.test.ts",
   "sim/",
