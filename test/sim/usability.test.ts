@@ -189,3 +189,10 @@ test("a majority is served while random faults last", () => {
   for (let seed = 1; seed <= (isThorough ? 500 : 10); seed++)
     assert.equal(run(livenessPlan(seed)).violation, null, `seed ${seed}`);
 });
+
+for (const [name, seed] of [
+  ["a standby restarts while replication is blocked", 302731],
+  ["the only standby flaps, and cannot reach the gate at all", 316472],
+  ["a switchover is due, and each renewal outlasts its interval", 318890],
+] as const)
+  test(`a majority is served if ${name}`, () => assert.equal(run(livenessPlan(seed)).violation, null));

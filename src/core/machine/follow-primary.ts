@@ -74,6 +74,8 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
   if (context.at < local.retryAt && !isNeededForCommits(context, draft, record))
     return scheduleWakeUp(draft, local.retryAt);
   if (reseed !== null) return rejoin(context, draft, upstream, reseed);
+  if (isCutOffStandby(draft, record, inspection))
+    return stayReadyForFailover(context, draft, record, inspection);
   const { timing } = context.state;
 
   switch (inspection.state) {
@@ -109,6 +111,31 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
     default:
       return inspection.state satisfies never;
   }
+}
+
+/** Whether this host cannot reach the primary's replication port, while a failover may need this member. */
+function isCutOffStandby(
+  { member, reachability }: DataStoreDraft,
+  { holder, epoch, durable }: LeaseRecord,
+  { state, incarnation }: MemberInspection,
+): boolean {
+  if (reachability?.epoch !== epoch || reachability.replication[holder] !== "down") return false;
+  const isPublished = durable.standbys.some(
+    (one) => one.member === member && one.incarnation === incarnation,
+  );
+  return isPublished && (state === "stopped" || state === "standby");
+}
+
+/** A rejoin would fail, and only a running standby counts as a successor (USABLE-3). */
+function stayReadyForFailover(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  { epoch }: LeaseRecord,
+  { state }: MemberInspection,
+): void {
+  if (state !== "stopped") return;
+  disarm(context, draft, epoch);
+  runOp(context, draft, { kind: "start-sealed", basis: 0 }, context.state.timing.stopWithinMs * 10);
 }
 
 /** Kills a hung member after `afterMs`, so that it can restart and either stream or be sealed. */

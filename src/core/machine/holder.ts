@@ -367,8 +367,6 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
   const inspection = inspectionOf(draft.local);
   // The lease is renewed only after an inspection has shown a primary (HOLDER-1).
   if (!inspection || inspection.state === "unknown") return;
-  if (inspection.state === "primary" || isStopping(draft)) renewIfDue(context, draft);
-  if (isBlockedByStorage(context, draft, record)) renewIfDue(context, draft);
   requestExtensionIfDue(context, draft);
   const holderState = holderStateOf(draft);
   if (!holderState) return;
@@ -394,6 +392,9 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
     sendGateMode(context, draft);
   advanceQuorum(context, draft, record);
   advanceChange(context, draft, record);
+  // The writes above renew the lease too. They come first, because a slow store leaves no gap between renewals.
+  if (inspection.state === "primary" || isStopping(draft)) renewIfDue(context, draft);
+  if (isBlockedByStorage(context, draft, record)) renewIfDue(context, draft);
   watchStorage(context, draft, record);
   // A primary is never reseeded, so this only refuses invalid requests.
   acceptReseed(context, draft, record);

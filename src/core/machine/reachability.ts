@@ -1,6 +1,6 @@
 /** Stores this agent's reports on the members' ports, reads those of other agents, and tells the probes what to look at. */
 
-import { isDoubtful, isUnreachable, type Reachability } from "../decide/usability.ts";
+import { isDoubtful, isUnreachable, majoritySees, type Reachability } from "../decide/usability.ts";
 import { memberPorts, type ReachabilityReport } from "../model/database/reachability.ts";
 import { hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName, StoreName } from "../model/id.ts";
@@ -84,7 +84,7 @@ export function inheritReachability({ state }: TransitionContext, draft: DataSto
   if (gates) draft.knownGates = Object.keys(gates).filter((member) => member !== draft.member);
 }
 
-/** Whether a standby's links flap: it keeps losing the primary, and a majority keeps losing the standby. */
+/** Whether a standby's links flap: it loses the primary, a majority loses the standby, and one of the two happens repeatedly. */
 export function hasFlappingLinks(
   state: AgentState,
   dataStore: DataStore,
@@ -92,9 +92,11 @@ export function hasFlappingLinks(
   standby: MemberName,
 ): boolean {
   const report = state.agents[hostOfMember(dataStore, standby) ?? ""]?.record.reachability?.[dataStore.name];
-  return (
-    report?.gate[primary] === "unstable" && isUnreachable(reachabilityOf(state, dataStore.name), standby)
-  );
+  const primaryGate = report?.gate[primary];
+  if (primaryGate !== "unstable" && primaryGate !== "down") return false;
+  const reachability = reachabilityOf(state, dataStore.name);
+  if (primaryGate === "unstable") return isUnreachable(reachability, standby);
+  return memberPorts.some((port) => majoritySees(reachability, standby, port, ["unstable"]));
 }
 
 /** Whether fewer published standbys stream than commits need. An asynchronous primary needs one to keep its RPO. */
