@@ -367,6 +367,12 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
   const inspection = inspectionOf(draft.local);
   // The lease is renewed only after an inspection has shown a primary (HOLDER-1).
   if (!inspection || inspection.state === "unknown") return;
+  const renew = () => {
+    if (inspection.state === "primary" || isStopping(draft)) renewIfDue(context, draft);
+    if (isBlockedByStorage(context, draft, record)) renewIfDue(context, draft);
+  };
+  // A restarted agent first finds out whether it still holds the lease.
+  if (holderStateOf(draft)?.renewedAt === Number.NEGATIVE_INFINITY) renew();
   requestExtensionIfDue(context, draft);
   const holderState = holderStateOf(draft);
   if (!holderState) return;
@@ -393,8 +399,7 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
   advanceQuorum(context, draft, record);
   advanceChange(context, draft, record);
   // The writes above renew the lease too. They come first, because a slow store leaves no gap between renewals.
-  if (inspection.state === "primary" || isStopping(draft)) renewIfDue(context, draft);
-  if (isBlockedByStorage(context, draft, record)) renewIfDue(context, draft);
+  renew();
   watchStorage(context, draft, record);
   // A primary is never reseeded, so this only refuses invalid requests.
   acceptReseed(context, draft, record);
