@@ -30,9 +30,9 @@ export class ServiceHabits {
     dropOldest(this.#wasSlow, kindsMax);
   }
 
-  /** Whether this kind of request was slow last time, or is new. A service that has never responded is not known to be alive. */
+  /** Whether this kind of request was slow last time, or is new. */
   mayBeSlow(kind: string): boolean {
-    return 0 < this.#slowest.ms && this.#wasSlow.get(kind) !== false;
+    return this.#wasSlow.get(kind) !== false;
   }
 
   /** How long a slow kind may occupy a worker; otherwise 0. A new kind does not count where each page has its own path. */

@@ -79,7 +79,12 @@ export class Overflow {
   readonly #queue = new StandingDelay();
   #forwardedDelayMs: SpanMs = 0;
   #local = { delayMs: 0, at: Number.NEGATIVE_INFINITY };
-  #longQueue: { readonly ms: SpanMs; readonly at: InstantMs; responses: number } | null = null;
+  #longQueue: {
+    readonly ms: SpanMs;
+    readonly at: InstantMs;
+    responses: number;
+    localResponses: number;
+  } | null = null;
   #newUsers: FallingShare = { share: 0, at: 0 };
   #sessions: FallingShare = { share: 0, at: 0 };
 
@@ -110,6 +115,7 @@ export class Overflow {
   }
 
   recordLocal(kind: string, tookMs: SpanMs, now: InstantMs): void {
+    if (this.#longQueue !== null) this.#longQueue.localResponses++;
     const fastestMs = this.#fastest.get(kind)?.ms ?? Math.min(tookMs, this.#fastestOfAllMs);
     const sinceMs = Math.max(0, now - Math.max(this.#queue.at + fadesMs, this.#local.at));
     this.#local = { delayMs: nextMean(this.#localDelayMs(now), tookMs - fastestMs), at: now };
@@ -137,10 +143,14 @@ export class Overflow {
     const { ms } = this.#queue;
     if (before !== null) before.responses++;
     const severity = this.#excessMs(now) / overload.excessMs;
+    // If new users make most of the requests already, the old sessions will soon have finished.
+    const isDraining =
+      before !== null && before.responses < before.localResponses && this.sessionShare(now) === 0;
+    const waitMs = isDraining ? overload.forMs : Math.max(overload.atLeastMs, overload.forMs / severity);
     if (severity < 1) this.#longQueue = null;
-    else if (before === null) this.#longQueue = { ms, at: now, responses: 0 };
-    else if (before.at + Math.max(overload.atLeastMs, overload.forMs / severity) <= now) {
-      this.#longQueue = { ms, at: now, responses: 0 };
+    else if (before === null) this.#longQueue = { ms, at: now, responses: 0, localResponses: 0 };
+    else if (before.at + waitMs <= now) {
+      this.#longQueue = { ms, at: now, responses: 0, localResponses: 0 };
       // Little's law.
       const waiting = (ms * before.responses) / (now - before.at);
       if (before.ms <= ms && overload.waiting <= waiting)
