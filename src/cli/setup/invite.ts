@@ -1,5 +1,6 @@
 /** Makes invitations for other hosts. */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { bindToData } from "../../agent/process/etcd-settings.ts";
 import {
   invitationsIn,
@@ -9,8 +10,9 @@ import {
 import { inviterCertificate } from "../../agent/process/join/inviter-certificate.ts";
 import { timeOf } from "../../agent/process/join/join-server.ts";
 import { localEtcdMember } from "../../agent/process/local-etcd-member.ts";
+import { timing } from "../../core/machine/timing.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
-import { hostViews } from "../../core/model/status.ts";
+import { hostViews, type StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { isRestricted, isWitness, whyNoPasswords } from "../../host/witness-secrets.ts";
@@ -78,8 +80,8 @@ export async function inviteOne(region: string, options: HostDirectories): Promi
       `${lacking}, so it cannot invite ${region}: run this command on a host with a database`,
       exit.refused,
     );
-  const view = await statusOf(topology, files.token);
-  if (view && hostViews(view).find(({ name }) => name === region)?.agentAlive)
+  const view = await statusAfterStop(topology, files.token, region);
+  if (hasLiveAgent(view, region))
     return reportError(
       `${region} already has a running agent: stop that agent first if another host is to replace it`,
       exit.refused,
@@ -109,4 +111,20 @@ function whyNobody(topology: Topology, region: string): string {
     "  2. holdfast config apply next.yaml",
     `  3. holdfast invite ${region}`,
   ].join("\n");
+}
+
+const hasLiveAgent = (view: StatusView | null, host: string): boolean =>
+  view !== null && hostViews(view).some(({ name, agentAlive }) => name === host && agentAlive);
+
+/** An agent that has just been stopped still counts as alive for some seconds, so this waits that long. */
+async function statusAfterStop(
+  topology: Topology,
+  tokenFile: string,
+  host: string,
+): Promise<StatusView | null> {
+  for (const silentAt = performance.now() + timing(topology.profile).silentMs; ; await sleep(500)) {
+    const isLastCheck = silentAt < performance.now();
+    const view = await statusOf(topology, tokenFile);
+    if (isLastCheck || !hasLiveAgent(view, host)) return view;
+  }
 }
