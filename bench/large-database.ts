@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- large-database`: an absent standby, a clone, a trial restore and a switchover, with much data, steady writes and slow disks.
+ * `npm run bench -- large-database`: an absent standby, a clone, a backup and a switchover, with much data, steady writes and slow disks.
  *
- *     npm run bench -- large-database --megabytes 10240 --disk-rate 125 --profile fitted --only absent,clone,trial,switchover --json FILE
+ *     npm run bench -- large-database --megabytes 10240 --disk-rate 125 --profile fitted --only absent,clone,backup,switchover --json FILE
  *
  * Needs Linux, root, what `holdfast test lab` needs, PostgreSQL's contrib, and disk space for five times the data. Two members and a witness
  * run with an archive that both members can read. Each member's disk writes `--disk-rate` MB/s (blkio of cgroup v1; 0: no limit).
@@ -9,29 +9,31 @@
  *
  * - absent: the standby's agent and PostgreSQL are down while WAL of a fifth of the data's size is written.
  * - clone: the standby's data is deleted, and cloned while the primary writes twice its `max_slot_wal_keep_size`, which is lowered to a twentieth of the data.
- * - trial: a new base backup, and updates of a fifth of the data, are restored and checked on the primary's disk.
+ * - backup: a bucket is added to the archive, and the agents take and test its first base backup. This needs SeaweedFS or MinIO.
  * - switchover: with a fifth of the data in dirty buffers, and pg_recvlogical on a logical slot.
  *
  * Exits 1 if a request fails, a row is lost, or a phase does not take the expected path.
  */
 
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { loadavg } from "node:os";
 import { dirname, join } from "node:path";
-import { text as readText } from "node:stream/consumers";
+import { promisify } from "node:util";
 import { Client } from "pg";
 import { parseAllDocuments } from "yaml";
 import { treePathsOf } from "../src/adapters/postgres/server/process/postmaster.ts";
 import { killTree } from "../src/adapters/postgres/server/process/process-tree.ts";
 import { until } from "../src/adapters/postgres/until.ts";
-import type { TaskInput, TaskOutput } from "../src/agent/process/archive-task.ts";
 import type { ProfileName } from "../src/core/model/profile.ts";
 import type { Member } from "../src/core/model/topology.ts";
-import { programFile } from "../src/host/program-file.ts";
 import { untilRedundant } from "../src/lab/drill.ts";
 import { regionNames } from "../src/lab/layout.ts";
+import { machineAddress } from "../src/lab/net/network.ts";
+import { runTool } from "../src/lab/net/tool.ts";
+import { startS3 } from "../test/adapters/objects/s3-server.ts";
+import { cli } from "./failover-parts/run.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { startBenchLab } from "./parts/lab.ts";
 import { writeResults } from "./parts/results.ts";
@@ -42,15 +44,15 @@ const values = benchFlags(import.meta.url, {
   megabytes: { type: "string", default: "10240" },
   "disk-rate": { type: "string", default: "125" },
   profile: { type: "string", default: "fitted" },
-  only: { type: "string", default: "absent,clone,trial,switchover" },
+  only: { type: "string", default: "absent,clone,backup,switchover" },
   json: { type: "string" },
 });
 const dataMb = numberFlag("megabytes", values.megabytes, 500);
 const diskRate = numberFlag("disk-rate", values["disk-rate"], 0);
 if (diskRate > 0 && !canThrottle) refuse("this system has no blkio controller: pass --disk-rate 0");
 const chosen = values.only.split(",");
-const phases = [absent, clone, trial, switchover].filter(({ name }) => chosen.includes(name));
-if (phases.length !== chosen.length) refuse("--only takes absent, clone, trial and switchover");
+const phases = [absent, clone, backup, switchover].filter(({ name }) => chosen.includes(name));
+if (phases.length !== chosen.length) refuse("--only takes absent, clone, backup and switchover");
 const fifthMb = Math.ceil(dataMb / 5);
 const pagesPerMb = 128;
 const dataStore = "orders-db";
@@ -203,36 +205,39 @@ async function updatePages(megabytes: number): Promise<void> {
     await sql(`update filler set n = n + 1 where ctid >= '(${page},0)' and ctid < '(${page + 8192},0)'`);
 }
 
-/** Runs a task of the primary's agent in its network, without waiting for the schedule. */
-async function runTask(order: TaskInput["order"]) {
-  const program = [process.execPath, programFile("src/agent/process/archive-main.ts")];
-  const [command = "", ...args] = [...world.region(primary.region).prefix, ...program];
-  const child = spawn(command, args, { stdio: ["pipe", "pipe", "inherit"] });
-  child.stdin.write(`${JSON.stringify({ order, secretsDir: world.layout.secretsDir })}\n`);
-  const response = JSON.parse(await readText(child.stdout)) as TaskOutput;
-  if ("outcome" in response) return response.outcome;
-  throw new Error(JSON.stringify(response));
+async function backup() {
+  const { root, topologyFile } = world.layout;
+  await using server = await startS3(machineAddress(lab.network.record.slot));
+  const { kind: _, ...s3 } = server.place;
+  const documents = parseAllDocuments(readFileSync(topologyFile, "utf8"));
+  const store = documents.find((one) => one.get("kind") === "DataStore");
+  const { places } = store?.toJS().spec.archive ?? {};
+  store?.setIn(["spec", "archive", "places"], [...places, { name: "bucket", to: { s3 } }]);
+  const next = join(root, "with-bucket.yaml");
+  writeFileSync(next, documents.join(""));
+  const logStarts = members.map((member) => agentLog(member).length);
+  const [from, trafficBefore] = [performance.now(), primaryTrafficMb()];
+  await promisify(execFile)(process.execPath, [cli, "config", "apply", next, "--state", lab.stateFile]);
+  const loggedBy = async (event: string) => {
+    const find = () => members.find((member, at) => agentLog(member).includes(event, logStarts[at]));
+    await waitFor(find);
+    return find()?.region;
+  };
+  const takenIn = await loggedBy("has the base backup");
+  const backupSeconds = secondsSince(from);
+  const testedIn = await loggedBy("had a trial restore");
+  const trafficMb = Math.round(primaryTrafficMb() - trafficBefore);
+  const isExpected = takenIn === standby.region && testedIn === standby.region && trafficMb < dataMb / 20;
+  return { from, backupSeconds, takenIn, testedIn, trafficMb, isExpected };
 }
 
-async function trial() {
-  const [store] = lab.topology.dataStores;
-  const [place] = store?.archive?.places ?? [];
-  if (!store || !place) throw new Error("the lab has no archive");
-  const order = { topology: lab.topology.name, region: primary.region, store, place };
-  const since = Date.now();
-  await runTask({ ...order, kind: "back-up", keepMs: 86_400_000, dueAfter: since, walFrom: 0 });
-  await updatePages(fifthMb);
-  const commit = () => sql("insert into bulk values ('') returning pg_current_xact_id()");
-  const before = await commit();
-  const to = Date.now() + 1;
-  await sql("checkpoint");
-  const xids = { before, after: await commit() };
-  const position = await sql("select pg_current_wal_lsn()");
-  await waitFor(async () => (await sql(`select ${archived} >= '${position}'`)) === "true");
-  const from = performance.now();
-  const folder = `${primary.dataDir}.holdfast/proof-bench`;
-  const { proof } = await runTask({ ...order, kind: "prove", to, xids, since, folder });
-  return { from, problem: proof?.problem, isExpected: proof?.problem === "" };
+/** What the primary's region has sent and received, including WAL and etcd. Any copy between the two members would be in it. */
+function primaryTrafficMb(): number {
+  const namespace = lab.network.regions.find(({ name }) => name === primary.region)?.namespace ?? "";
+  const [{ stats64 }] = JSON.parse(
+    runTool("ip", ["-n", namespace, "-json", "-stats", "link", "show", "eth0"]),
+  );
+  return (stats64.rx.bytes + stats64.tx.bytes) / 2 ** 20;
 }
 
 async function switchover() {

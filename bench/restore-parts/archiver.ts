@@ -15,8 +15,8 @@ export interface Restore {
 export interface Archiver extends Disposable {
   /** Of the member, from its start on. */
   readonly settings: Readonly<Record<string, string>>;
-  /** Takes a base backup, and archives from then on. */
-  begin(member: Database): Promise<void>;
+  /** Takes a base backup, and archives from then on. Resolves with the duration of the backup. */
+  begin(member: Database): Promise<SpanMs>;
   /** Resolves when the archive has all WAL up to now. */
   catchUp(): Promise<void>;
   /** Into an empty folder, which is removed afterwards. */

@@ -5,7 +5,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { openDestination, planRestore, restoreFromArchive } from "../../src/adapters/adapters.ts";
 import { ratesOf, restoreMs } from "../../src/core/archive/estimate.ts";
 import type { ArchivedUpTo } from "../../src/core/model/archive.ts";
-import type { WallMs } from "../../src/core/model/time.ts";
+import type { SpanMs, WallMs } from "../../src/core/model/time.ts";
 import type { Database } from "../../src/ports/database.ts";
 import { backUp, clock, countRows, shipAll } from "../../test/adapters/postgres/archive/archived.ts";
 import type { Lab } from "../../test/adapters/postgres/lab.ts";
@@ -35,9 +35,10 @@ export class HoldfastArchiver implements Archiver {
     );
   }
 
-  async begin(member: Database): Promise<void> {
+  async begin(member: Database): Promise<SpanMs> {
     this.#member = member;
     await this.catchUp();
+    const began = performance.now();
     await backUp(this.#lab, this.#place, hour);
     const { signal } = this.#ending;
     const go = async () => {
@@ -45,6 +46,7 @@ export class HoldfastArchiver implements Archiver {
     };
     // A failure is that of the next `catchUp` too.
     go().catch(() => undefined);
+    return performance.now() - began;
   }
 
   async catchUp(): Promise<void> {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import { findOsUser } from "../../src/adapters/postgres/server/os-user.ts";
-import type { WallMs } from "../../src/core/model/time.ts";
+import type { SpanMs, WallMs } from "../../src/core/model/time.ts";
 import { countRows } from "../../test/adapters/postgres/archive/archived.ts";
 import { type Lab, secrets } from "../../test/adapters/postgres/lab.ts";
 import { type Archiver, hour, type Restore } from "./archiver.ts";
@@ -74,12 +74,15 @@ pg1-database=postgres
     await run("pgbackrest", [`--config=${this.#config}`, "--stanza=bench", ...args], asPostgres);
   }
 
-  async begin(): Promise<void> {
+  async begin(): Promise<SpanMs> {
     await this.#run("stanza-create");
     writeFileSync(this.#begun, "");
+    const began = performance.now();
     await this.#run("--type=full", "backup");
+    const backupMs = performance.now() - began;
     // It knows the end of a backup to the second, and restores no moment within that.
     await pause(1000);
+    return backupMs;
   }
 
   catchUp(): Promise<void> {

@@ -35,7 +35,7 @@ export interface S3Server extends AsyncDisposable {
   lockedBucket(): Promise<{ readonly place: ArchiveBucket; destroy(name: string): Promise<number> }>;
 }
 
-export async function startS3(): Promise<S3Server> {
+export async function startS3(host = "127.0.0.1"): Promise<S3Server> {
   const root = mkdtempSync(join(tmpdir(), "holdfast-s3-"));
   const fileFor = ({ id, secret }: typeof writerKey) => {
     const file = join(root, `${id}.credentials`);
@@ -82,9 +82,9 @@ export async function startS3(): Promise<S3Server> {
     pipeline(asked, onward, () => undefined);
   };
   const proxy = createServer((asked, answer) => void relay(asked, answer));
-  await new Promise<void>((resolve) => proxy.listen(front, "127.0.0.1", resolve));
+  await new Promise<void>((resolve) => proxy.listen(front, host, resolve));
   const place: ArchiveBucket = {
-    ...{ kind: "s3", endpoint: `http://127.0.0.1:${front}`, bucket: "archive", prefix: "test" },
+    ...{ kind: "s3", endpoint: `http://${host}:${front}`, bucket: "archive", prefix: "test" },
     ...{ region: "us-east-1", jurisdiction: "eu", credentialsFile },
   };
   const close = async () => {
