@@ -55,6 +55,7 @@ export const failureKinds: readonly FailureKind[] = [
       "second-loss-freeze",
       "agent-freeze",
       "postgres-freeze",
+      "postgres-freeze-fitted",
       "machine-busy",
       "machine-busy-balanced",
       "machine-busy-fitted",

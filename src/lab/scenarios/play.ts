@@ -204,6 +204,7 @@ function startClients({ lab, scenario }: PlayOptions): Clients[] {
     const request = {
       run,
       places: [{ name: `inside ${name}`, edges: [edge.url] }],
+      ...scenario.load,
       ordersPerSecond: scenario.load.ordersPerSecond * insideShare,
       readsPerSecond: 0,
       // Not idempotent, so that the client waits for each sent order to the end and sees a late

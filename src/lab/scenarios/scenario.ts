@@ -187,6 +187,8 @@ const scenario = z.strictObject({
       /** The clients inside the regions add one and a half times as many. Three regions on two cores can carry little more. */
       ordersPerSecond: z.number().positive().default(20),
       readsPerSecond: z.number().min(0).default(20),
+      /** How long clients wait for their first try. */
+      attemptTimeoutMs: z.number().positive().max(10_000).exactOptional(),
     })
     .prefault({}),
   /** The region that leads etcd when the faults begin, or null for any region. */
