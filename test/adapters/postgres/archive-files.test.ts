@@ -724,6 +724,40 @@ test("a restore in place from a monthly backup keeps the later ones, and the WAL
   assert.equal((await planRestore(place, noon + 35 * day + 1000, within())).backup.name, "b5");
 });
 
+test("a time whose WAL was removed after a monthly backup is refused, also before a major upgrade", async () => {
+  const place = await archiveWith(9, 7 * day);
+  const [upgraded, at, wal] = ["8-00000001-a", noon + 72 * day, new MadeWal()];
+  wal.fill(segment);
+  await addTimeline(place, upgraded, { major: 16, startedAt: at });
+  await addBackup(place, "new", { systemId: "8", major: 16, takenAt: at, endedAt: at + 1000 });
+  await addWal(place, upgraded, wal);
+  await pruneArchive(place, 2 * day, noon + 78 * day, within(), 2);
+  for (const days of [60, 20])
+    await assert.rejects(planRestore(place, noon + days * day, within()), {
+      code: "HOLDFAST_RESTORE_IMPOSSIBLE",
+    });
+  assert.equal((await planRestore(place, noon + 35 * day + 1000, within())).backup.name, "b5");
+});
+
+test("a monthly backup stays restorable and intact if a restore in place went back to just after it", async () => {
+  const place = placeIn();
+  await restoredInPlace(place);
+  const { history = "" } = (await readCatalogue(place, within())).timelines.get("7-00000002-b") ?? {};
+  await place.put("wal/7-00000002-b/00000002.history", Buffer.from(history), within());
+  const [begin, at, wal] = [3 * segment, noon + 7 * day, new MadeWal()];
+  wal.fill(3 * segment);
+  await addWal(place, "7-00000002-b", wal, [1, 2], 2);
+  await addBackup(place, "b", { timeline: 2, begin, end: begin + 100, takenAt: at, endedAt: at + 1000 });
+  await pruneArchive(place, day, at + 2 * day, within(), 2);
+  assert.deepEqual(
+    await Promise.all([
+      planRestore(place, noon + 1000, within()).then(({ backup }) => backup.name, String),
+      verifyArchive(place, () => undefined, within()).then(({ damages }) => damages),
+    ]),
+    ["a", []],
+  );
+});
+
 test("the routine check downloads the record of one backup", async (t) => {
   const place = await archiveWith(3, day);
   const get = t.mock.method(place, "get");

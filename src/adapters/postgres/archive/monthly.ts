@@ -41,6 +41,13 @@ export async function chooseMonthly(
   return chosen;
 }
 
+/** The only timeline whose history keeps the WAL of a monthly backup. A major upgrade or a restore in place may have left it. */
+export function keptTimeline(catalogue: Catalogue, backup: ArchivedBackup): string {
+  return (
+    [...catalogue.timelines.keys()].findLast((id) => backupsInLineage(catalogue, id).includes(backup)) ?? ""
+  );
+}
+
 function monthOf(at: WallMs): number {
   const date = new Date(at);
   return 12 * date.getUTCFullYear() + date.getUTCMonth();
@@ -53,10 +60,9 @@ async function walToKeep(
   backup: ArchivedBackup,
   signal: AbortSignal,
 ): Promise<readonly string[] | null> {
-  // The backup stays valid when a major upgrade or a restore in place has left its timeline.
-  const [id, last] =
-    [...catalogue.timelines].findLast(([one]) => backupsInLineage(catalogue, one).includes(backup)) ?? [];
-  if (!id || !last) return null;
+  const id = keptTimeline(catalogue, backup);
+  const last = catalogue.timelines.get(id);
+  if (!last) return null;
   const { segments } = await segmentsFrom(
     place,
     lineageOf(catalogue, id),

@@ -22,6 +22,7 @@ import {
   requireNewest,
 } from "./catalogue.ts";
 import { findRecoveryStop, type RecoveryStop } from "./find-stop.ts";
+import { keptTimeline, listMonthly } from "./monthly.ts";
 import { type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
 
 export interface RestorePlan {
@@ -70,14 +71,40 @@ export async function planRestore(
   }
 }
 
-/** RESTORE-7 */
 async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal): Promise<RestorePlan> {
   const catalogue = await readCatalogue(place, signal);
+  const monthly = await listMonthly(place, signal);
+  const earlier = catalogue.backups.filter(({ endedAt }) => to !== null && endedAt <= to);
+  const nearest = earlier.at(-1);
+  const planning = planAcrossHistories(place, catalogue, monthly, to, signal);
+  if (!nearest || nearest.endedAt === to || earlier.some(({ name }) => !monthly.has(name))) return planning;
+  // Beyond the retention period, the end of the WAL is neither damage nor the end of its timeline.
+  const plan = await planning.catch((error: unknown) => {
+    if (error instanceof HoldfastError && error.code === "HOLDFAST_ARCHIVE_DAMAGED") return null;
+    throw error;
+  });
+  if (plan?.isProven) return plan;
+  throw new HoldfastError(
+    "HOLDFAST_RESTORE_IMPOSSIBLE",
+    `${place.title} keeps only monthly backups of that time: "--to ${new Date(nearest.endedAt).toISOString()}" restores the last one before it`,
+  );
+}
+
+/** RESTORE-7 */
+async function planAcrossHistories(
+  place: Objects,
+  catalogue: Catalogue,
+  monthly: ReadonlySet<string>,
+  to: WallMs | null,
+  signal: AbortSignal,
+): Promise<RestorePlan> {
   const newest = [...catalogue.timelines.keys()].at(-1) ?? "";
   // A monthly backup is restored to its exact end. Other histories may have no WAL of that time any more.
   const exact = catalogue.backups.find(({ endedAt }) => endedAt === to);
   const hasBackup = (id: string) =>
-    backupsInLineage(catalogue, id).some((one) => (exact ? one === exact : one.endedAt <= (to ?? 0)));
+    exact && monthly.has(exact.name)
+      ? id === keptTimeline(catalogue, exact)
+      : backupsInLineage(catalogue, id).some((one) => (exact ? one === exact : one.endedAt <= (to ?? 0)));
   const left = to === null ? [] : abandonedTimelines(catalogue, to).filter(hasBackup);
   // No backup of the newest cluster reaches back before a major upgrade.
   const [first = newest, ...others] = hasBackup(newest) ? [newest, ...left] : left;

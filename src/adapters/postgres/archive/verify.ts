@@ -18,7 +18,7 @@ import {
   readCatalogue,
   requireNewest,
 } from "./catalogue.ts";
-import { listMonthly } from "./monthly.ts";
+import { keptTimeline, listMonthly } from "./monthly.ts";
 import { readArchived, type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
 
 export interface Verified {
@@ -129,7 +129,9 @@ export async function verifyArchive(
   const wal = new Map<string | undefined, Segment>();
   // RESTORE-7. An abandoned timeline may end before the WAL of its last backup was archived.
   for (const last of [id, ...abandonedTimelines(catalogue, since)]) {
-    const onWay = backupsInLineage(catalogue, last).filter((one) => backups.includes(one));
+    const onWay = backupsInLineage(catalogue, last).filter(
+      (one) => backups.includes(one) && (!monthly.has(one.name) || keptTimeline(catalogue, one) === last),
+    );
     const way = lineageOf(catalogue, last);
     // Behind a gap, the next backup begins again.
     for (let [from] = onWay; from && newest; ) {
