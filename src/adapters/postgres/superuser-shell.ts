@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { defaultDatabase } from "../../core/model/database/postgres.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
 import { homeOf } from "../../host/accounts.ts";
+import { jsonIn } from "../../host/files/best-effort.ts";
 import { findProgram } from "../../host/find-program.ts";
 import { stateDirectoryOf } from "./adopt/adopt.ts";
 import { DatabaseError } from "./database-error.ts";
@@ -11,14 +12,18 @@ import { socketDirectory } from "./open.ts";
 import { findOsUser } from "./server/os-user.ts";
 import { findBinaries, majorOf } from "./server/process/binaries.ts";
 import { readAdoptedSettings } from "./server/storage/adopted-settings.ts";
+import { markerFile } from "./server/storage/member-file.ts";
 
 /** The variables that psql inherits. Others may hold root's secrets, or point psql at another server. */
 const inherited =
   /^(PATH|TERM|COLUMNS|TZ|LANG|LC_\w+|PAGER|LESS|EDITOR|VISUAL|PSQL\w+|PG(DATABASE|OPTIONS|APPNAME|TZ|CLIENTENCODING))$/;
 
 /** The member's role according to its files, or null if this user sees no data of it on this host. */
-export function localRoleOf({ dataDir }: Member): "primary" | "standby" | null {
+export function localRoleOf({ name, dataDir }: Member): "primary" | "standby" | null {
   if (!existsSync(join(dataDir, "PG_VERSION"))) return null;
+  // Members on different hosts may have the same path.
+  const marker = jsonIn<{ member: string }>(join(dataDir, markerFile));
+  if (marker !== null && marker.member !== name) return null;
   return existsSync(join(dataDir, "standby.signal")) ? "standby" : "primary";
 }
 

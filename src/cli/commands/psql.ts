@@ -21,6 +21,8 @@ export function register(program: Command): void {
     .argument("[arguments...]", "arguments and options for psql")
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
     .option("--member <name>", "member to connect to, if this host has several; default: the primary")
+    // -h is psql's option for the host.
+    .helpOption("--help")
     .allowUnknownOption()
     .action(run);
 }
