@@ -31,6 +31,8 @@ test("added, changed and removed lines are edits, but comments and the files of 
     [rules.replace("a peer", "a md5"), 1],
     [rules.replace("local all a", "#local all a"), 1],
     ["local all all peer\n", 1],
+    [rules.replace(/(.*\n)(.*\n)/, "$2$1"), 1],
+    [`local all b peer\n${rules}`, 1],
   ] as const) {
     write("pg_hba.conf", text);
     assert.equal((await findEdits(paths)).get("pg_hba.conf")?.length, count, text);
@@ -49,4 +51,18 @@ test("a dropped edit is reported until a generated file has it", async (t) => {
   assert.equal(readFileSync(saved.get("postgresql.auto.conf") ?? "", "utf8"), "work_mem = '7MB'\n");
   write("postgresql.conf", withChecksums("pg-a", "work_mem = '7MB'\n"));
   assert.deepEqual([...(await reviewSavedEdits(paths)).keys()], ["pg_hba.conf"]);
+});
+
+test("dropped libraries are forgotten once they are preloaded beside Holdfast's own", async (t) => {
+  const { write, paths } = member(t);
+  write("postgresql.auto.conf", "shared_preload_libraries = 'pg_cron, pgaudit'\n");
+  await saveEdits(paths);
+  for (const [libraries, count] of [
+    ["pg_cron", 1],
+    ["pg_cron, pgaudit", 0],
+  ] as const) {
+    const line = `shared_preload_libraries = 'libpqwalreceiver, plpgsql, ${libraries}'\n`;
+    write("postgresql.conf", withChecksums("pg-a", line));
+    assert.equal((await reviewSavedEdits(paths)).size, count);
+  }
 });

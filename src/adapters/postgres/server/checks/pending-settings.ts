@@ -7,7 +7,9 @@ import {
 import { readPrimaryLimits } from "../hot-standby-limits.ts";
 import type { Server } from "../server.ts";
 import type { PreparedQuery } from "../session.ts";
+import { pathsOf } from "../settings/configuration.ts";
 import { configuredLimitsOf } from "../settings/settings.ts";
+import { autoConfFile, findEdits } from "../storage/manual-edits.ts";
 
 interface Row extends PendingSetting {
   readonly pending: boolean;
@@ -15,14 +17,15 @@ interface Row extends PendingSetting {
 
 /**
  * `is` is the current value, and `will` the value after a restart. The configuration is read only if a setting is pending. If
- * several lines set it, the last one counts.
+ * several lines set it, the last one counts, except that of ALTER SYSTEM.
  */
 const pendingQuery: PreparedQuery = {
   name: "pending-settings",
   text: `
   select s.name, current_setting(s.name) as is, s.pending_restart as pending,
     case when s.pending_restart then
-      (select f.setting from pg_file_settings f where lower(f.name) = lower(s.name) order by f.seqno desc limit 1) end as will
+      (select f.setting from pg_file_settings f where lower(f.name) = lower(s.name) and f.sourcefile not like '%/${autoConfFile}'
+        order by f.seqno desc limit 1) end as will
   from pg_settings s
   where s.pending_restart or s.name in (${hotStandbySettingNames.map((name) => `'${name}'`).join(", ")})
   order by s.name limit 20`,
@@ -42,9 +45,20 @@ export async function readEffectiveSettings(
   const rows = await server.monitoringQuery<Row>(pendingQuery, timeoutMs);
   const pending = rows.filter((row) => row.pending).map(({ name, is, will }) => ({ name, is, will }));
   return {
-    pending: [...pending, ...loweredByRestart(server, role, rows)],
+    pending: [...(await withoutEdits(server, pending)), ...loweredByRestart(server, role, rows)],
     hotStandbyLimits: limitsReportOf(server, rows),
   };
+}
+
+/** Leaves out what is pending only through ALTER SYSTEM or a manual edit, which a start drops. */
+async function withoutEdits(server: Server, pending: readonly PendingSetting[]) {
+  if (pending.length === 0) return pending;
+  const edits = await findEdits(pathsOf(server.context));
+  return pending.filter(({ name, is, will }) => {
+    const isEditedIn = (file: string) =>
+      edits.get(file)?.some((line) => line.toLowerCase().split(/[\s=]/)[0] === name.toLowerCase());
+    return !isEditedIn("postgresql.conf") && !(isEditedIn(autoConfFile) && (will ?? is) === is);
+  });
 }
 
 /**

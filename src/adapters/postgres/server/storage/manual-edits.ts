@@ -27,6 +27,7 @@ export interface MemberPaths {
 
 const checksumsPrefix = (member: string) => `# Line checksums of ${member}: `;
 const removalNote = "(a generated line was removed)";
+const orderNote = "(generated lines were reordered)";
 
 export function withChecksums(member: string, text: string): string {
   return `${text}${checksumsPrefix(member)}${linesOf(text).map(checksumOf).join(" ")}\n`;
@@ -52,6 +53,8 @@ export async function findEdits({ member, dataDir }: MemberPaths): Promise<Reado
     const added = lines.filter((line) => !checksums?.includes(checksumOf(line)));
     if (added.length > 0) edits.set(name, added);
     else if (lines.length < (checksums?.length ?? 0)) edits.set(name, [removalNote]);
+    // The first access rule that matches decides.
+    else if (lines.some((line, at) => checksumOf(line) !== checksums?.[at])) edits.set(name, [orderNote]);
   }
   return edits;
 }
@@ -102,6 +105,11 @@ function linesOf(text: string): string[] {
 /** Ignores differences in spacing and quoting, and trailing comments. */
 function missingFrom(text: string, lines: readonly string[]): readonly string[] {
   const normalize = (line: string) => line.replace(/\s#[^'"]*$|[\s'"=]/g, "");
-  const present = new Set(linesOf(text).map(normalize));
-  return lines.filter((line) => !present.has(normalize(line)));
+  // The generated list of libraries also has Holdfast's own.
+  const partsOf = (line: string) =>
+    normalize(line)
+      .match(/^shared_preload_libraries(.*)/)?.[1]
+      ?.split(",") ?? [normalize(line)];
+  const present = new Set(linesOf(text).flatMap(partsOf));
+  return lines.filter((line) => !partsOf(line).every((part) => present.has(part)));
 }

@@ -1,5 +1,6 @@
 /** What Holdfast's promises rest on stays as it was set, and what people may set against them is named for as long as it stands. */
 import assert from "node:assert/strict";
+import { appendFileSync } from "node:fs";
 import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import type { MemberInspection } from "../../../../../src/core/model/inspection.ts";
@@ -63,6 +64,26 @@ for (const { name, binDir } of await installations()) {
     ok(await a.freeze(within(5000)));
     assert.equal((await a.inspect(5000)).frozen, true);
     await admin.end();
+  });
+
+  test(`${name}: a value that the next start drops is not reported as waiting for a restart`, {
+    timeout: 120_000,
+  }, async () => {
+    await using lab = await Lab.make(binDir, ["pg-a"]);
+    const first = await lab.open("pg-a");
+    ok(await first.initialize({ epoch: 1 }, within(60_000)));
+    ok(await first.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(30_000)));
+    await first.close();
+    const a = await lab.open("pg-a", { settings: { shared_buffers: "40MB" } });
+    await seen(a, ({ pending }) => pending !== undefined);
+    const admin = await lab.admin("pg-a");
+    appendFileSync(`${lab.member("pg-a").dataDir}/postgresql.conf`, "max_files_per_process = 500\n");
+    for (const line of ["max_connections = 150", "track_commit_timestamp = on", "shared_buffers = '48MB'"])
+      await admin.query(`alter system set ${line}`);
+    await admin.query("select pg_reload_conf()");
+    await admin.end();
+    const { pending } = await seen(a, ({ refused = "" }) => refused.includes("48MB"));
+    assert.deepEqual(pending, [{ name: "shared_buffers", is: "32MB", will: "40MB" }]);
   });
 
   test(`${name}: asynchronous commits are reported until the last affected session closes`, {
