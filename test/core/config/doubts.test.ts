@@ -44,6 +44,12 @@ const rows: readonly (readonly [
   hint: RegExp,
 ])[] = [
   [
+    edit(three, "  members:", '  hba: ["host all analyst all reject"]\n  members:'),
+    "warning",
+    /does not reject analyst/,
+    /NOLOGIN/,
+  ],
+  [
     edit(three, "  members:", '  hba: ["hostssl orders analyst samehost cert"]\n  members:'),
     "warning",
     /matches no client of an edge/,

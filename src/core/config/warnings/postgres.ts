@@ -17,6 +17,7 @@ export function postgresWarnings({ DataStore }: Drafts): readonly DraftWarning[]
       ...notPreloaded(draft),
       ...rulesForClients(draft),
       ...encryptedRules(draft),
+      ...rejectedRoles(draft),
     ];
     const { locale, roles } = draft.spec;
     const name = locale?.name;
@@ -159,6 +160,24 @@ function wrongUnits(draft: Draft<"DataStore">): readonly DraftWarning[] {
     const path = ["spec", "settings", name];
     return [
       { severity: "error", cause: `unit ${name}`, draft, path, message, hint: `write ${number}${meant}` },
+    ];
+  });
+}
+
+/** Holdfast's own rules come first, and role memberships are not in the topology. */
+function rejectedRoles(draft: Draft<"DataStore">): readonly DraftWarning[] {
+  return (draft.spec.hba ?? []).flatMap((line = "", at): readonly DraftWarning[] => {
+    const [type = "", , role = "all", ...rest] = line.replace(/#.*/, "").trim().split(/\s+/);
+    if (!type.startsWith("host") || role === "all" || !rest.includes("reject")) return [];
+    return [
+      {
+        severity: "warning",
+        cause: `hba reject ${role}`,
+        draft,
+        path: ["spec", "hba", at],
+        message: `this rule does not reject ${role} if it is app, a member of app, or in spec.roles`,
+        hint: "an earlier rule admits those roles: use ALTER ROLE ... NOLOGIN, or REVOKE CONNECT",
+      },
     ];
   });
 }
