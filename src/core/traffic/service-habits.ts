@@ -2,6 +2,7 @@
  * What an edge has seen of a service's requests. From outside, an instance whose workers are all busy looks like a frozen one: it accepts
  * connections, and responds to nothing. Only the work that it may be doing tells them apart.
  */
+import type { RegionName } from "../model/id.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
 /** A slow route may be rare, and requests from other edges occupy the same workers. */
@@ -18,28 +19,30 @@ export class ServiceHabits {
   /** Whether any request had a session, and whether one had it in `Authorization`, where no cookie can keep it in a region. */
   hasSessions = false;
   hasTokens = false;
-  readonly #wasSlow = new Map<string, boolean>();
+  /** For each kind of request, the regions that have served it quickly since it was last slow. Distance from the primary slows it down. */
+  readonly #quickIn = new Map<string, readonly RegionName[]>();
   #slowest = { ms: 0, at: Number.NEGATIVE_INFINITY };
   readonly #lostAt = new Map<number, InstantMs>();
   readonly #failedAt = new Map<number, InstantMs>();
 
-  recordResponse(kind: string, tookMs: SpanMs, now: InstantMs): void {
+  recordResponse(kind: string, region: RegionName, tookMs: SpanMs, now: InstantMs): void {
     if (this.#slowest.ms <= tookMs || this.#slowest.at + slowestKeptMs < now)
       this.#slowest = { ms: tookMs, at: now };
-    this.#wasSlow.set(kind, quickMs <= tookMs);
-    dropOldest(this.#wasSlow, kindsMax);
+    const quickIn = this.#quickIn.get(kind) ?? [];
+    if (quickMs <= tookMs) this.#quickIn.set(kind, []);
+    else if (!quickIn.includes(region)) this.#quickIn.set(kind, [...quickIn, region]);
+    dropOldest(this.#quickIn, kindsMax);
   }
 
-  /** Whether this kind of request was slow last time, or is new. */
-  mayBeSlow(kind: string): boolean {
-    return this.#wasSlow.get(kind) !== false;
+  /** Whether this kind of request was slow last time, or is new to the region. */
+  mayBeSlow(kind: string, region: RegionName): boolean {
+    return !this.#quickIn.get(kind)?.includes(region);
   }
 
   /** How long a slow kind may occupy a worker; otherwise 0. A new kind does not count where each page has its own path. */
-  slowForMs(kind: string): SpanMs {
-    const wasSlow = this.#wasSlow.get(kind);
-    if (wasSlow !== undefined) return wasSlow ? 2 * this.#slowest.ms : 0;
-    return this.#wasSlow.size < routesMax ? Number.POSITIVE_INFINITY : 0;
+  slowForMs(kind: string, region: RegionName): SpanMs {
+    if (this.#quickIn.has(kind)) return this.mayBeSlow(kind, region) ? 2 * this.#slowest.ms : 0;
+    return this.#quickIn.size < routesMax ? Number.POSITIVE_INFINITY : 0;
   }
 
   /** How long known requests may keep an instance from responding. A retry elsewhere may cost a session, so those wait longer. */

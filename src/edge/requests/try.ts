@@ -78,7 +78,7 @@ export class Try extends Attempt {
     upstream.inFlight++;
     this.#concurrency = upstream.activeTries;
     this.kind = requestKindOf(request.method, request.path);
-    this.#mayBeSlow = backend.habits.mayBeSlow(this.kind);
+    this.#mayBeSlow = backend.habits.mayBeSlow(this.kind, upstream.region);
     if (this.#mayBeSlow) upstream.slowTries++;
     this.#kindTracker = upstream.trackerOf(this.kind);
     this.#trackers = [this.#kindTracker, upstream.tracker];
@@ -225,11 +225,11 @@ export class Try extends Attempt {
   #mayOccupyWorker(now: InstantMs): boolean {
     if (this.#hasResponse || this.request.isGrpc || this.#kindTracker.hasManyLongPolls) return false;
     const { habits, route } = this.#backend;
-    const { liveness } = this.target;
+    const { liveness, region } = this.target;
     const silentSince = liveness.probingSince ?? now;
-    if (silentSince + Math.min(habits.slowForMs(this.kind), busyMaxMs(route.rules)) <= now) return false;
+    if (silentSince + Math.min(habits.slowForMs(this.kind, region), busyMaxMs(route.rules)) <= now) return false;
     const wasFirst = this.#concurrency === 1 && this.#requestSentAt <= silentSince;
-    return (wasFirst && habits.mayBeSlow(this.kind)) || liveness.since(this.#requestSentAt) === "answers";
+    return (wasFirst && habits.mayBeSlow(this.kind, region)) || liveness.since(this.#requestSentAt) === "answers";
   }
 
   #mayBeBusy(now: InstantMs): boolean {

@@ -114,7 +114,7 @@ export class ServiceBackend {
     status: number | null,
   ): void {
     const now = monotonicNow();
-    this.habits.recordResponse(kind, tookMs, now);
+    this.habits.recordResponse(kind, region, tookMs, now);
     if (this.overflow === null || isLongPoll || (status !== null && 400 <= status)) return;
     // That queue passes soonest beside the primary, where a request occupies a SQL session for the shortest time.
     if (this.hasFailoverBacklog) return;

@@ -7,7 +7,7 @@ import { healthyWorldOf } from "../../sim/traffic/healthy/world.ts";
 test("without a fault, edges cause no more failures, executions or logouts than a plain balancer", async () => {
   for (const seed of [
     1, 2, 3, 4, 14, 18, 35, 40, 61, 70, 77, 87, 90, 95, 20018, 20170, 20199, 20249, 20368, 21081, 21172,
-    21430, 22057, 22611, 102054, 102838, 102947, 106210, 203607, 209384,
+    21430, 22057, 22611, 102054, 102838, 102947, 106210, 203607, 209384, 301579,
   ]) {
     const { edges, local } = await compareBalancers(healthyWorldOf(seed));
     assert.ok(0 < edges.requests);
