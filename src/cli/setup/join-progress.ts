@@ -81,7 +81,7 @@ export function awaitedBy(own: string, view: View | null, down: readonly string[
     const { name, because, isFailing } = standby;
     return {
       kind: isFailing ? "failing-standby" : "standby",
-      text: `${name} does not stream yet${because.trim() ? `: ${because}` : ""}`,
+      text: `${name} does not stream yet${because?.trim() ? `: ${because}` : ""}`,
     };
   }
   return isProtected(view) || down.length > 0 ? null : { kind: "takeover", text: view.servedBy };

@@ -227,9 +227,12 @@ export class Try extends Attempt {
     const { habits, route } = this.#backend;
     const { liveness, region } = this.target;
     const silentSince = liveness.probingSince ?? now;
-    if (silentSince + Math.min(habits.slowForMs(this.kind, region), busyMaxMs(route.rules)) <= now) return false;
+    if (silentSince + Math.min(habits.slowForMs(this.kind, region), busyMaxMs(route.rules)) <= now)
+      return false;
     const wasFirst = this.#concurrency === 1 && this.#requestSentAt <= silentSince;
-    return (wasFirst && habits.mayBeSlow(this.kind, region)) || liveness.since(this.#requestSentAt) === "answers";
+    return (
+      (wasFirst && habits.mayBeSlow(this.kind, region)) || liveness.since(this.#requestSentAt) === "answers"
+    );
   }
 
   #mayBeBusy(now: InstantMs): boolean {

@@ -89,6 +89,13 @@ export class PreparedStatements {
     this.#next = 0;
   }
 
+  /** Corrects the unnamed statement of a gate's report. A gate sees the last Parse, which PostgreSQL may have skipped or closed. */
+  confirmedUnnamed(reported: PreparedStatement | null): PreparedStatement | null {
+    if (!this.#isReliable) return reported;
+    const source = this.#unnamed?.source;
+    return source ? parseIn(source.text.slice(5)) : null;
+  }
+
   /** Handles the loss of the session by reverting to the state at the start of its open transaction. */
   interrupt(): void {
     this.#interrupted = new Map();
@@ -131,7 +138,9 @@ export class PreparedStatements {
     if (type === "S") return this.#settings.recordParameterStatus(cstringAt(bytes, from, to));
     if (type === "Z") return this.#ready(bytes[from] === 0x49);
     if (type === "E") {
-      this.#isSkipping = !"SQF".includes(this.#pending[this.#next]?.type ?? "S");
+      const failed = this.#pending[this.#next];
+      this.#isSkipping = !"SQF".includes(failed?.type ?? "S");
+      if (failed?.type === "P" && failed.statementName === "") this.#unnamed = undefined;
       return;
     }
     while (this.#pending[this.#next]?.type === "S") this.#next++;
@@ -197,6 +206,7 @@ export class PreparedStatements {
     const ends = this.#isSkipping ? "S" : "SQF";
     while (this.#next < this.#pending.length)
       if (ends.includes(this.#pending[this.#next++]?.type ?? "S")) break;
+    if (this.#pending[this.#next - 1]?.type === "Q") this.#unnamed = undefined;
     this.#isSkipping = false;
     this.#completed = 0;
     if (isIdle) this.#endTransaction(false);

@@ -153,8 +153,11 @@ export class SessionRecorder {
     return this.#stateReport?.state.mayLoseCommits === true;
   }
 
-  storeStateReport(report: StateReport): void {
-    this.#stateReport = report;
+  /** Returns the report with what only the edge knows. */
+  storeStateReport(report: StateReport): StateReport {
+    const unnamed = this.#prepared.confirmedUnnamed(report.state.unnamed);
+    this.#stateReport = { ...report, state: { ...report.state, unnamed } };
+    return this.#stateReport;
   }
 
   /** SESSIONMOVE-2. Returns null if the client has sent something since the last state report, or the session cannot move. */

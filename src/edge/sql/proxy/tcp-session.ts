@@ -331,8 +331,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     const length = bytes.length < 5 ? Number.POSITIVE_INFINITY : 1 + bytes.readUInt32BE(1);
     this.#partialStateReport = bytes.length < length ? bytes : null;
     if (this.#partialStateReport !== null) return;
-    const report = parseStateReport(bytes.subarray(5, length));
-    this.#recorder.storeStateReport(report);
+    const report = this.#recorder.storeStateReport(parseStateReport(bytes.subarray(5, length)));
     this.#startTracking();
     this.continuity?.applyStateReport(report.state);
     if (this.#mover.handleStateReport(target, report)) return;

@@ -6,6 +6,7 @@
  * - Where the edge closed the connection, the rows must equal those of a direct run that disconnects within the open requests.
  *   After 57P03, it must disconnect before them.
  */
+import { staleStatementMarker } from "../../../../src/edge/sql/protocol/stale-statement.ts";
 import { type ClientMessage, parse, query, type Request, run, sync } from "./script.ts";
 import type { Response, Session } from "./session.ts";
 import {
@@ -116,9 +117,15 @@ function staysStale(exchange: Exchange, earlier: readonly Entry[]): boolean {
 /** A prepared statement that has become invalid fails at the same message in the next session, but as stale or missing. */
 function isStaleStatement(received: Response, expected: Response): boolean {
   const isInvalid = (line = "") => line.startsWith("E 42") || line === "E 0A000";
-  return received.every(
-    (line, at) => line === expected[at] || (["E 0A000", "E 26000"].includes(line) && isInvalid(expected[at])),
-  );
+  // The portal of an SQL EXECUTE is described before it is planned, so the same error comes one message later.
+  const isBeforeError = (line: string, at: number) =>
+    line.startsWith(`T ${staleStatementMarker}`) && received[at + 1] === "E 0A000";
+  return received
+    .filter((line, at) => !isBeforeError(line, at))
+    .every(
+      (line, at) =>
+        line === expected[at] || (["E 0A000", "E 26000"].includes(line) && isInvalid(expected[at])),
+    );
 }
 
 function differenceOf(received: Response, expected: Response): Violation["code"] {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { hearLog } from "../../../edge/parts/hear-log.ts";
 import { batchSize, Differential, describeFailure } from "../../../edge/sql/differential/differential.ts";
-import { generateScripts } from "../../../edge/sql/differential/script.ts";
+import { generateScripts, parse, run, sync } from "../../../edge/sql/differential/script.ts";
 
 const differential = new Differential();
 hearLog();
@@ -23,3 +23,25 @@ for (const [seed, fault] of [
     const unaffected = results.filter(({ outcome }) => outcome === "unaffected").length;
     assert.ok(batchSize / 4 <= unaffected, `only ${unaffected} sessions were unaffected`);
   });
+
+test("the next session gets the unnamed statement that PostgreSQL had, and not the last one sent", async () => {
+  const [first, last] = [parse("", "select 1"), parse("", "insert into notes values (1)")];
+  const failing = parse("s", "invalid");
+  const scripts = [
+    [failing, last],
+    [first, failing, last],
+    [last, { kind: "close", name: "" } as const],
+    [last, parse("", "invalid")],
+  ].map((messages) => ({
+    ...generateScripts(1, 1)[0]!,
+    early: [{ kind: "send", requests: [[...messages, sync]] } as const],
+    before: [],
+    during: [],
+    after: [{ kind: "send", requests: [[...run(""), sync]] } as const],
+  }));
+  const results = await differential.run(scripts, "switchover");
+  assert.deepEqual(
+    results.map(({ outcome, violation }) => [outcome, violation]),
+    scripts.map(() => ["unaffected", null]),
+  );
+});
