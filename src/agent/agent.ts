@@ -222,7 +222,7 @@ export function startAgent(options: AgentOptions): Agent {
   const findRival = createDuplicateAgentWatch(region, options.boot);
   let toldRival: DuplicateAgent = null;
   const heard = (event: AgentEventBody) => {
-    const rival = findRival(event, controller.state().own.beat);
+    const rival = findRival(event, controller.state().heartbeat.sequence);
     if (rival !== null && rival !== toldRival) {
       toldRival = rival;
       parts.log("alarm", sayRival(rival, region));

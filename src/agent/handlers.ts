@@ -32,7 +32,7 @@ type AskedAgent = Omit<Agent, "addMember" | "rest" | "healthProblems">;
 /** Replay lag of the members beside this agent. */
 function replayLags(state: AgentState): { readonly replay?: ReplayLags } {
   const late = Object.values(state.dataStores).flatMap(({ member, local }) => {
-    const lag = local.sight?.replay;
+    const lag = local.inspection?.replay;
     if (member === null || !lag) return [];
     return [[member, { behindBytes: lag.behindBytes, behindMs: lag.behindMs }] as const];
   });
@@ -90,7 +90,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     ready() {
       const state = agent.state();
       if (!state.storeLoaded) return { ready: false, because: "the control store has not been read yet" };
-      const unseenMs = clock.now() - state.storeSeenAt;
+      const unseenMs = clock.now() - state.lastStoreWriteAt;
       return unseenMs <= state.topology.profile.leaseMs
         ? { ready: true, because: "", ...replayLags(state) }
         : { ready: false, because: `the control store has not answered for ${Math.round(unseenMs)} ms` };

@@ -69,27 +69,27 @@ export function createReaders(
     const told = primary === null ? undefined : state.agents[hostOfMember(dataStore, primary) ?? ""];
     const position = told?.record.members[primary ?? ""]?.position;
     const before = heard.get(dataStore.name) ?? [];
-    const { sight } = local;
+    const { inspection } = local;
     // The first record that this agent sees may be from an agent that stopped long ago.
     const isNews = told !== undefined && told.aliveSince < told.seenAt;
     // A standby that does not follow this primary may be ahead of it, and lack all that it has written.
-    const follows = sight?.epoch === lease?.record.epoch;
+    const follows = inspection?.epoch === lease?.record.epoch;
     const track = isNews && follows && position ? recordPosition(before, [told.seenAt, position]) : before;
     heard.set(dataStore.name, track);
-    return sight?.state === "standby"
-      ? freshAt(track, sight.position - (sight.replay?.behindBytes ?? 0))
+    return inspection?.state === "standby"
+      ? freshAt(track, inspection.position - (inspection.replay?.behindBytes ?? 0))
       : null;
   };
 
   const lookAt = async (state: AgentState, store: DataStoreState): Promise<unknown> => {
-    const { dataStore, lease, member, local, tenure } = store;
+    const { dataStore, lease, member, local, holderState } = store;
     if (member === null || !(asked.has(dataStore.name) || fallbacks.has(member))) return;
     const replayedAt = trackReplay(state, store);
     const fallback = fallbacks.get(member)?.advance(replayedAt);
     if (ending.has(member)) return;
     const now = clock.now();
     const lagMaxMs = dataStore.readLagMaxMs ?? readLagMaxMs;
-    const epoch = Math.max(lease?.record.epoch ?? 0, diskEpochOf(local.sight));
+    const epoch = Math.max(lease?.record.epoch ?? 0, diskEpochOf(local.inspection));
     if (fallback) {
       if (!staysStandby(store)) return;
       // READERS-3: no permission lasts longer than a restarted agent assumes.
@@ -102,7 +102,7 @@ export function createReaders(
         leave: true,
       });
     const terms = asked.has(dataStore.name) ? readTerms(replayedAt, lagMaxMs, now) : null;
-    if (terms === null || lease === null || tenure !== null) return;
+    if (terms === null || lease === null || holderState !== null) return;
     if (lease.record.handover?.to === member) chosen.add(member);
     else chosen.delete(member);
     const leave = terms.leave || chosen.has(member);
@@ -140,7 +140,11 @@ export function createReaders(
 }
 
 /** Whether the member is a standby that only a new claim could promote. A fenced holder keeps its lease until the store returns. */
-function staysStandby({ tenure, local }: DataStoreState): boolean {
+function staysStandby({ holderState, local }: DataStoreState): boolean {
   const isPromoting = local.op?.op.kind === "promote" || local.op?.op.kind === "initialize";
-  return local.sight?.state === "standby" && !isPromoting && (tenure === null || tenure.ended);
+  return (
+    local.inspection?.state === "standby" &&
+    !isPromoting &&
+    (holderState === null || holderState.isMemberStopped)
+  );
 }

@@ -228,7 +228,7 @@ export class Agent {
    * and its service manager restarts it.
    */
   #hear(stored: Stored): void {
-    const rival = this.#findRival({ kind: "record-changed", ...stored }, this.state?.own.beat ?? 0);
+    const rival = this.#findRival({ kind: "record-changed", ...stored }, this.state?.heartbeat.sequence ?? 0);
     if (rival !== null) this.#world.onRival(this);
     if (rival === null || rival === "later") return this.#takeStored(stored);
     this.kill();

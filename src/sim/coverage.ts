@@ -72,21 +72,21 @@ function commandName(command: Command): string {
 
 /** The state of a data store, as the agent knows it, in a few words. */
 export function modeOf(known: DataStoreState): string {
-  const { lease, tenure, local } = known;
+  const { lease, holderState, local } = known;
   if (!lease) return known.write ? "bootstrapping" : "no lease";
   const { record } = lease;
   const mine = known.member !== null && record.holder === known.member && record.phase !== "vacant";
-  if (mine && tenure) {
-    if (tenure.over) return tenure.ended ? "vacating" : "giving up";
-    if (record.phase === "claimed") return tenure.promoted ? "committing" : "promoting";
-    if (tenure.frozen) return `frozen (${tenure.frozen})`;
-    if (tenure.change) return "changing";
-    return tenure.extendedAt > tenure.renewedAt ? "extended" : "leading";
+  if (mine && holderState) {
+    if (holderState.giveUpReason) return holderState.isMemberStopped ? "vacating" : "giving up";
+    if (record.phase === "claimed") return holderState.promoted ? "committing" : "promoting";
+    if (holderState.frozen) return `frozen (${holderState.frozen})`;
+    if (holderState.change) return "changing";
+    return holderState.extendedAt > holderState.renewedAt ? "extended" : "leading";
   }
-  if (known.overSince !== null) {
+  if (known.leaseEndedAt !== null) {
     if (known.write?.purpose === "claim") return "claiming";
     if (known.member === null) return "voting";
-    return local.sight?.sealedBasis ? "sealed" : "sealing";
+    return local.inspection?.sealedBasis ? "sealed" : "sealing";
   }
   if (record.phase === "claimed") return "awaiting";
   if (local.op?.op.kind === "rejoin") return "rejoining";

@@ -81,8 +81,8 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
 function approveSoon(world: World, inflictor: FaultInjector): void {
   world.kernel.after(seconds(3), () => {
     const waits = world.siteList.some(({ agent }) => {
-      const { asked, holding } = agent.state?.dataStores[storeName] ?? {};
-      return asked?.ask.kind === "approval" && asked.because === holding;
+      const { pendingDecision, waitReason } = agent.state?.dataStores[storeName] ?? {};
+      return pendingDecision?.decision.kind === "approval" && pendingDecision.because === waitReason;
     });
     if (waits) {
       world.kernel.hit("a person approved");
@@ -255,8 +255,8 @@ function whyNotWhole(world: World, lost: ReadonlySet<Site>): string {
 function holdingReason(world: World): string {
   const reasons: string[] = [];
   for (const { agent } of world.siteList) {
-    const holding = agent.state?.dataStores[storeName]?.holding;
-    if (holding) reasons.push(`${agent.region}: ${holding}`);
+    const waitReason = agent.state?.dataStores[storeName]?.waitReason;
+    if (waitReason) reasons.push(`${agent.region}: ${waitReason}`);
   }
   return reasons.join("; ");
 }

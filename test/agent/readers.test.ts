@@ -28,8 +28,13 @@ function stateAt(
   { aliveSince = 0, follows = 4 } = {},
 ): AgentState {
   const lease = { record: { phase: "committed", holder: "pg-west", epoch: 4, handover: null, ...more } };
-  const sight = { state: "standby", epoch: follows, position, replay: { behindBytes: position - replayed } };
-  const store = { dataStore, lease, member: "pg-east", tenure: null, local: { sight } };
+  const inspection = {
+    state: "standby",
+    epoch: follows,
+    position,
+    replay: { behindBytes: position - replayed },
+  };
+  const store = { dataStore, lease, member: "pg-east", holderState: null, local: { inspection } };
   const record = { members: { "pg-west": { position } } };
   return {
     dataStores: { "orders-db": store },
@@ -114,7 +119,7 @@ test("read-only service gets short permissions, none beyond its maximum age, and
   const asHolder = (ended: boolean) =>
     ({
       ...state,
-      dataStores: { db: { ...state.dataStores["orders-db"], tenure: { ended } } },
+      dataStores: { db: { ...state.dataStores["orders-db"], holderState: { isMemberStopped: ended } } },
     }) as unknown as AgentState;
   await readers.look(state);
   await readers.look(asHolder(false));

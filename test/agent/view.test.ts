@@ -59,7 +59,7 @@ function view(reports: Readonly<Record<string, Partial<MemberReport>>>, lease = 
 test("a primary whose lease is over is not said to serve, and why nobody leads instead is", () => {
   const state = stateWith({}, committedLease, { mode: "advise" });
   const { leaseMs } = state.topology.profile;
-  const later = { ...state, storeSeenAt: 1010 + 2 * leaseMs };
+  const later = { ...state, lastStoreWriteAt: 1010 + 2 * leaseMs };
   const seen = viewStatus(later, 1010 + 2 * leaseMs);
   assert.match(
     seen.servedBy,
@@ -117,7 +117,7 @@ test("an agent without the store says that it does not know, unless the primary 
   );
   // What it sees beside itself reaches nobody, and is known here all the same.
   const sight = inspectionOf("e#1", { state: "stopped" });
-  const local = { ...known.local, sight };
+  const local = { ...known.local, inspection: sight };
   const cutOff = { ...state, dataStores: { [storeName]: { ...known, member: "pg-east", local } } };
   assert.equal(viewStatus(cutOff, at).dataStores[0]?.members[2]?.state, "stopped");
   // A claim is the store's to give.
@@ -136,9 +136,9 @@ test("an agent that has just started does not take the last word of a dead prima
     viewStatus(restarted, 1010).servedBy,
     /^writes to orders-db may wait in west .*: the agent of east has just started, and has no report from pg-west yet; /,
   );
-  const later = 1010 + 2.5 * state.timing.beatMs;
+  const later = 1010 + 2.5 * state.timing.heartbeatMs;
   const alive = (view: AgentState) =>
-    viewStatus({ ...view, storeSeenAt: later }, later).regions.map(({ agentAlive }) => agentAlive);
+    viewStatus({ ...view, lastStoreWriteAt: later }, later).regions.map(({ agentAlive }) => agentAlive);
   assert.deepEqual(alive(restarted), [false, true, true]);
   assert.deepEqual(alive(state), [true, true, true]);
 });
@@ -147,13 +147,13 @@ test("what an agent said is told as past once its next word is overdue, long bef
   for (const replication of ["synchronous", "asynchronous"] as const) {
     const state = stateWith({}, committedLease, { replication, rpoMs: 2000 });
     const since = (ms: number) => {
-      const heard = { ...state, storeSeenAt: 1010 + ms };
+      const heard = { ...state, lastStoreWriteAt: 1010 + ms };
       const seen = viewStatus(heard, 1010 + ms);
       return { ...seen, remarks: seen.dataStores[0]?.members.map(({ remarks = [] }) => remarks[0]?.text) };
     };
-    const { beatMs } = state.timing;
-    assert.deepEqual(since(1.5 * beatMs).remarks, [undefined, undefined, undefined]);
-    const late = since(2.5 * beatMs);
+    const { heartbeatMs } = state.timing;
+    assert.deepEqual(since(1.5 * heartbeatMs).remarks, [undefined, undefined, undefined]);
+    const late = since(2.5 * heartbeatMs);
     assert.deepEqual(
       late.regions.map((region) => [region.agentAlive, livenessOf(region)]),
       [
@@ -171,8 +171,8 @@ test("what an agent said is told as past once its next word is overdue, long bef
       { ...committedLease, durable: { ...committedLease.durable, acknowledgements: 0 } },
       { replication, rpoMs: 2000 },
     );
-    const soon = { ...unheard, storeSeenAt: 1010 + 1.6 * beatMs };
-    assert.match(viewStatus(soon, soon.storeSeenAt).servedBy, /: pg-west was last heard 2 s ago; /);
+    const soon = { ...unheard, lastStoreWriteAt: 1010 + 1.6 * heartbeatMs };
+    assert.match(viewStatus(soon, soon.lastStoreWriteAt).servedBy, /: pg-west was last heard 2 s ago; /);
   }
 });
 
@@ -371,7 +371,7 @@ test("a service that answers nowhere comes first, and one that is down somewhere
         { ...seen, record: { ...seen.record, sees } },
       ]),
     );
-    return viewStatus({ ...state, agents, sees }, 1010);
+    return viewStatus({ ...state, agents, healthByTarget: sees }, 1010);
   };
   const dead = seeing(regions);
   assert.match(
@@ -560,7 +560,7 @@ const acts: readonly (readonly [
   [
     "a standby's agent is stopped, and its PostgreSQL streams on",
     {},
-    (state) => ({ ...state, storeSeenAt: state.storeSeenAt + 60_000 }),
+    (state) => ({ ...state, lastStoreWriteAt: state.lastStoreWriteAt + 60_000 }),
     /no member can take over: central has a standby, but its agent is silent$/,
   ],
   [
@@ -626,9 +626,9 @@ test("an agent that has just started does not take those whom it has not heard y
   const { central } = heard.agents;
   assert.ok(central);
   const agents = { ...heard.agents, central: { ...central, aliveSince: central.seenAt } };
-  const now = 1011 + 2 * heard.timing.beatMs;
+  const now = 1011 + 2 * heard.timing.heartbeatMs;
   const saidAfter = (ranMs: number) =>
-    viewStatus({ ...heard, agents, storeSeenAt: now, startedAt: now - ranMs }, now).servedBy;
+    viewStatus({ ...heard, agents, lastStoreWriteAt: now, startedAt: now - ranMs }, now).servedBy;
   assert.match(
     saidAfter(2000),
     /it is not known yet which member takes over: .* has no report from central$/,
@@ -694,7 +694,7 @@ test("a region that people are told is lost is not said to take over, or to vote
   const at = 1010 + 3000;
   const west = { ...(state.agents.west as ObservedAgent), seenAt: at };
   const shown = (silentMs: number) =>
-    shownStatus({ ...state, storeSeenAt: at, agents: { ...state.agents, west } }, {
+    shownStatus({ ...state, lastStoreWriteAt: at, agents: { ...state.agents, west } }, {
       clock: { now: () => at },
       silence: () => silentMs,
       store: {},
@@ -706,7 +706,7 @@ test("a region that people are told is lost is not said to take over, or to vote
 
 test("a service whose data has no primary is not shown as one that reads and writes", () => {
   const state = stateWith({}, committedLease);
-  const unledAt = (at: number) => viewStatus({ ...state, storeSeenAt: at }, at).services[0]?.unled;
+  const unledAt = (at: number) => viewStatus({ ...state, lastStoreWriteAt: at }, at).services[0]?.unled;
   assert.equal(unledAt(1010), undefined);
   assert.deepEqual(unledAt(91_010), [storeName]);
 });
@@ -738,9 +738,9 @@ test("an agent whose copy does not run says what another one asks of a person", 
   const agents = { ...state.agents, central: { ...seen, seenAt: at, record } };
   const shown = (own: "absent" | "standby") => {
     const known = state.dataStores[storeName] as DataStoreState;
-    const local = { ...known.local, sight: inspectionOf("e#1", { state: own }) };
-    const dataStores = { [storeName]: { ...known, local, holding: "its own reason" } };
-    const [store] = viewStatus({ ...state, storeSeenAt: at, agents, dataStores }, at).dataStores;
+    const local = { ...known.local, inspection: inspectionOf("e#1", { state: own }) };
+    const dataStores = { [storeName]: { ...known, local, waitReason: "its own reason" } };
+    const [store] = viewStatus({ ...state, lastStoreWriteAt: at, agents, dataStores }, at).dataStores;
     return [store?.holding, store?.asks];
   };
   assert.deepEqual(shown("absent"), ["it lacks writes", asks]);
@@ -749,7 +749,7 @@ test("an agent whose copy does not run says what another one asks of a person", 
 });
 
 test("an edge that does not answer its agent is named, unless its gate is already", () => {
-  const view = viewStatus({ ...stateWith({}, committedLease), silentPlanes: ["edge-b"] }, 1010);
+  const view = viewStatus({ ...stateWith({}, committedLease), unresponsivePlanes: ["edge-b"] }, 1010);
   const keysOf = (shown: typeof view) => conditionsOf(shown).map(({ key }) => key);
   assert.ok(keysOf(view).includes("plane-silent/edge-b"));
   const remarks = [{ key: "gate", urgency: "look" as const, text: "its gate does not answer" }];
@@ -762,9 +762,9 @@ test("an edge that does not answer its agent is named, unless its gate is alread
 
 test("no takeover counts on an agent that has stopped in order, although nobody is woken for it yet", () => {
   const state = stateWith({}, committedLease);
-  const now = 1010 + Math.max(2600, 2.6 * state.timing.beatMs);
+  const now = 1010 + Math.max(2600, 2.6 * state.timing.heartbeatMs);
   const shown = (silence: (region: string) => number | null) =>
-    shownStatus({ ...state, storeSeenAt: now }, {
+    shownStatus({ ...state, lastStoreWriteAt: now }, {
       ...{ clock: { now: () => now }, store: {}, silence },
     } as unknown as Parameters<typeof shownStatus>[1]);
   assert.match(shown(() => 0).servedBy, /central takes over/);
@@ -790,7 +790,7 @@ test("the pause of a major upgrade raises no alert until it exceeds its limit", 
   ] as const) {
     const state = stateWith({}, lease);
     const dataStores = { [storeName]: { ...(state.dataStores[storeName] as DataStoreState), cutover } };
-    const found = conditionsOf(viewStatus({ ...state, dataStores, storeSeenAt: now }, now));
+    const found = conditionsOf(viewStatus({ ...state, dataStores, lastStoreWriteAt: now }, now));
     assert.deepEqual(
       found.filter(({ subject }) => subject === storeName).map((one) => one.code),
       [code],
@@ -802,7 +802,7 @@ test("a silent host is not shown as running its singleton", () => {
   const running = { key: "singleton-jobs", code: "healthy", urgency: null, text: "" };
   const state = stateWith({ west: { remarks: [running] } }, committedLease);
   const isShownAt = (at: number) =>
-    viewStatus({ ...state, storeSeenAt: at }, at).dataStores[0]?.members[0]?.remarks?.some(
+    viewStatus({ ...state, lastStoreWriteAt: at }, at).dataStores[0]?.members[0]?.remarks?.some(
       ({ key }) => key === running.key,
     );
   assert.deepEqual([isShownAt(1010), isShownAt(60_000)], [true, false]);

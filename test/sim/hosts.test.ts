@@ -39,7 +39,7 @@ function play(shape: Shape, faults: readonly Fault[], untilS = 12) {
   assert.equal(world.kernel.violation, null);
   const { state } = world.site("east").agent;
   assert.ok(state);
-  const view = viewStatus(state, state.storeSeenAt);
+  const view = viewStatus(state, state.lastStoreWriteAt);
   const [store] = view.dataStores;
   assert.ok(store);
   return {

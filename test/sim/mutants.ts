@@ -29,7 +29,7 @@ export const mutants: readonly Mutant[] = [
     also: [
       {
         file: "machine/fencing.ts",
-        find: "return (oldestUnreplicated?.[0] ?? walSampledAt(holderState)) + bound.maxMs / 2;",
+        find: "return (oldestUnreplicated?.[0] ?? holderState.walSampledAt) + bound.maxMs / 2;",
         replace: "return Number.POSITIVE_INFINITY;",
       },
     ],
@@ -118,7 +118,7 @@ export const mutants: readonly Mutant[] = [
     name: "the lease is given up without a fence",
     trap: 0,
     file: "machine/relinquish.ts",
-    find: "  if (!holderState.ended) {\n",
+    find: "  if (!holderState.isMemberStopped) {\n",
     replace: "  if (false) {\n",
   },
   {
@@ -324,7 +324,7 @@ export const mutants: readonly Mutant[] = [
     name: "whoever says that nothing is new is taken for a store that takes writes",
     trap: 0,
     file: "machine/machine.ts",
-    find: "      context.state.storeHeardAt = context.at;\n      return wasStoreLost",
+    find: "      context.state.lastStoreResponseAt = context.at;\n      return wasStoreLost",
     replace: "      markStoreAvailable(context);\n      return wasStoreLost",
   },
   {
@@ -387,8 +387,8 @@ export const mutants: readonly Mutant[] = [
     name: "an agent that was started on a copy of the host gives a claim up",
     trap: 0,
     file: "machine/holder.ts",
-    find: "      unseenSince: context.at,\n",
-    replace: `      ...(record.phase === "committed" && { unseenSince: context.at }),\n`,
+    find: "      cloneWatchSince: context.at,\n",
+    replace: `      ...(record.phase === "committed" && { cloneWatchSince: context.at }),\n`,
     plan: "holder8-copy-during-a-claim.json",
   },
   {
@@ -474,8 +474,8 @@ export const mutants: readonly Mutant[] = [
     name: "an agent that is started anew takes for new what is on no copy",
     trap: 0,
     file: "machine/holder.ts",
-    find: "trackedAt: context.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),",
-    replace: "trackedAt: context.at,",
+    find: "walSampledAt: context.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),",
+    replace: "walSampledAt: context.at,",
   },
   // ------------------------------------------------------------------ copies
   {
@@ -548,7 +548,7 @@ export const mutants: readonly Mutant[] = [
     file: "machine/holder.ts",
     find: "  const { promoted } = holderState;\n",
     replace:
-      '  const promoted = holderState.promoted ?? { position: record.durable.position, incarnation: draft.local.sight?.incarnation ?? "", fork: undefined };\n',
+      '  const promoted = holderState.promoted ?? { position: record.durable.position, incarnation: draft.local.inspection?.incarnation ?? "", fork: undefined };\n',
   },
   {
     name: "a gate that was left open stays open for the next epoch",
@@ -585,15 +585,15 @@ export const mutants: readonly Mutant[] = [
     name: "an older inspection overwrites what an operation has changed",
     trap: 0,
     file: "machine/local-member.ts",
-    find: "if (startedAt < local.changedAt || startedAt < inspectionStartedAt(local)) return;",
+    find: "if (startedAt < local.changedAt || startedAt < local.inspectionStartedAt) return;",
     replace: "",
   },
   {
     name: "a freeze that fails is tried again at once",
     trap: 0,
     file: "machine/timing.ts",
-    find: "guardRetryMs: 150,",
-    replace: "guardRetryMs: 0,",
+    find: "fencingRetryMs: 150,",
+    replace: "fencingRetryMs: 0,",
   },
   {
     name: "a primary that is hung is waited for, for ever",
@@ -621,8 +621,8 @@ export const mutants: readonly Mutant[] = [
     name: "whoever cannot lead does not say so",
     trap: 0,
     file: "machine/claiming.ts",
-    find: `setWaitReason(draft, \`\${member} cannot take over: its state is \${inspection?.state ?? "unknown"}\`);`,
-    replace: `setWaitReason(draft, "");`,
+    find: `draft.waitReason = \`\${member} cannot take over: its state is \${inspection?.state ?? "unknown"}\`;`,
+    replace: `draft.waitReason = "";`,
   },
   // ------------------------------------------------------------------ routing
   {

@@ -1,6 +1,8 @@
 /** What an agent recorded in a simulated world comes out the same when it is run again. */
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { gunzipSync } from "node:zlib";
 import type { AgentEvent } from "../../src/core/machine/event.ts";
 import { transition } from "../../src/core/machine/machine.ts";
 import {
@@ -33,12 +35,19 @@ function recordingOf(seed: number, rotateEvery: number): string[] {
   const { onTransition } = world;
   world.onTransition = (agent, before, event, after, commands) => {
     if (agent.region === "west") {
-      const { self, boot, speaks, topology, stampsUptime = false } = before;
+      const { self, boot, versionInfo, topology, stampsUptime = false } = before;
       if (before.startedAt !== startedAt) {
         startedAt = before.startedAt;
         lines.push(
           encodeEntry(
-            startEntry({ self, boot, ...(speaks && { speaks }), topology, at: startedAt, stampsUptime }),
+            startEntry({
+              self,
+              boot,
+              ...(versionInfo && { speaks: versionInfo }),
+              topology,
+              at: startedAt,
+              stampsUptime,
+            }),
           ),
         );
       } else if (since >= rotateEvery) {
@@ -109,4 +118,22 @@ test("a state survives its line: what JSON has not, such as an instant that neve
   const { state: next } = transition(state, { kind: "woken", at: 11, wall: 12 }, hasher);
   const decoded = decodeEntry(encodeEntry(stateEntry(next)));
   assert.deepEqual(decoded, { kind: "entry", entry: { kind: "state", schema: 1, version, state: next } });
+});
+
+/** Excerpts of journals that version 0.5.0 wrote in its simulator: states during incidents, each with the steps after it. */
+const releasedLines = gunzipSync(readFileSync(new URL("released/journal-0.5.0.jsonl.gz", import.meta.url)))
+  .toString()
+  .split("\n");
+
+test("a journal of version 0.5.0 replays with the same commands", () => {
+  const steps = releasedLines.filter((line) => line.startsWith('{"kind":"step"')).length;
+  assert.ok(100 < steps);
+  assert.deepEqual(replayAll(releasedLines), { steps, because: "" });
+});
+
+test("a journal of version 0.5.0 is encoded again byte for byte", () => {
+  for (const line of releasedLines) {
+    const decoded = decodeEntry(line);
+    assert.equal(decoded.kind === "entry" && encodeEntry(decoded.entry), line);
+  }
 });

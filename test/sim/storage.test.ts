@@ -80,7 +80,7 @@ test("the hold-down passes to the next holder and survives a restart of its agen
   const { epoch, holder, storageMoves } = leaseAt(95);
   assert.equal(epoch, 2);
   assert.equal(
-    world.site(holder.slice(3)).agent.state?.dataStores[storeName]?.tenure?.storageDecision,
+    world.site(holder.slice(3)).agent.state?.dataStores[storeName]?.holderState?.storageDecision,
     "hold-down",
   );
   assert.ok(55_000 < (storageMoves?.[0]?.ageMs ?? 0));

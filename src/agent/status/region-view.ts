@@ -14,8 +14,8 @@ import { firstVersion } from "../../core/model/version.ts";
 import { viewDrains } from "./drains-view.ts";
 import { isKnownAlive, lastSeen, silentAfterMs, storeLostFor, wasSeenAlive } from "./served-by.ts";
 
-function besideOf({ neighbours = {} }: AgentState): Readonly<Record<string, string>> {
-  return versionsOf(neighbours);
+function besideOf({ localProcesses = {} }: AgentState): Readonly<Record<string, string>> {
+  return versionsOf(localProcesses);
 }
 
 /** Returns null if the agent never wrote its record. */
@@ -72,8 +72,8 @@ function viewHost(
 ): RegionView {
   const seen = state.agents[name];
   const awaits =
-    name === state.self ? pendingRestartsOf(state.neighbours ?? {}) : (seen?.record.awaits ?? {});
-  const { silentPlanes } = name === state.self ? state : (seen?.record ?? {});
+    name === state.self ? pendingRestartsOf(state.localProcesses ?? {}) : (seen?.record.awaits ?? {});
+  const silentPlanes = name === state.self ? state.unresponsivePlanes : seen?.record.silentPlanes;
   const beatMsAgo = name === state.self ? 0 : seen ? Math.max(0, now - seen.seenAt) : null;
   const agentAlive =
     beatMsAgo === 0 ||
@@ -89,7 +89,7 @@ function viewHost(
     ...(!agentAlive && storeLostFor(state, now) !== null && wasSeenAlive(state, name) && { isHidden: true }),
     ...(agentAlive && seen && now - seen.aliveSince < justBackMs && { isJustBack: true }),
     ...(!agentAlive && seen && !isKnownAlive(seen) && { isAgeUnknown: true }),
-    version: versionOf(name === state.self ? state.speaks : seen?.record),
+    version: versionOf(name === state.self ? state.versionInfo : seen?.record),
     beside: name === state.self ? besideOf(state) : (seen?.record.beside ?? {}),
     ...(Object.keys(awaits).length > 0 && { awaits }),
     ...(agentAlive && silentPlanes && { silentPlanes }),

@@ -40,8 +40,8 @@ export function servedBy(state: AgentState, store: DataStoreView, now: InstantMs
  * Returns how long this agent has seen no control store quorum, or null if it sees one. A partitioned member
  * still responds.
  */
-export function storeLostFor({ storeSeenAt, timing }: AgentState, now: InstantMs): SpanMs | null {
-  const unseenMs = now - storeSeenAt;
+export function storeLostFor({ lastStoreWriteAt, timing }: AgentState, now: InstantMs): SpanMs | null {
+  const unseenMs = now - lastStoreWriteAt;
   return timing.storeLostMs < unseenMs ? unseenMs : null;
 }
 
@@ -278,13 +278,13 @@ const lateMinMs: SpanMs = 1000;
  * is current. `isFollowed` says whether standbys still stream from its primary.
  */
 export function lastSeen(
-  { agents, self, timing: { beatMs } }: AgentState,
+  { agents, self, timing: { heartbeatMs } }: AgentState,
   host: HostName,
   now: InstantMs,
   isFollowed = true,
 ): string {
   const unheardMs = host === self ? 0 : now - (agents[host]?.seenAt ?? now);
-  if (unheardMs <= (isFollowed ? Math.max(lateMinMs, 2 * beatMs) : 1.5 * beatMs)) return "";
+  if (unheardMs <= (isFollowed ? Math.max(lateMinMs, 2 * heartbeatMs) : 1.5 * heartbeatMs)) return "";
   // Whole seconds: the status is sent again whenever a sentence changes.
   return `last heard ${atLeast(agents[host])}${describeSpan(Math.ceil(unheardMs / 1000) * 1000)} ago`;
 }
@@ -295,9 +295,9 @@ function atLeast(seen: ObservedAgent | undefined): string {
 }
 
 /** Whether the host's agent was alive when the control store last responded. */
-export function wasSeenAlive({ agents, storeSeenAt, timing }: AgentState, host: HostName): boolean {
+export function wasSeenAlive({ agents, lastStoreWriteAt, timing }: AgentState, host: HostName): boolean {
   const seen = agents[host];
-  return seen !== undefined && storeSeenAt - seen.seenAt <= silentAfterMs(seen, timing);
+  return seen !== undefined && lastStoreWriteAt - seen.seenAt <= silentAfterMs(seen, timing);
 }
 
 /** Whether this agent started too recently to consider the host's agent silent. */
@@ -310,8 +310,8 @@ function isAwaited({ agents, startedAt, timing }: AgentState, host: HostName, no
  * A newly started agent also reads the last records of dead agents. A live agent writes another within one
  * heartbeat.
  */
-export function silentAfterMs(seen: ObservedAgent, { silentMs, beatMs }: Timing): SpanMs {
-  return isKnownAlive(seen) ? silentMs : 2 * beatMs;
+export function silentAfterMs(seen: ObservedAgent, { silentMs, heartbeatMs }: Timing): SpanMs {
+  return isKnownAlive(seen) ? silentMs : 2 * heartbeatMs;
 }
 
 export function isKnownAlive({ aliveSince, seenAt }: ObservedAgent): boolean {

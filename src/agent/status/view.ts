@@ -65,12 +65,13 @@ export function shownStatus(
   const gone = unheard.filter((name) => typeof silence?.(name) === "number");
   const silentStoreMembers = store.silentMembers?.() ?? [];
   const view = viewStatus(state, now, unheard, silentStoreMembers, isSettled, gone);
-  const clientCertificates = Object.entries(state.neighbours ?? {}).flatMap(([name, { certificates = {} }]) =>
-    Object.entries(certificates).map(([file, endsAt]) => ({
-      edge: name.replace(/^edge /, ""),
-      file,
-      endsAt,
-    })),
+  const clientCertificates = Object.entries(state.localProcesses ?? {}).flatMap(
+    ([name, { certificates = {} }]) =>
+      Object.entries(certificates).map(([file, endsAt]) => ({
+        edge: name.replace(/^edge /, ""),
+        file,
+        endsAt,
+      })),
   );
   return {
     ...view,
@@ -89,8 +90,8 @@ export function shownStatus(
  * waits longer, because a wrong verdict there costs a failover. A shorter time would page for each short
  * pause of a machine.
  */
-function goneAfterMs({ timing: { beatMs } }: AgentState): SpanMs {
-  return Math.max(2500, 2.5 * beatMs);
+function goneAfterMs({ timing: { heartbeatMs } }: AgentState): SpanMs {
+  return Math.max(2500, 2.5 * heartbeatMs);
 }
 
 /** `gone`: hosts on which no takeover counts, although the lease still waits for them. `vanished`: those that did not shut down cleanly. */
@@ -122,7 +123,9 @@ export function viewStatus(
     profile: topology.profile.name,
     ...hostLocationOf({ region: regionOfHost(topology, self), hostName: self }),
     ...(storeLostFor(state, now) !== null && { isStoreLost: true, ...(storeRefusal && { storeRefusal }) }),
-    storeSeenMsAgo: Number.isFinite(state.storeSeenAt) ? Math.max(0, now - state.storeSeenAt) : null,
+    storeSeenMsAgo: Number.isFinite(state.lastStoreWriteAt)
+      ? Math.max(0, now - state.lastStoreWriteAt)
+      : null,
     servedBy: [
       ...(down.length > 0 ? [`${listed(down)} ${failsEverywhere(down.length)}`] : []),
       ...(dataStores.length > 0
@@ -186,7 +189,7 @@ function reportFrom(
 }
 
 function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): DataStoreView {
-  const { dataStore, lease, tenure } = known;
+  const { dataStore, lease, holderState } = known;
   const record = lease?.record;
   const reports = new Map<MemberName, MemberReport | undefined>(
     dataStore.members.map((member) => [member.name, reportFrom(state, known, member, now)]),
@@ -217,7 +220,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     ...(record && leads !== null && fittedText(state, record, hostOfMember(dataStore, leads))),
     ...(lease && leads === null && { unledMs: now - lease.seenAt }),
     ...(storeLostFor(state, now) === null && isInPlannedPause(known, now) && { isPausePlanned: true }),
-    frozen: tenure !== null && tenure.frozen !== "",
+    frozen: holderState !== null && holderState.frozen !== "",
     ...(record && leads !== null && stalledText(state, dataStore, record, reports, now)),
     ...(dataStore.replication === "synchronous" && dataStore.rpoMs === 0 && { isRpoZero: true }),
     ...(dataStore.strict && { isStrict: true }),
@@ -361,7 +364,7 @@ function stalledText(
  */
 function heldBy(
   state: AgentState,
-  { dataStore, lease, holding, local, asked, member }: DataStoreState,
+  { dataStore, lease, waitReason, local, pendingDecision, member }: DataStoreState,
   isLed: boolean,
   now: InstantMs,
 ): Pick<DataStoreView, "holding" | "asks"> {
@@ -369,13 +372,16 @@ function heldBy(
   const claim =
     record?.phase === "claimed" ? `${record.holder} is taking over with epoch ${record.epoch}` : "";
   // A failed operation is remembered until the next one runs, but a member that recovered without it needs none.
-  const isHealthy = local.sight?.state === "primary" || local.sight?.streaming === true;
+  const isHealthy = local.inspection?.state === "primary" || local.inspection?.streaming === true;
   const problem = isHealthy && local.retryAt + state.timing.retryMaxMs < now ? "" : local.problem;
   // While another member takes over, it does not matter why this one cannot.
-  const own = (record?.holder !== member && claim) || holding || problem || claim;
+  const own = (record?.holder !== member && claim) || waitReason || problem || claim;
   const hasMember = member !== null && member !== dataStore.walCopy?.name;
-  const mine = { holding: own, ...(asked && asked.because === own && { asks: asked.ask }) };
-  if (isLed || claim !== "" || mine.asks || (hasMember && local.sight?.state === "standby")) return mine;
+  const mine = {
+    holding: own,
+    ...(pendingDecision && pendingDecision.because === own && { asks: pendingDecision.decision }),
+  };
+  if (isLed || claim !== "" || mine.asks || (hasMember && local.inspection?.state === "standby")) return mine;
   const others = dataStore.members.map(hostOf).flatMap((host) => {
     const record = host !== state.self && wasSeenAlive(state, host) ? state.agents[host]?.record : undefined;
     const why = record?.holding[dataStore.name];
@@ -388,10 +394,10 @@ function heldBy(
 /** Whether the lease is in force as far as this agent knows. Its own promise extends the lease while the store is down (LEASE-6). */
 function isHeld(
   { topology }: AgentState,
-  { tenure, lease, promisedUntil }: DataStoreState,
+  { holderState, lease, promisedUntil }: DataStoreState,
   now: InstantMs,
 ): boolean {
-  if (tenure !== null) return tenure.over === "";
+  if (holderState !== null) return holderState.giveUpReason === "";
   return now < promisedUntil || (lease !== null && !isExpired(lease, topology.profile, now));
 }
 

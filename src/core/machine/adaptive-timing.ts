@@ -2,7 +2,6 @@
 import { withDelay } from "../lease/fit.ts";
 import { effectiveProfile } from "../lease/lease.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { heartbeatOf, holderStateOf, unconfirmedWritesOf } from "./accessors.ts";
 import type { TransitionContext } from "./context.ts";
 import type { AgentState } from "./state.ts";
 import { fittedTiming } from "./timing.ts";
@@ -13,7 +12,7 @@ import { fittedTiming } from "./timing.ts";
  */
 export function measureLateness({ at, state }: TransitionContext): void {
   if (state.delays === undefined || !isMeasuring(state, at)) return;
-  const lateMs = Math.max(0, at - state.wakeAt, at - (heartbeatOf(state).pending?.sentAt ?? at));
+  const lateMs = Math.max(0, at - state.wakeAt, at - (state.heartbeat.pending?.sentAt ?? at));
   state.delays = withDelay(state.delays, at, lateMs);
 }
 
@@ -28,8 +27,8 @@ export function adaptTiming(context: TransitionContext, before: AgentState): voi
   let { leaseMs } = topology.profile;
   for (const { lease } of Object.values(dataStores))
     leaseMs = Math.min(leaseMs, lease?.record.leaseMs ?? leaseMs);
-  const { leaseMs: shortestMs, renewMs: beatMs } = effectiveProfile({ leaseMs }, topology.profile);
-  if (timing.beatMs !== beatMs) context.state.timing = fittedTiming(topology.profile, shortestMs);
+  const { leaseMs: shortestMs, renewMs: heartbeatMs } = effectiveProfile({ leaseMs }, topology.profile);
+  if (timing.heartbeatMs !== heartbeatMs) context.state.timing = fittedTiming(topology.profile, shortestMs);
 }
 
 /** FIT-2. Delays are ignored during startup, when this agent and often other processes load and compile their code. */
@@ -44,12 +43,12 @@ function delayOf({ at, state }: TransitionContext, before: AgentState): SpanMs {
   if (!isMeasuring(before, at)) return 0;
   let delayMs = 0;
   for (const [name, previous] of Object.entries(before.dataStores)) {
-    const holderState = holderStateOf(previous);
+    const { holderState } = previous;
     const current = state.dataStores[name];
-    const renewedAt = (current && holderStateOf(current))?.renewedAt ?? Number.NEGATIVE_INFINITY;
+    const renewedAt = current?.holderState?.renewedAt ?? Number.NEGATIVE_INFINITY;
     // Measured from the first attempt.
     if (holderState && holderState.renewedAt < renewedAt)
-      delayMs = Math.max(delayMs, at - (unconfirmedWritesOf(holderState)[0]?.sentAt ?? renewedAt));
+      delayMs = Math.max(delayMs, at - (holderState.unconfirmedWrites[0]?.sentAt ?? renewedAt));
   }
   return delayMs;
 }

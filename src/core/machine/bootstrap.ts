@@ -20,7 +20,6 @@ import type { MemberName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import { diskEpochOf, type MemberReport } from "../model/record.ts";
 import { isVoteQuorum, votersOn } from "../model/voters.ts";
-import { inspectionOf, runningFencingOp, setWaitReason } from "./accessors.ts";
 import { votesFor } from "./claiming.ts";
 import { type DataStoreDraft, note, type TransitionContext } from "./context.ts";
 import { writeLease } from "./lease-write.ts";
@@ -32,18 +31,18 @@ import { localReport, reportsOf } from "./reports.ts";
  */
 export function bootstrap(context: TransitionContext, draft: DataStoreDraft): void {
   const { dataStore, member } = draft;
-  setWaitReason(draft, `${dataStore.name} has no primary yet`);
+  draft.waitReason = `${dataStore.name} has no primary yet`;
   const first = firstMember(context, draft);
   const because = whyNoBootstrap(context, draft);
   if (because !== "") {
-    setWaitReason(draft, because);
+    draft.waitReason = because;
     return;
   }
   if (!first || first.name !== member || draft.write || context.state.topology.mode === "observe") return;
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   const unusableReason = inspection ? whyDataUnusable(inspection) : "";
   if (unusableReason !== "") {
-    setWaitReason(draft, `${dataStore.name} has no primary yet: ${unusableReason}`);
+    draft.waitReason = `${dataStore.name} has no primary yet: ${unusableReason}`;
     return;
   }
   note(context, "info", dataStore.name, `creating the first primary on ${member}`);
@@ -65,31 +64,25 @@ export function bootstrap(context: TransitionContext, draft: DataStoreDraft): vo
 /** Claims a released data store for the local cluster (ADOPT-4). Returns false if the local member has no cluster to adopt. */
 export function adoptAgain(context: TransitionContext, draft: DataStoreDraft, lease: ObservedLease): boolean {
   const { dataStore, member, local } = draft;
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   if (!member || inspection?.adoptable !== true) return false;
   const reports = reportsOf(context, draft);
   const others = dataStore.members.filter(({ name }) => name !== member);
   const silent = others.filter(({ name }) => (reports.get(name)?.state ?? "unknown") === "unknown");
   const adoptable = dataStore.members.filter(({ name }) => reports.get(name)?.adoptable);
   const unusableReason = whyDataUnusable(inspection);
-  if (unusableReason !== "") setWaitReason(draft, `${dataStore.name} has no primary: ${unusableReason}`);
+  if (unusableReason !== "") draft.waitReason = `${dataStore.name} has no primary: ${unusableReason}`;
   else if (1 < adoptable.length)
-    setWaitReason(
-      draft,
-      describeAdoptionConflict(
-        dataStore.name,
-        adoptable.map(({ name }) => name),
-        reports,
-      ),
+    draft.waitReason = describeAdoptionConflict(
+      dataStore.name,
+      adoptable.map(({ name }) => name),
+      reports,
     );
   else if (0 < silent.length)
-    setWaitReason(
-      draft,
-      `the adoption waits for the agents of all members; no report yet from ${silent.map(hostOf).join(", ")}`,
-    );
+    draft.waitReason = `the adoption waits for the agents of all members; no report yet from ${silent.map(hostOf).join(", ")}`;
   else if (context.state.topology.mode === "observe")
-    setWaitReason(draft, `${dataStore.name} has no primary, and in mode observe no agent creates one`);
-  else if (!draft.write && !local.op && !runningFencingOp(local)) {
+    draft.waitReason = `${dataStore.name} has no primary, and in mode observe no agent creates one`;
+  else if (!draft.write && !local.op && !local.fencingOp) {
     const diskEpochs = others.map(({ name }) => diskEpochOf(reports.get(name)));
     note(context, "info", dataStore.name, `adopting the cluster of ${member} again`);
     writeLease(context, draft, "claim", {
@@ -202,18 +195,18 @@ export function retryBootstrap(
   lease: ObservedLease,
 ): void {
   const { dataStore, member, local } = draft;
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   const first = firstMember(context, draft, lease.record.holder);
-  setWaitReason(draft, `${dataStore.name} has no primary yet; ${first?.name} will be the first`);
-  if (first?.name !== member || draft.write || local.op || runningFencingOp(local) || !inspection) return;
+  draft.waitReason = `${dataStore.name} has no primary yet; ${first?.name} will be the first`;
+  if (first?.name !== member || draft.write || local.op || local.fencingOp || !inspection) return;
   const externalReason = whyExternalPrimaryBlocks(context, draft);
   if (externalReason !== "") {
-    setWaitReason(draft, externalReason);
+    draft.waitReason = externalReason;
     return;
   }
   const unusableReason = whyDataUnusable(inspection);
   if (unusableReason !== "") {
-    setWaitReason(draft, `${dataStore.name} has no primary yet: ${unusableReason}`);
+    draft.waitReason = `${dataStore.name} has no primary yet: ${unusableReason}`;
     return;
   }
   const votes = votesFor(context, draft, lease);

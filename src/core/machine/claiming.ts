@@ -1,6 +1,7 @@
 /** Handles an expired or vacant lease: seals the local member, and claims the next epoch if that member should take over. */
 
 import { decideClaim } from "../decide/claim.ts";
+import type { FetchedWal } from "../decide/proof.ts";
 import {
   hasFinalPosition,
   prove,
@@ -20,17 +21,6 @@ import type { SpanMs } from "../model/time.ts";
 import { whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
 import {
-  fetchedWalOf,
-  heartbeatOf,
-  inspectionOf,
-  inspectionStartedAt,
-  leaseEndedAt,
-  runningFencingOp,
-  setPendingDecision,
-  setWaitReason,
-  waitReasonOf,
-} from "./accessors.ts";
-import {
   type DataStoreDraft,
   isAlive,
   note,
@@ -46,6 +36,7 @@ import { writeLease } from "./lease-write.ts";
 import { rankingFacts, reportsOf } from "./reports.ts";
 import { approvalFor } from "./requests.ts";
 import { isRestoring } from "./restore.ts";
+import type { LocalMemberState } from "./state.ts";
 
 export function sealLocalMember(
   context: TransitionContext,
@@ -56,7 +47,7 @@ export function sealLocalMember(
 ): void {
   const { local } = draft;
   if (context.at < local.retryAt) return scheduleWakeUp(draft, local.retryAt);
-  if (runningFencingOp(local) || inspection.adoptable) return;
+  if (local.fencingOp || inspection.adoptable) return;
   if (inspection.state === "hung") return killIfHung(context, draft, context.state.timing.hungMs);
   // The timer restarts when there is a primary to stream from.
   if (local.notStreamingSince !== null) patchLocal(draft, { notStreamingSince: null });
@@ -66,11 +57,11 @@ export function sealLocalMember(
     if (local.op && local.op.op.kind !== "follow") return;
     if (!local.op && hasFinalPosition(lease.record, inspection)) return;
     // After a clean shutdown (`final`), wait briefly for a new inspection: a standby that has all WAL needs no seal.
-    const inspectionDeadline = lease.seenAt + context.state.timing.patienceMs;
+    const inspectionDeadline = lease.seenAt + context.state.timing.candidateWaitMs;
     if (
       !local.op &&
       lease.record.durable.final &&
-      inspectionStartedAt(local) < lease.seenAt &&
+      local.inspectionStartedAt < lease.seenAt &&
       context.at < inspectionDeadline
     )
       return scheduleWakeUp(draft, inspectionDeadline);
@@ -78,7 +69,7 @@ export function sealLocalMember(
     return runOp(context, draft, { kind: "seal", basis: sealRevision }, context.state.timing.endWithinMs);
   }
   if (inspection.state !== "stopped" || local.op) return;
-  const at = (leaseEndedAt(draft) ?? context.at) + startDelayMs(context, draft, lease.record);
+  const at = (draft.leaseEndedAt ?? context.at) + startDelayMs(context, draft, lease.record);
   if (context.at < at) return scheduleWakeUp(draft, at);
   disarm(context, draft, lease.record.epoch);
   runOp(
@@ -128,7 +119,7 @@ function fetchMissingWal(
   sealRevision: Revision,
 ): boolean {
   const { dataStore, member, local } = draft;
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   const { walCopy } = dataStore;
   if (
     !member ||
@@ -173,7 +164,7 @@ function survivorWithMissingWal(
   record: LeaseRecord,
   sealRevision: Revision,
 ): SealedMember | undefined {
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   if (!inspection || !awaitsPromotion(record) || recoveryFetchAttempts <= draft.local.failures)
     return undefined;
   // A member fetches only once, and the request comes after the last seal.
@@ -214,17 +205,11 @@ export function claimIfEligible(
   lease: ObservedLease,
 ): void {
   const { member, local } = draft;
-  const inspection = inspectionOf(local);
-  if (
-    !member ||
-    draft.write ||
-    local.op ||
-    runningFencingOp(local) ||
-    member === draft.dataStore.walCopy?.name
-  )
+  const { inspection } = local;
+  if (!member || draft.write || local.op || local.fencingOp || member === draft.dataStore.walCopy?.name)
     return;
   if (inspection?.state !== "standby") {
-    setWaitReason(draft, `${member} cannot take over: its state is ${inspection?.state ?? "unknown"}`);
+    draft.waitReason = `${member} cannot take over: its state is ${inspection?.state ?? "unknown"}`;
     return;
   }
   const votes = votesFor(context, draft, lease);
@@ -257,21 +242,24 @@ export function claimIfEligible(
     voters: votersOn(lease.record, context.state.topology),
     silent: new Set(votersOf(context.state.topology).filter((region) => !isAlive(context, region))),
     ...overdueHosts(context, draft, lease),
-    leaseEndedAt: leaseEndedAt(draft) ?? context.at,
+    leaseEndedAt: draft.leaseEndedAt ?? context.at,
     evidenceAt: draft.evidence.since,
     now: context.at,
-    candidateDelayMs: context.state.timing.patienceMs,
+    candidateDelayMs: context.state.timing.candidateWaitMs,
     approval: approval ? { request: approval.id, allowDataLoss: approval.kind === "allow-data-loss" } : null,
   });
   if (decision.kind === "hold") {
-    if (decision.because !== waitReasonOf(draft))
+    if (decision.because !== draft.waitReason)
       note(context, "info", draft.dataStore.name, `not taking over yet: ${decision.because}`);
-    setWaitReason(draft, decision.because);
-    setPendingDecision(draft, decision.because, decision.pendingDecision);
+    draft.waitReason = decision.because;
+    draft.pendingDecision = decision.pendingDecision && {
+      because: decision.because,
+      decision: decision.pendingDecision,
+    };
     if (decision.until !== null) scheduleWakeUp(draft, decision.until);
     return;
   }
-  setWaitReason(draft, "");
+  draft.waitReason = "";
   note(
     context,
     "alarm",
@@ -299,19 +287,18 @@ export function claimIfEligible(
 
 /** SURVIVE-4. Missing heartbeats count only for periods in which this agent could write to the control store itself. */
 function overdueHosts({ at, state }: TransitionContext, draft: DataStoreDraft, { record }: ObservedLease) {
-  const { agents, self, topology } = state;
-  const heartbeat = heartbeatOf(state);
+  const { agents, self, topology, heartbeat } = state;
   // Heartbeats are rarer during a planned change.
   const { leaseMs } = record.handover ? topology.profile : effectiveProfile(record, topology.profile);
   const lastHeartbeatAt = agents[self]?.seenAt ?? Number.NEGATIVE_INFINITY;
   // After an etcd leader election, this agent's heartbeat may be the first to get through.
-  // `slowAt` is when its write last had an unknown outcome, and `beatMs` is the heartbeat interval.
-  const othersDueAt = (heartbeat.slowAt ?? state.startedAt) + 2 * state.timing.beatMs;
+  const othersDueAt = (heartbeat.unknownOutcomeAt ?? state.startedAt) + 2 * state.timing.heartbeatMs;
   const isOverdue = (host: HostName) =>
     Math.max((agents[host]?.seenAt ?? state.startedAt) + leaseMs, othersDueAt) < lastHeartbeatAt;
   return {
     overdue: new Set(votersOf(topology).filter(isOverdue)),
-    lossAllowedAt: Math.max(leaseEndedAt(draft) ?? at, heartbeat.slowAt ?? state.startedAt) + leaseMs,
+    lossAllowedAt:
+      Math.max(draft.leaseEndedAt ?? at, heartbeat.unknownOutcomeAt ?? state.startedAt) + leaseMs,
   };
 }
 
@@ -329,4 +316,9 @@ export function votesFor(
     (host === self && draft.voted === lease.revision) ||
     agents[host]?.record.expired[draft.dataStore.name] === lease.revision;
   return new Set(votersOn(lease.record, topology).flat().filter(hasVoted));
+}
+
+/** Fetched WAL counts only for the seal after which it was fetched (PROOF-8). */
+function fetchedWalOf({ fetchedWal }: LocalMemberState, sealRevision: Revision): FetchedWal | null {
+  return fetchedWal?.basis === sealRevision ? fetchedWal : null;
 }

@@ -2,7 +2,6 @@
 
 import type { HostName } from "../model/id.ts";
 import { type InstantMs, NEVER, type WallMs } from "../model/time.ts";
-import { giveUpReasonOf, givingUp, heartbeatOf, patchHolderState, setHeartbeat } from "./accessors.ts";
 import type { Command, MemberOp } from "./command.ts";
 import type { AgentState, DataStoreState, Draft, HolderState, LocalMemberState } from "./state.ts";
 
@@ -43,18 +42,23 @@ export function patchLocal(draft: DataStoreDraft, patch: Partial<LocalMemberStat
   draft.local = { ...draft.local, ...patch };
 }
 
+/** Does nothing unless this agent holds the lease. */
+export function patchHolderState(draft: DataStoreDraft, patch: Partial<HolderState>): void {
+  if (draft.holderState) draft.holderState = { ...draft.holderState, ...patch };
+}
+
 /** Stops renewing the lease. `relinquish.ts` then kills the member and writes the lease as vacant. */
 export function giveUpLease(draft: DataStoreDraft, reason: string): void {
-  patchHolderState(draft, givingUp(reason));
+  patchHolderState(draft, { giveUpReason: reason });
 }
 
 export function isGivingUpLease(holderState: HolderState | null): boolean {
-  return giveUpReasonOf(holderState) !== "";
+  return holderState !== null && holderState.giveUpReason !== "";
 }
 
 /** Makes the next heartbeat due now, because other agents wait for a change in this agent's record. */
 export function requestHeartbeat(context: TransitionContext): void {
-  setHeartbeat(context.state, { ...heartbeatOf(context.state), dirty: true });
+  context.state.heartbeat = { ...context.state.heartbeat, dirty: true };
 }
 
 /** Starts an operation on the local member. A fencing operation may run alongside one other operation. */
@@ -66,7 +70,7 @@ export function runOp(
 ): void {
   if (!draft.member) return;
   const running = { id: nextId(context), op, startedAt: context.at };
-  patchLocal(draft, isFencingOp(op) ? { guard: running } : { op: running });
+  patchLocal(draft, isFencingOp(op) ? { fencingOp: running } : { op: running });
   context.commands.push({ kind: "member", id: running.id, member: draft.member, op, timeoutMs });
 }
 

@@ -16,7 +16,6 @@ import type { CutoverRequest } from "../model/database/cutover.ts";
 import { hostOf } from "../model/hosts.ts";
 import { type Cutover, diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { inspectionOf, markLeaseEnded, runningFencingOp, setWaitReason } from "./accessors.ts";
 import {
   type DataStoreDraft,
   isAlive,
@@ -66,7 +65,7 @@ export function isInPlannedPause({ cutover, lease }: DataStoreState, now: Instan
 /** The switch that the local member still has to make, if any (CUTOVER-2). */
 export function pendingSwitch(state: DataStoreState): Cutover["members"][string] | undefined {
   const { lease, member } = state;
-  const inspection = inspectionOf(state.local);
+  const { inspection } = state.local;
   const change = lease?.record.cutover?.members[member ?? ""];
   return change?.from === inspection?.incarnation && inspection?.state !== "absent" ? change : undefined;
 }
@@ -79,12 +78,11 @@ export function advanceCutover(
 ): boolean {
   const { record } = lease;
   const { local, cutover: request } = draft;
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   // A local primary must be killed first (FOLLOWER-1), and an outdated control store must not switch any data.
   if (!inspection || inspection.state === "primary" || record.epoch < diskEpochOf(inspection)) return false;
   const change = pendingSwitch(draft);
-  const isIdle =
-    !local.op && !runningFencingOp(local) && (local.failures === 0 || local.retryAt <= context.at);
+  const isIdle = !local.op && !local.fencingOp && (local.failures === 0 || local.retryAt <= context.at);
   const awaitsFirstPrimary = record.phase === "vacant" && record.cutover?.epoch === record.primary?.epoch;
   const isWaiting =
     awaitsFirstPrimary && record.cutover
@@ -93,8 +91,8 @@ export function advanceCutover(
   if (!change && !isWaiting) return false;
   if (context.at < local.retryAt) scheduleWakeUp(draft, local.retryAt);
   // The incident starts here. Other members count from the end of the wait, so the former primary claims first.
-  if (isWaiting && draft.member === record.holder) markLeaseEnded(draft, context.at);
-  setWaitReason(draft, `${draft.dataStore.name} is changing its PostgreSQL version`);
+  if (isWaiting && draft.member === record.holder) draft.leaseEndedAt ??= context.at;
+  draft.waitReason = `${draft.dataStore.name} is changing its PostgreSQL version`;
   if (isIdle && (change || (awaitsFirstPrimary && inspection.state === "stopped"))) {
     disarm(context, draft, record.epoch);
     // No operation may preempt a switch, however long it takes.

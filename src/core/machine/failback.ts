@@ -23,8 +23,13 @@ import type { Member } from "../model/topology.ts";
 import { regionOf } from "../model/topology.ts";
 import { requestedLevel } from "../model/traffic/degradation.ts";
 import { votersOf } from "../model/voters.ts";
-import { healthySinceOf, holderStateOf, setHealthySince, setWaitReason } from "./accessors.ts";
-import { type DataStoreDraft, isAlive, scheduleWakeUp, type TransitionContext } from "./context.ts";
+import {
+  type DataStoreDraft,
+  isAlive,
+  patchHolderState,
+  scheduleWakeUp,
+  type TransitionContext,
+} from "./context.ts";
 import { drainedRegions } from "./drains.ts";
 import { reachabilityOf, unreachableMembers } from "./reachability.ts";
 import { reportsOf } from "./reports.ts";
@@ -45,37 +50,30 @@ export function dueFailback(
   record: LeaseRecord,
 ): Omit<RequestRecord, "id"> | null {
   const { failback, mode } = context.state.topology;
-  const { dataStore } = draft;
-  const holderState = holderStateOf(draft);
+  const { dataStore, holderState } = draft;
   const preferred = dataStore.members.find(({ promotable }) => promotable);
   if (failback.mode !== "auto" || mode !== "auto" || !holderState || !preferred) return null;
   // A primary that an operator chose stays (FAILBACK-1).
   if (preferred.region === regionOf(dataStore, record.holder) || isChosenByOperator(record.primary))
     return null;
-  const wasHealthySince = healthySinceOf(holderState);
+  const wasHealthySince = holderState.healthySince;
   const degradedReason = whyDegraded(context, draft, record, preferred);
   if (degradedReason !== "") {
-    setWaitReason(
-      draft,
-      `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s: ${degradedReason}`,
-    );
-    if (wasHealthySince !== null) setHealthySince(draft, null);
+    draft.waitReason = `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s: ${degradedReason}`;
+    if (wasHealthySince !== null) patchHolderState(draft, { healthySince: null });
     return null;
   }
   const healthySince = wasHealthySince ?? context.at;
-  if (wasHealthySince === null) setHealthySince(draft, healthySince);
+  if (wasHealthySince === null) patchHolderState(draft, { healthySince });
   const dueAt = healthySince + failback.stableForMs;
   if (context.at < dueAt) {
-    setWaitReason(draft, `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s`);
+    draft.waitReason = `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s`;
     scheduleWakeUp(draft, dueAt);
     return null;
   }
   const failbackCount = countRecentFailbacks(context, dataStore.name);
   if (failback.perDayMax <= failbackCount) {
-    setWaitReason(
-      draft,
-      `${preferred.name} gets its role back when an operator requests it: ${failbackCount} automatic failbacks ran in 24 hours, and the limit is ${failback.perDayMax}`,
-    );
+    draft.waitReason = `${preferred.name} gets its role back when an operator requests it: ${failbackCount} automatic failbacks ran in 24 hours, and the limit is ${failback.perDayMax}`;
     return null;
   }
   return {
@@ -116,7 +114,7 @@ function whyDegraded(
   if (isInAnyScope(drainedRegions(context.state), preferred)) return `${hostOf(preferred)} is drained`;
   const silent = votersOf(topology).find((region) => !isAlive(context, region));
   if (silent !== undefined) return `the agent of ${silent} is silent`;
-  if (holderStateOf(draft)?.frozen !== "") return "writes are held";
+  if (draft.holderState?.frozen !== "") return "writes are held";
   const [unreachable] = unreachableMembers(context.state, draft.dataStore, record);
   if (unreachable !== undefined) return `most regions cannot reach ${unreachable} reliably`;
   if (majoritySees(reachabilityOf(context.state, draft.dataStore.name), preferred.name, "gate", ["failing"]))

@@ -12,19 +12,10 @@ import { diskEpochOf, type RpoBound } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import type { GateMode } from "../model/traffic/data-plane.ts";
 import {
-  holderStateOf,
-  inspectionOf,
-  nextFencingAttemptAt,
-  patchHolderState,
-  runningFencingOp,
-  unconfirmedWritesOf,
-  walSampledAt,
-  walSamplesOf,
-} from "./accessors.ts";
-import {
   type DataStoreDraft,
   isGivingUpLease,
   note,
+  patchHolderState,
   runOp,
   scheduleWakeUp,
   type TransitionContext,
@@ -42,9 +33,8 @@ export function profileOf(context: TransitionContext, { lease }: DataStoreDraft)
 }
 
 export function freeze(context: TransitionContext, draft: DataStoreDraft, why: "lease" | "rpo"): void {
-  const holderState = holderStateOf(draft);
-  const fencingOp = runningFencingOp(draft.local);
-  const fencingRetryAt = nextFencingAttemptAt(draft.local);
+  const { holderState } = draft;
+  const { fencingOp, fencingRetryAt } = draft.local;
   if (!holderState || holderState.frozen || fencingOp || draft.lease?.record.phase !== "committed") return;
   if (context.at < fencingRetryAt) return scheduleWakeUp(draft, fencingRetryAt);
   patchHolderState(draft, { frozen: why });
@@ -62,15 +52,14 @@ export function freeze(context: TransitionContext, draft: DataStoreDraft, why: "
 /** Extends the deadlines of the fencer and the gate, after a confirmed renewal or extension (HOLDER-4). */
 export function extendFencingDeadlines(context: TransitionContext, draft: DataStoreDraft): void {
   sendKeepalive(context, draft);
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState || isGivingUpLease(holderState) || draft.lease?.record.phase !== "committed") return;
   if (gateModeOf(holderState) !== "closed") sendGateMode(context, draft);
 }
 
 export function sendKeepalive(context: TransitionContext, draft: DataStoreDraft): void {
-  const { member, local } = draft;
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(local);
+  const { member, local, holderState } = draft;
+  const { inspection } = local;
   // ADOPT-2, HANDOVER-2: an armed fencer could kill a cluster that Holdfast does not manage yet.
   if (!holderState || !member || isGivingUpLease(holderState) || inspection?.adoptable || inspection?.follows)
     return;
@@ -89,7 +78,7 @@ export function disarm(
   { member, local }: DataStoreDraft,
   leaseEpoch: number,
 ): void {
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   if (!member) return;
   const epoch = Math.max(leaseEpoch, diskEpochOf(inspection), local.firedEpoch);
   context.commands.push({ kind: "disarm", member, epoch });
@@ -105,8 +94,7 @@ export function gateModeOf(holderState: HolderState): "open" | "hold" | "closed"
 }
 
 export function sendGateMode(context: TransitionContext, draft: DataStoreDraft, mode?: GateMode): void {
-  const { member } = draft;
-  const holderState = holderStateOf(draft);
+  const { member, holderState } = draft;
   if (!holderState || !member) return;
   const { freezeAt, stopAt } = holderDeadlines(confirmedAt(holderState), profileOf(context, draft));
   if (!Number.isFinite(stopAt) && mode !== "closed") return;
@@ -135,9 +123,8 @@ function lostHostsOf({ at, state }: TransitionContext): HostName[] {
 
 /** The RPO bound that the primary must enforce, or null. An unconfirmed write may be in the store, so its bound counts too. */
 export function rpoBoundOf(draft: DataStoreDraft): RpoBound | null {
-  const { dataStore, lease, write } = draft;
-  const holderState = holderStateOf(draft);
-  const bounds = [lease, write, ...unconfirmedWritesOf(holderState)].flatMap(
+  const { dataStore, lease, write, holderState } = draft;
+  const bounds = [lease, write, ...(holderState?.unconfirmedWrites ?? [])].flatMap(
     (one) => one?.record.durable.rpo ?? [],
   );
   if (dataStore.replication === "asynchronous" && lease)
@@ -155,8 +142,7 @@ export function rpoBoundOf(draft: DataStoreDraft): RpoBound | null {
  * RPO is reserved for publishing and freezing.
  */
 export function rpoHoldAt(draft: DataStoreDraft): InstantMs {
-  const { dataStore, lease } = draft;
-  const holderState = holderStateOf(draft);
+  const { dataStore, lease, holderState } = draft;
   const bound = rpoBoundOf(draft);
   const hasNoStandby =
     dataStore.replication === "asynchronous" && lease?.record.durable.standbys.length === 0;
@@ -167,8 +153,8 @@ export function rpoHoldAt(draft: DataStoreDraft): InstantMs {
     (dataStore.replication === "synchronous" && lease?.record.phase !== "committed")
   )
     return Number.POSITIVE_INFINITY;
-  const oldestUnreplicated = walSamplesOf(holderState).find(([, lsn]) => lsn > bound.position);
-  return (oldestUnreplicated?.[0] ?? walSampledAt(holderState)) + bound.maxMs / 2;
+  const oldestUnreplicated = holderState.walSamples.find(([, lsn]) => lsn > bound.position);
+  return (oldestUnreplicated?.[0] ?? holderState.walSampledAt) + bound.maxMs / 2;
 }
 
 /** In the first step of a planned change, the primary writes its dirty buffers. It can last minutes, and the gate stays open. */

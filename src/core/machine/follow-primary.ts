@@ -11,7 +11,6 @@ import { diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import { hasMultiHostRegion } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import { regionOf } from "../model/topology.ts";
-import { inspectionOf, runningFencingOp, setWaitReason } from "./accessors.ts";
 import type { Upstream } from "./command.ts";
 import {
   type DataStoreDraft,
@@ -29,28 +28,22 @@ import { dueStandbyRestart } from "./restart.ts";
 
 export function followPrimary(context: TransitionContext, draft: DataStoreDraft, lease: ObservedLease): void {
   const { local, member } = draft;
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   const { record } = lease;
-  if (!member || !inspection || inspection.state === "unknown" || local.op || runningFencingOp(local)) return;
+  if (!member || !inspection || inspection.state === "unknown" || local.op || local.fencingOp) return;
   if (inspection.adoptable && inspection.follows) {
-    setWaitReason(
-      draft,
-      `${member} was set up to take over the writes of ${inspection.follows.address}, but ${draft.dataStore.name} has a primary already: run "holdfast adopt ${draft.dataStore.name} --cancel --member ${member}" on its host, and remove that member's data directory`,
-    );
+    draft.waitReason = `${member} was set up to take over the writes of ${inspection.follows.address}, but ${draft.dataStore.name} has a primary already: run "holdfast adopt ${draft.dataStore.name} --cancel --member ${member}" on its host, and remove that member's data directory`;
     return;
   }
   if (inspection.adoptable) {
-    setWaitReason(
-      draft,
-      `${member} has a cluster that is to be adopted, but ${draft.dataStore.name} has a primary already: release the cluster (holdfast release ${draft.dataStore.name}), and give ${member} an empty directory`,
-    );
+    draft.waitReason = `${member} has a cluster that is to be adopted, but ${draft.dataStore.name} has a primary already: release the cluster (holdfast release ${draft.dataStore.name}), and give ${member} an empty directory`;
     return;
   }
   // The member's disk has a later epoch than the control store, so following would discard writes. A WAL copy is exempt: its
   // epoch may belong to another cluster, which it detects when it follows (WALCOPY-4).
   if (diskEpochOf(inspection) > record.epoch && member !== draft.dataStore.walCopy?.name) {
     const problem = `the control store is outdated: it records epoch ${record.epoch}, but ${member} was already primary of epoch ${diskEpochOf(inspection)}; restore a newer snapshot of the store`;
-    setWaitReason(draft, problem);
+    draft.waitReason = problem;
     // As part of the member's report, the problem also appears in other agents' status.
     if (local.problem !== problem) patchLocal(draft, { problem });
     return;
@@ -249,7 +242,7 @@ function seedSourceOf(
 /** Following the claimant now would break FOLLOWER-2, but the member can prepare for it. */
 export function expectPrimary(context: TransitionContext, draft: DataStoreDraft, lease: ObservedLease): void {
   const upstream = upstreamOf(context, draft, lease.record);
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   if (!draft.member || !upstream || inspection?.state !== "standby") return;
   context.commands.push({ kind: "expect", member: draft.member, upstream });
 }

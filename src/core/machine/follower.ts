@@ -19,20 +19,6 @@ import { hostOf } from "../model/hosts.ts";
 import type { Revision } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import type { LeaseRecord } from "../model/record.ts";
-import {
-  clearLeaseEnded,
-  holderStateOf,
-  inspectionOf,
-  lastStoreResponseAt,
-  leaseEndedAt,
-  markLeaseEnded,
-  nextFencingAttemptAt,
-  runningFencingOp,
-  setHolderState,
-  setWaitReason,
-  stopReportOf,
-  waitReasonOf,
-} from "./accessors.ts";
 import { adoptAgain, bootstrap, retryBootstrap } from "./bootstrap.ts";
 import { claimIfEligible, sealLocalMember } from "./claiming.ts";
 import {
@@ -51,8 +37,8 @@ import { invalidateRouting } from "./routing.ts";
 
 export function advanceFollower(context: TransitionContext, draft: DataStoreDraft): void {
   const { lease, local } = draft;
-  const inspection = inspectionOf(local);
-  if (holderStateOf(draft)) clearHolderState(context, draft);
+  const { inspection } = local;
+  if (draft.holderState) clearHolderState(context, draft);
   if (!lease) {
     if (!killIfPrimary(context, draft)) bootstrap(context, draft);
     return;
@@ -65,23 +51,23 @@ export function advanceFollower(context: TransitionContext, draft: DataStoreDraf
   if (!hasLeaseEnded) {
     // Expiry is strict (LEASE-1), so wake a microsecond after the last valid instant.
     scheduleWakeUp(draft, expiresAt(lease, context.state.topology.profile) + 0.001);
-    clearLeaseEnded(draft);
-    const previousWaitReason = waitReasonOf(draft);
-    setWaitReason(draft, "");
+    draft.leaseEndedAt = null;
+    const previousWaitReason = draft.waitReason;
+    draft.waitReason = "";
     if (killIfPrimary(context, draft)) return;
     const sealRevision = reportedSealRevision(draft, lease);
     if (sealRevision !== null && inspection?.state === "standby")
       return sealLocalMember(context, draft, lease, inspection, sealRevision);
     if (lease.record.phase === "committed") return followPrimary(context, draft, lease);
-    setWaitReason(draft, `${lease.record.holder} is taking over with epoch ${lease.record.epoch}`);
-    if (waitReasonOf(draft) !== previousWaitReason) expectPrimary(context, draft, lease);
+    draft.waitReason = `${lease.record.holder} is taking over with epoch ${lease.record.epoch}`;
+    if (draft.waitReason !== previousWaitReason) expectPrimary(context, draft, lease);
     return;
   }
-  markLeaseEnded(draft, context.at);
+  draft.leaseEndedAt ??= context.at;
   if (killIfPrimary(context, draft)) return;
   const cannotVote = whyCannotVote(context, draft, lease);
   if (cannotVote) {
-    setWaitReason(draft, cannotVote);
+    draft.waitReason = cannotVote;
     return;
   }
   if (lease.record.phase !== "vacant" && draft.voted !== lease.revision) {
@@ -112,18 +98,15 @@ export function advanceFollower(context: TransitionContext, draft: DataStoreDraf
 function handleUnmanagedLease(context: TransitionContext, draft: DataStoreDraft, lease: ObservedLease): void {
   const { record } = lease;
   const isReleased = record.phase === "released";
-  if (isReleased) markLeaseEnded(draft, context.at);
-  else clearLeaseEnded(draft);
-  setWaitReason(
-    draft,
-    isReleased
-      ? `${draft.dataStore.name} is no longer managed by Holdfast: ${record.because}`
-      : `the lease of epoch ${record.epoch} (${record.holder}) is in a phase that this version does not know: start this agent with the version of the others`,
-  );
+  if (isReleased) draft.leaseEndedAt ??= context.at;
+  else draft.leaseEndedAt = null;
+  draft.waitReason = isReleased
+    ? `${draft.dataStore.name} is no longer managed by Holdfast: ${record.because}`
+    : `the lease of epoch ${record.epoch} (${record.holder}) is in a phase that this version does not know: start this agent with the version of the others`;
   // `holdfast release` shuts the primary down cleanly, so that its original service can start it without crash recovery.
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   const isLocalPrimary = isReleased && record.holder === draft.member && inspection?.state === "primary";
-  const until = (leaseEndedAt(draft) ?? context.at) + context.state.timing.releaseWithinMs;
+  const until = (draft.leaseEndedAt ?? context.at) + context.state.timing.releaseWithinMs;
   if (isLocalPrimary && context.at < until) return scheduleWakeUp(draft, until);
   if (!killIfPrimary(context, draft) && isReleased) adoptAgain(context, draft, lease);
 }
@@ -147,7 +130,7 @@ function withoutData(record: LeaseRecord): LeaseRecord {
 
 /** The lease revision to seal against, if the holder has reported directly that its primary stopped (FOLLOWER-6). */
 function reportedSealRevision(draft: DataStoreDraft, { record }: ObservedLease): Revision | null {
-  const stopReport = stopReportOf(draft);
+  const { stopReport } = draft;
   const matchesLease =
     stopReport !== null &&
     record.phase === "committed" &&
@@ -164,7 +147,7 @@ function whyCannotVote(context: TransitionContext, draft: DataStoreDraft, lease:
     scheduleWakeUp(draft, draft.promisedUntil);
     return `this agent granted ${lease.record.holder} a lease extension, and cannot vote for another ${Math.ceil(draft.promisedUntil - context.at)} ms`;
   }
-  const storeSilenceMs = context.at - lastStoreResponseAt(context.state);
+  const storeSilenceMs = context.at - context.state.lastStoreResponseAt;
   if (storeSilenceMs > context.state.timing.storeLostMs)
     return `the control store has not answered the agent of ${context.state.self} for ${describeSpan(storeSilenceMs)}, so this agent lets no member take over: bring back the store, or the link to it`;
   return "";
@@ -172,8 +155,7 @@ function whyCannotVote(context: TransitionContext, draft: DataStoreDraft, lease:
 
 /** Closes the gate and discards the holder's state, after this agent has lost the lease. */
 function clearHolderState(context: TransitionContext, draft: DataStoreDraft): void {
-  const { member, lease } = draft;
-  const holderState = holderStateOf(draft);
+  const { member, lease, holderState } = draft;
   if (!holderState || !member) return;
   context.commands.push({
     kind: "gate",
@@ -190,13 +172,13 @@ function clearHolderState(context: TransitionContext, draft: DataStoreDraft): vo
       draft.dataStore.name,
       `${member} is no longer the primary: ${lease.record.holder} holds epoch ${lease.record.epoch}`,
     );
-  setHolderState(draft, null);
+  draft.holderState = null;
 }
 
 /** Kills the local member if it is a primary or may become one, and returns true in that case (FOLLOWER-1). */
 function killIfPrimary(context: TransitionContext, draft: DataStoreDraft): boolean {
   const { local } = draft;
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   const state = inspection?.state;
   const promoting =
     local.op?.op.kind === "promote" ||
@@ -204,9 +186,9 @@ function killIfPrimary(context: TransitionContext, draft: DataStoreDraft): boole
     local.op?.op.kind === "stop-in-order" ||
     (local.op?.op.kind === "restart" && local.op.op.as === "primary");
   if (state !== "primary" && !promoting) return false;
-  if (runningFencingOp(local)?.op.kind === "end") return true;
-  if (context.at < nextFencingAttemptAt(local)) {
-    scheduleWakeUp(draft, nextFencingAttemptAt(local));
+  if (local.fencingOp?.op.kind === "end") return true;
+  if (context.at < local.fencingRetryAt) {
+    scheduleWakeUp(draft, local.fencingRetryAt);
     return true;
   }
   runOp(context, draft, { kind: "end" }, context.state.timing.endWithinMs);

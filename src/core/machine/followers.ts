@@ -14,15 +14,8 @@ import type { DurableSet, LeaseRecord, RpoBound } from "../model/record.ts";
 import { hasMultiHostRegion, standbysAndFollowers } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
 import { regionOf, whyNotPermitted } from "../model/topology.ts";
-import {
-  holderStateOf,
-  inspectionOf,
-  inspectionStartedAt,
-  patchHolderState,
-  setWalSamples,
-} from "./accessors.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
-import { note } from "./context.ts";
+import { note, patchHolderState } from "./context.ts";
 import { rpoBoundOf, sendGateMode, suspendsQuorum } from "./fencing.ts";
 import { writeLease } from "./lease-write.ts";
 import { nextPublication } from "./publication.ts";
@@ -60,9 +53,8 @@ export function advanceRemoteRpo(
   draft: DataStoreDraft,
   record: LeaseRecord,
 ): void {
-  const { dataStore, local } = draft;
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(local);
+  const { dataStore, local, holderState } = draft;
+  const { inspection } = local;
   const { rpo } = record.durable;
   if (!holderState || !inspection || (!dataStore.survive && !rpo && holderState.frozen !== "rpo")) return;
   const position = remotePosition(context, draft);
@@ -100,14 +92,15 @@ function publishRpo(
   record: LeaseRecord,
   rpo: RpoBound | undefined,
 ): void {
-  if (!rpoBoundOf(draft)) setWalSamples(draft, [], inspectionStartedAt(draft.local));
+  if (!rpoBoundOf(draft))
+    patchHolderState(draft, { walSamples: [], walSampledAt: draft.local.inspectionStartedAt });
   const durable = { ...record.durable, rpo, publication: nextPublication(context, draft, record) };
   writeLease(context, draft, "publish", {
     ...record,
     renewal: record.renewal + 1,
     durable: withFollowers(context, draft, durable),
   });
-  if (holderStateOf(draft)?.gateOpen) sendGateMode(context, draft);
+  if (draft.holderState?.gateOpen) sendGateMode(context, draft);
 }
 
 /** The members that may take over after the loss of the primary's region. */
@@ -130,9 +123,8 @@ function remotePosition(context: TransitionContext, draft: DataStoreDraft): Lsn 
 
 /** Undefined unless the primary sees the member stream, and its agent reports this epoch. */
 function streamOf({ state }: TransitionContext, draft: DataStoreDraft, member: Member) {
-  const { local } = draft;
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(local);
+  const { local, holderState } = draft;
+  const { inspection } = local;
   const replica = inspection?.replicas.find((one) => one.member === member.name && one.streaming);
   const report = state.agents[hostOf(member)]?.record.members[member.name];
   return replica && report && report.epoch === holderState?.epoch

@@ -10,36 +10,35 @@ import type { AgentRecord, MemberReport } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import { edgesManagedBy } from "../model/voters.ts";
-import { heartbeatOf, pendingDecisionOf, setHeartbeat, waitReasonOf } from "./accessors.ts";
 import { nextId, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportedObservations } from "./observations.ts";
 import { localReport } from "./reports.ts";
 import { invalidateOnLatencyChange } from "./routing.ts";
 import type { AgentState } from "./state.ts";
+import { pendingDecisionOf } from "./state.ts";
 
 export function advanceHeartbeat(context: TransitionContext): void {
-  const { timing } = context.state;
-  const heartbeat = heartbeatOf(context.state);
+  const { timing, heartbeat } = context.state;
   if (!context.state.storeLoaded || heartbeat.pending) return;
-  if (!heartbeat.dirty && context.at < heartbeat.nextBeatAt) return;
+  if (!heartbeat.dirty && context.at < heartbeat.nextWriteAt) return;
   const until = Math.max(
     delayForSeal(context),
     heartbeat.dirty ? Number.NEGATIVE_INFINITY : delayedUntil(context),
   );
   if (context.at < until) {
-    setHeartbeat(context.state, { ...heartbeat, nextBeatAt: until });
+    context.state.heartbeat = { ...heartbeat, nextWriteAt: until };
     return;
   }
   const id = nextId(context);
-  const record = buildAgentRecord(context, heartbeat.beat + 1);
-  setHeartbeat(context.state, {
+  const record = buildAgentRecord(context, heartbeat.sequence + 1);
+  context.state.heartbeat = {
     ...heartbeat,
-    beat: heartbeat.beat + 1,
+    sequence: heartbeat.sequence + 1,
     dirty: false,
     pending: { id, record, sentAt: context.at },
-    nextBeatAt: context.at + timing.beatMs,
-  });
+    nextWriteAt: context.at + timing.heartbeatMs,
+  };
   context.commands.push({
     kind: "write",
     id,
@@ -58,7 +57,7 @@ function delayForSeal(context: TransitionContext): InstantMs {
   let until = Number.NEGATIVE_INFINITY;
   for (const { local } of Object.values(context.state.dataStores))
     if (local.op?.op.kind === "seal")
-      until = Math.max(until, local.op.startedAt + context.state.timing.tellSealWithinMs);
+      until = Math.max(until, local.op.startedAt + context.state.timing.reportSealWithinMs);
   return until;
 }
 
@@ -67,10 +66,9 @@ function delayForSeal(context: TransitionContext): InstantMs {
  * trip to the store, that would affect every second vote. The heartbeat follows the vote or the next renewal.
  */
 function delayForExpiry(context: TransitionContext): InstantMs {
-  const { dataStores, topology } = context.state;
-  const heartbeat = heartbeatOf(context.state);
+  const { dataStores, topology, heartbeat } = context.state;
   // At most half a lease, so that a slow store does not make this agent look silent.
-  const spanMs = 2 * (heartbeat.took.at(-1) ?? 0);
+  const spanMs = 2 * (heartbeat.roundTripsMs.at(-1) ?? 0);
   let until = Number.NEGATIVE_INFINITY;
   for (const { lease, member } of Object.values(dataStores)) {
     if (!lease || lease.record.phase === "vacant" || lease.record.holder === member) continue;
@@ -104,19 +102,19 @@ function delayedUntil(context: TransitionContext): InstantMs {
  * is down.
  */
 export function isDelayingHeartbeat(context: TransitionContext): boolean {
-  return heartbeatOf(context.state).pending === null && context.at < delayedUntil(context);
+  return context.state.heartbeat.pending === null && context.at < delayedUntil(context);
 }
 
 export function handleHeartbeatOutcome(context: TransitionContext, outcome: WriteOutcome): void {
-  const { self } = context.state;
-  const heartbeat = heartbeatOf(context.state);
+  const { self, heartbeat } = context.state;
   const written = heartbeat.pending?.record;
   if (outcome.kind === "succeeded" && written) {
     const revision = Math.max(heartbeat.revision, outcome.revision);
-    const latencies = [...heartbeat.took, context.at - (heartbeat.pending?.sentAt ?? context.at)].slice(
-      -latencySamples,
-    );
-    setHeartbeat(context.state, { ...heartbeat, pending: null, revision, took: latencies });
+    const latencies = [
+      ...heartbeat.roundTripsMs,
+      context.at - (heartbeat.pending?.sentAt ?? context.at),
+    ].slice(-latencySamples);
+    context.state.heartbeat = { ...heartbeat, pending: null, revision, roundTripsMs: latencies };
     const before = context.state.agents[self];
     invalidateOnLatencyChange(context, before?.record, written);
     if (!before || before.revision < outcome.revision)
@@ -133,21 +131,21 @@ export function handleHeartbeatOutcome(context: TransitionContext, outcome: Writ
   }
   // The write may have failed, so retry it. A conflict reports the current revision, even if the record was deleted.
   const { revision = heartbeat.revision } = outcome.kind === "conflict" ? outcome : heartbeat;
-  setHeartbeat(context.state, {
+  context.state.heartbeat = {
     ...heartbeat,
     revision,
     pending: null,
     dirty: outcome.kind === "conflict",
-    ...(outcome.kind === "unknown" && { slowAt: context.at }),
-    nextBeatAt: Math.min(heartbeat.nextBeatAt, context.at + context.state.timing.retryMs),
-  });
+    ...(outcome.kind === "unknown" && { unknownOutcomeAt: context.at }),
+    nextWriteAt: Math.min(heartbeat.nextWriteAt, context.at + context.state.timing.retryMs),
+  };
 }
 
 /** Whether a heartbeat has just timed out, or took most of its time limit. */
 export function hasSlowWrites(state: AgentState, at: InstantMs): boolean {
-  const { slowAt = Number.NEGATIVE_INFINITY, took } = heartbeatOf(state);
+  const { unknownOutcomeAt = Number.NEGATIVE_INFINITY, roundTripsMs } = state.heartbeat;
   const { storeTimeoutMs } = state.timing;
-  return at - slowAt <= 2 * storeTimeoutMs || 0.75 * storeTimeoutMs < (took.at(-1) ?? 0);
+  return at - unknownOutcomeAt <= 2 * storeTimeoutMs || 0.75 * storeTimeoutMs < (roundTripsMs.at(-1) ?? 0);
 }
 
 /** How many write latencies are stored. Their minimum estimates the distance to the store, without delays from a busy host. */
@@ -157,14 +155,7 @@ const latencySamples = 8;
 const storeStepMs = 40;
 
 function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord {
-  const {
-    speaks: versionInfo,
-    neighbours: localProcesses = {},
-    silentPlanes,
-    roundTripMs,
-    self,
-    topology,
-  } = context.state;
+  const { versionInfo, localProcesses = {}, unresponsivePlanes, roundTripMs, self, topology } = context.state;
   const edges = edgesManagedBy(topology, self).map(({ name }) => name);
   const expired: Record<string, number> = {};
   const withoutPrimaryMs: Record<string, number> = {};
@@ -177,11 +168,11 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
     if (current.voted !== null && current.voted === current.lease?.revision) expired[name] = current.voted;
     const phase = current.lease?.record.phase;
     if (name in expired || phase === "vacant" || phase === "claimed")
-      withoutPrimaryMs[name] = Math.round(context.at - current.heardAt);
+      withoutPrimaryMs[name] = Math.round(context.at - current.lastRenewalSeenAt);
     const report = current.member ? localReport({ ...current }) : null;
     if (report && current.member) members[current.member] = report;
     if (current.reachability) reachability[name] = current.reachability;
-    const why = waitReasonOf(current) || current.local.problem;
+    const why = current.waitReason || current.local.problem;
     if (why) waitReasons[name] = why;
     const pendingDecision = pendingDecisionOf(current, why);
     if (pendingDecision) pendingDecisions[name] = pendingDecision;
@@ -197,10 +188,11 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
     ...(Object.keys(reachability).length > 0 && { reachability }),
     ...reportedObservations(context),
     applied: context.state.routing.applied,
-    storeMs: Math.round(Math.min(...heartbeatOf(context.state).took, 10_000) / storeStepMs) * storeStepMs,
+    storeMs:
+      Math.round(Math.min(...context.state.heartbeat.roundTripsMs, 10_000) / storeStepMs) * storeStepMs,
     ...(versionInfo && reportedVersions(versionInfo, localProcesses, edges)),
     ...(roundTripMs && { roundTripMs }),
-    ...(silentPlanes && { silentPlanes }),
+    ...(unresponsivePlanes && { silentPlanes: unresponsivePlanes }),
     topology: context.state.topology.digest,
     holding: waitReasons,
     ...(Object.keys(pendingDecisions).length > 0 && { asks: pendingDecisions }),

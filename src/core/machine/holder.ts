@@ -16,24 +16,13 @@ import { promotionOf } from "../lease/promotion-wal.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { isChosenByOperator, type LeaseRecord, type MemberRef } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
-import {
-  clearLeaseEnded,
-  givingUp,
-  holderStateOf,
-  inspectionOf,
-  inspectionStartedAt,
-  nextFencingAttemptAt,
-  patchHolderState,
-  runningFencingOp,
-  setHolderState,
-  setWaitReason,
-} from "./accessors.ts";
 import { whyDataUnusable } from "./bootstrap.ts";
 import {
   type DataStoreDraft,
   giveUpLease,
   isGivingUpLease,
   note,
+  patchHolderState,
   runOp,
   scheduleWakeUp,
   type TransitionContext,
@@ -63,51 +52,51 @@ export function initHolderState(
   renewedAt: InstantMs,
   configured: QuorumSet,
 ): void {
-  setHolderState(draft, {
+  draft.holderState = {
     epoch: record.epoch,
     since: at,
     promoteFrom: at,
     renewedAt,
-    unanswered: [], // Lease writes with an unknown outcome.
+    unconfirmedWrites: [],
     extendedAt: Number.NEGATIVE_INFINITY,
     nextRenewAt: at,
     frozen: "",
-    over: "", // The reason for giving up the lease.
-    ended: false, // Whether the member is confirmed to have stopped.
-    endBasis: null, // The seal revision announced after that stop.
+    giveUpReason: "",
+    isMemberStopped: false,
+    announcedBasis: null,
     finalPosition: null,
     hungSince: null,
-    fullSince: null, // Since when the disk has been full.
+    diskFullSince: null,
     promoted: null,
-    vacatedOn: null, // The revision that the last write to vacate the lease expected.
-    asks: [], // Lease extension requests.
+    vacateRevision: null,
+    extensionRequests: [],
     configured: { acknowledgements: configured.acknowledgements, standbys: configured.standbys },
     configuredAt: at,
     detachedSince: {}, // Since when each standby has not streamed, or has had no live agent.
     change: null,
-    calmSince: null, // The start of the healthy period before a failback.
+    healthySince: null,
     gateOpen: false,
-    track: [], // Samples of unreplicated WAL positions, for the RPO.
-    trackedAt: at,
+    walSamples: [],
+    walSampledAt: at,
     ...(record.storageMoves && { storageMoves: record.storageMoves }),
-  });
+  };
 }
 
 export function advanceHolder(context: TransitionContext, draft: DataStoreDraft): void {
   const lease = draft.lease;
   if (!lease || !draft.member) return;
-  clearLeaseEnded(draft);
-  setWaitReason(draft, "");
-  if (holderStateOf(draft)?.epoch !== lease.record.epoch) {
+  draft.leaseEndedAt = null;
+  draft.waitReason = "";
+  if (draft.holderState?.epoch !== lease.record.epoch) {
     // This agent has restarted and still holds the lease. Nothing is confirmed before the first renewal.
     const { record } = lease;
     const configured = record.phase === "claimed" ? initialQuorum(context, draft, null) : record.durable;
     initHolderState(draft, record, context.at, Number.NEGATIVE_INFINITY, configured);
     patchHolderState(draft, {
       // This host may be a clone, so watch for renewals by the original until the member is confirmed as primary (HOLDER-8).
-      unseenSince: context.at,
+      cloneWatchSince: context.at,
       // The age of unreplicated writes is unknown, so they count as exceeding the RPO until a standby has them (P3).
-      trackedAt: context.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),
+      walSampledAt: context.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),
       // The claim may be older than a promise of this agent, so the promotion waits until the promise ends (LEASE-2, LEASE-6).
       promoteFrom:
         record.primary === null
@@ -123,7 +112,7 @@ export function advanceHolder(context: TransitionContext, draft: DataStoreDraft)
   watchRole(context, draft);
   watchDeadlines(context, draft);
   watchUsability(context, draft, lease.record);
-  if (isGivingUpLease(holderStateOf(draft))) return relinquish(context, draft);
+  if (isGivingUpLease(draft.holderState)) return relinquish(context, draft);
 
   if (lease.record.phase === "claimed") advancePromotion(context, draft, lease.record);
   else advancePrimary(context, draft, lease.record);
@@ -131,8 +120,7 @@ export function advanceHolder(context: TransitionContext, draft: DataStoreDraft)
 
 /** Gives up the lease if the member does not have the role that the lease implies (HOLDER-1). */
 function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
-  const { local } = draft;
-  const holderState = holderStateOf(draft);
+  const { local, holderState } = draft;
   const lease = draft.lease;
   if (!holderState || isGivingUpLease(holderState) || !lease) return;
   if (local.firedEpoch >= holderState.epoch)
@@ -140,7 +128,7 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
   // The lease already records a failover because of stalled storage (STORAGE-6).
   const stall = recordedStallOf(lease.record);
   if (stall) return giveUpLease(draft, stall.because);
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   if (!inspection || inspection.state === "unknown" || isStopping(draft)) return;
   if (lease.record.phase !== "committed") {
     if (needsInitialization(lease.record)) return;
@@ -169,13 +157,11 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
     const ahead = record.durable.standbys.find(({ flushed = 0 }) => 0 < inserted && inserted < flushed);
     if (ahead)
       return patchHolderState(draft, {
-        ...givingUp(
-          `${draft.member} lacks writes that ${ahead.member} has received from it: it was rolled back while it was running`,
-        ),
-        unseenSince: holderState.unseenSince ?? context.at,
+        giveUpReason: `${draft.member} lacks writes that ${ahead.member} has received from it: it was rolled back while it was running`,
+        cloneWatchSince: holderState.cloneWatchSince ?? context.at,
       });
-    if (holderState.hungSince !== null || holderState.unseenSince !== undefined)
-      patchHolderState(draft, { hungSince: null, unseenSince: undefined });
+    if (holderState.hungSince !== null || holderState.cloneWatchSince !== undefined)
+      patchHolderState(draft, { hungSince: null, cloneWatchSince: undefined });
     return watchDiskSpace(context, draft, record);
   }
   if (inspection.state === "hung" || inspection.state === "rejoining") {
@@ -201,15 +187,14 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
  * After a restart the agent uses the position of its reported seal. Without one, nothing is proven.
  */
 function provenPosition(draft: DataStoreDraft): Lsn {
-  const { proof, claim } = draft;
-  const holderState = holderStateOf(draft);
+  const { proof, claim, holderState } = draft;
   if (proof?.epoch === holderState?.epoch) return proof?.position ?? Number.POSITIVE_INFINITY;
   return (claim?.epoch === holderState?.epoch ? claim?.position : null) ?? Number.POSITIVE_INFINITY;
 }
 
 /** LEASE-5: freezes, then stops the member, by the holder's own clock. The gate and the fencer use their own clocks (LEASE-7). */
 function watchDeadlines(context: TransitionContext, draft: DataStoreDraft): void {
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState || isGivingUpLease(holderState)) return;
   const confirmed = confirmedAt(holderState);
   if (confirmed === Number.NEGATIVE_INFINITY) return;
@@ -226,7 +211,7 @@ function watchDeadlines(context: TransitionContext, draft: DataStoreDraft): void
 
 /** Turns a claim of this agent into a primary: promotes the member, then commits. */
 function advancePromotion(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState || !draft.member) return;
   const { promoteWithinMs, initializeWithinMs } = context.state.timing;
   const withinMs = needsInitialization(record) ? initializeWithinMs : promoteWithinMs;
@@ -240,7 +225,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
   }
   scheduleWakeUp(draft, giveUpAt);
   const { local } = draft;
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
 
   const { promoted } = holderState;
   if (promoted) {
@@ -274,7 +259,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
   renewIfDue(context, draft);
   if (holderState.renewedAt === Number.NEGATIVE_INFINITY) return;
   if (context.at < holderState.promoteFrom) return scheduleWakeUp(draft, holderState.promoteFrom);
-  if (local.op || runningFencingOp(local) || !inspection || inspection.state === "unknown") return;
+  if (local.op || local.fencingOp || !inspection || inspection.state === "unknown") return;
   if (context.at < local.retryAt) return scheduleWakeUp(draft, local.retryAt);
   sendKeepalive(context, draft);
   // The gate may still be open from an earlier epoch, which an agent forgets when it restarts. In this epoch it stays closed until
@@ -323,9 +308,8 @@ function advanceInitialization(
   draft: DataStoreDraft,
   record: LeaseRecord,
 ): boolean {
-  const { local, lease } = draft;
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(local);
+  const { local, lease, holderState } = draft;
+  const { inspection } = local;
   if (!holderState || !inspection || !lease) return false;
   const { state, epoch, position, incarnation, adoptable, follows: externalPrimary } = inspection;
   const { initializeWithinMs } = context.state.timing;
@@ -364,7 +348,7 @@ function advanceInitialization(
 
 /** Runs a committed primary: renews the lease, extends its fencing deadlines, maintains the commit quorum and performs planned changes. */
 function advancePrimary(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   // The lease is renewed only after an inspection has shown a primary (HOLDER-1).
   if (!inspection || inspection.state === "unknown") return;
   const renew = () => {
@@ -372,22 +356,21 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
     if (isBlockedByStorage(context, draft, record)) renewIfDue(context, draft);
   };
   // A restarted agent first finds out whether it still holds the lease.
-  if (holderStateOf(draft)?.renewedAt === Number.NEGATIVE_INFINITY) renew();
+  if (draft.holderState?.renewedAt === Number.NEGATIVE_INFINITY) renew();
   requestExtensionIfDue(context, draft);
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState) return;
   const confirmed = confirmedAt(holderState);
   const isLeaseFresh =
     confirmed !== Number.NEGATIVE_INFINITY && context.at < confirmed + profileOf(context, draft).freezeMs;
   if (tracksRpo(context, draft, record)) trackUnreplicatedWrites(context, draft);
   const isStaleFreeze =
-    holderState.frozen === "" && inspection.frozen && inspectionStartedAt(draft.local) > holderState.since;
-  const fencingOp = runningFencingOp(draft.local);
-  const fencingRetryAt = nextFencingAttemptAt(draft.local);
+    holderState.frozen === "" && inspection.frozen && draft.local.inspectionStartedAt > holderState.since;
+  const { fencingOp, fencingRetryAt } = draft.local;
   const hasNeedlessFreeze = (holderState.frozen === "lease" || isStaleFreeze) && isLeaseFresh && !fencingOp;
   // If the RPO requires it too, writes stay on hold, now for that reason.
   if (hasNeedlessFreeze && rpoDueAt(draft) <= context.at) patchHolderState(draft, { frozen: "rpo" });
-  const mayUnfreeze = hasNeedlessFreeze && holderStateOf(draft)?.frozen !== "rpo";
+  const mayUnfreeze = hasNeedlessFreeze && draft.holderState?.frozen !== "rpo";
   if (mayUnfreeze && context.at < fencingRetryAt) scheduleWakeUp(draft, fencingRetryAt);
   else if (mayUnfreeze) {
     patchHolderState(draft, { frozen: "" });
@@ -411,8 +394,7 @@ function isStopping({ local }: DataStoreDraft): boolean {
 }
 
 function renewIfDue(context: TransitionContext, draft: DataStoreDraft): void {
-  const { lease } = draft;
-  const holderState = holderStateOf(draft);
+  const { lease, holderState } = draft;
   if (!holderState || !lease) return;
   if (draft.write) return;
   if (context.at < holderState.nextRenewAt) return scheduleWakeUp(draft, holderState.nextRenewAt);

@@ -5,7 +5,6 @@ import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { abandonedPrimaryOf, recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { emptyTimeline, type IncidentRecord, type IncidentTimeline, withStep } from "../review/incident.ts";
-import { giveUpReasonOf, holderStateOf, inspectionOf, leaseEndedAt } from "./accessors.ts";
 import { type DataStoreDraft, nextId, note, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import { recordedStallOf } from "./moves/storage.ts";
@@ -28,9 +27,9 @@ export function openIncident(
   const stall = before ? recordedStallOf(before) : undefined;
   const stuckMs = stall?.stalledMs ?? stuckMsOf(before);
   const pauseMs = pauseMsIn(
-    before?.phase === "vacant" ? before.because : giveUpReasonOf(holderStateOf(draft)),
+    before?.phase === "vacant" ? before.because : (draft.holderState?.giveUpReason ?? ""),
   );
-  const detectedAt = (leaseEndedAt(draft) ?? sentAt) - stuckMs;
+  const detectedAt = (draft.leaseEndedAt ?? sentAt) - stuckMs;
   const startedAt =
     pauseMs === null ? Math.min(lastPrimaryAt(context, draft), context.at) - stuckMs : detectedAt - pauseMs;
   const request = claimed.handover ? context.state.requests[claimed.handover.request]?.record : undefined;
@@ -129,7 +128,7 @@ function stuckMsOf(before: LeaseRecord | null): SpanMs {
 /** When the data store last had a primary. An agent that started during the outage uses the other agents' reports. */
 function lastPrimaryAt(
   { at, state }: TransitionContext,
-  { dataStore, heardAt: lastRenewalSeenAt }: DataStoreDraft,
+  { dataStore, lastRenewalSeenAt }: DataStoreDraft,
 ): InstantMs {
   const reportedTimes = Object.values(state.agents).flatMap(({ record, seenAt }) => {
     const withoutPrimaryMs = record.unledMs?.[dataStore.name];
@@ -175,8 +174,7 @@ export function markStep(
 export function advanceIncident(context: TransitionContext, draft: DataStoreDraft): void {
   const incident = draft.incident;
   if (!incident || incident.pending !== null) return;
-  const { lease } = draft;
-  const holderState = holderStateOf(draft);
+  const { lease, holderState } = draft;
   if (!holderState || lease?.record.phase !== "committed" || holderState.epoch !== incident.record.epoch) {
     if (lease && lease.record.epoch > incident.record.epoch) draft.incident = null;
     return;
@@ -301,9 +299,8 @@ function declareMitigated(context: TransitionContext, draft: DataStoreDraft): vo
 
 /** Whether writes can be acknowledged: enough standbys stream, and confirm. */
 function isWritable(draft: DataStoreDraft): boolean {
-  const { local } = draft;
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(local);
+  const { local, holderState } = draft;
+  const { inspection } = local;
   if (!holderState || holderState.frozen || inspection?.state !== "primary") return false;
   const confirming = holderState.configured.standbys.filter((standby) =>
     inspection.replicas.some(
@@ -318,7 +315,7 @@ function isWritable(draft: DataStoreDraft): boolean {
 function isRouted(context: TransitionContext, draft: DataStoreDraft): boolean {
   const table = context.state.routing.signed?.table;
   const route = table?.stores[draft.dataStore.name];
-  if (!table || route?.epoch !== holderStateOf(draft)?.epoch || route?.changing) return false;
+  if (!table || route?.epoch !== draft.holderState?.epoch || route?.changing) return false;
   return isAppliedByAll(context, table.generation);
 }
 

@@ -6,7 +6,6 @@ import { hostOfMember } from "../model/hosts.ts";
 import { sealRevisionOf } from "../model/inspection.ts";
 import { diskEpochOf, isSealedAt, type LeaseRecord, type MemberRef } from "../model/record.ts";
 import { standbyRole, standbysAndFollowers } from "../model/survival.ts";
-import { inspectionOf } from "./accessors.ts";
 import { type DataStoreDraft, isAlive, type TransitionContext } from "./context.ts";
 import { caughtUpBytes } from "./followers.ts";
 import { reportOf } from "./reports.ts";
@@ -37,7 +36,7 @@ function initialStandbys(
   before: LeaseRecord | null,
 ): MemberRef[] {
   const { lease, member, dataStore, local } = draft;
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   if (!lease?.record.primary || isRestoring(lease.record)) return [];
   const { durable, primary } = lease.record;
   const sealRevision = sealRevisionOfLease(lease.record, lease.revision);

@@ -14,18 +14,10 @@ import { observedLeaseMs } from "../lease/lease.ts";
 import type { HostName } from "../model/id.ts";
 import { isPromiseQuorum, votersOf, votersOn } from "../model/voters.ts";
 import {
-  extensionRequestsOf,
-  extensionScheduleOf,
-  holderStateOf,
-  lastStoreWriteAt,
-  patchHolderState,
-  setExtensionRequests,
-  unconfirmedWritesOf,
-} from "./accessors.ts";
-import {
   type DataStoreDraft,
   isGivingUpLease,
   nextId,
+  patchHolderState,
   scheduleWakeUp,
   type TransitionContext,
 } from "./context.ts";
@@ -37,8 +29,7 @@ import type { HolderState } from "./state.ts";
 const requestsMax = 32;
 
 export function requestExtensionIfDue(context: TransitionContext, draft: DataStoreDraft): void {
-  const { lease } = draft;
-  const holderState = holderStateOf(draft);
+  const { lease, holderState } = draft;
   if (
     !holderState ||
     !lease ||
@@ -47,25 +38,22 @@ export function requestExtensionIfDue(context: TransitionContext, draft: DataSto
   )
     return;
   const { timing } = context.state;
-  const { firstAfterMs, intervalMs } = extensionScheduleOf(timing);
   const requestAt = Math.max(
-    holderState.renewedAt + firstAfterMs,
-    (extensionRequestsOf(holderState).at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY) + intervalMs,
+    holderState.renewedAt + timing.extensionAfterMs,
+    (holderState.extensionRequests.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY) + timing.extensionIntervalMs,
   );
   if (context.at < requestAt) return scheduleWakeUp(draft, requestAt);
   // An active-active primary that is its lease's only voter needs no other agent's promise (VOTER-4).
   if (draft.dataStore.shared && isMajority(context, draft, holderState, [context.state.self])) {
     patchHolderState(draft, { extendedAt: context.at });
     extendFencingDeadlines(context, draft);
-    return scheduleWakeUp(draft, context.at + intervalMs);
+    return scheduleWakeUp(draft, context.at + timing.extensionIntervalMs);
   }
   const peers = votersOf(context.state.topology).filter((name) => name !== context.state.self);
   if (peers.length === 0) return;
   const id = nextId(context);
-  setExtensionRequests(
-    draft,
-    [...extensionRequestsOf(holderState), { id, sentAt: context.at, promised: [] }].slice(-requestsMax),
-  );
+  const requests = [...holderState.extensionRequests, { id, sentAt: context.at, promised: [] }];
+  patchHolderState(draft, { extensionRequests: requests.slice(-requestsMax) });
   context.commands.push({
     kind: "ask-peers",
     id,
@@ -75,7 +63,7 @@ export function requestExtensionIfDue(context: TransitionContext, draft: DataSto
     revision: lease.revision,
     timeoutMs: timing.storeTimeoutMs,
   });
-  scheduleWakeUp(draft, context.at + intervalMs);
+  scheduleWakeUp(draft, context.at + timing.extensionIntervalMs);
 }
 
 export function handleExtensionResponse(
@@ -85,8 +73,8 @@ export function handleExtensionResponse(
   from: HostName,
   promised: boolean,
 ): void {
-  const holderState = holderStateOf(draft);
-  const request = holderState && extensionRequestsOf(holderState).find((candidate) => candidate.id === id);
+  const { holderState } = draft;
+  const request = holderState?.extensionRequests.find((candidate) => candidate.id === id);
   if (
     !holderState ||
     isGivingUpLease(holderState) ||
@@ -96,10 +84,11 @@ export function handleExtensionResponse(
   )
     return;
   const granted = { ...request, promised: [...request.promised, from] };
-  setExtensionRequests(
-    draft,
-    extensionRequestsOf(holderState).map((candidate) => (candidate.id === id ? granted : candidate)),
-  );
+  patchHolderState(draft, {
+    extensionRequests: holderState.extensionRequests.map((candidate) =>
+      candidate.id === id ? granted : candidate,
+    ),
+  });
   const promisingHosts = [context.state.self, ...granted.promised];
   if (!isMajority(context, draft, holderState, promisingHosts) || granted.sentAt <= confirmedAt(holderState))
     return;
@@ -117,7 +106,7 @@ function isMajority(
   holderState: HolderState,
   promised: readonly HostName[],
 ): boolean {
-  const records = [lease, write, ...unconfirmedWritesOf(holderState)].flatMap((one) => one?.record ?? []);
+  const records = [lease, write, ...holderState.unconfirmedWrites].flatMap((one) => one?.record ?? []);
   return records.every((record) =>
     isPromiseQuorum(votersOn(record, topology), (host) => promised.includes(host)),
   );
@@ -134,7 +123,7 @@ export function handleExtensionRequest(
   const refuse = (because: string) =>
     context.commands.push({ kind: "answer-peer", id: request.id, promised: false, because });
   if (!context.state.storeLoaded || !lease) return void refuse("this agent has not read the store yet");
-  const storeSilenceMs = context.at - lastStoreWriteAt(context.state);
+  const storeSilenceMs = context.at - context.state.lastStoreWriteAt;
   if (storeSilenceMs <= context.state.timing.storeLostMs || isDelayingHeartbeat(context))
     return void refuse(`this agent saw the store ${Math.round(storeSilenceMs)} ms ago`);
   if (lease.record.epoch !== request.epoch || lease.record.phase === "vacant")

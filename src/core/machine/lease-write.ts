@@ -13,14 +13,13 @@ import { recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { soleVoterOf, votersNext } from "../model/voters.ts";
 import {
-  holderStateOf,
+  type DataStoreDraft,
+  isAlive,
+  nextId,
   patchHolderState,
-  setUnconfirmedWrites,
-  setUnknownOutcomeRevision,
-  unconfirmedWritesOf,
-  unknownOutcomeRevisionOf,
-} from "./accessors.ts";
-import { type DataStoreDraft, isAlive, nextId, scheduleWakeUp, type TransitionContext } from "./context.ts";
+  scheduleWakeUp,
+  type TransitionContext,
+} from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import { confirmedAt } from "./fencing.ts";
 import type { LeaseWrite } from "./state.ts";
@@ -61,8 +60,7 @@ function leaseDurationFor(
   draft: DataStoreDraft,
   phase: LeaseRecord["phase"],
 ): SpanMs {
-  const { lease } = draft;
-  const holderState = holderStateOf(draft);
+  const { lease, holderState } = draft;
   const { startedAt, topology, delays } = context.state;
   const before = lease?.record;
   if (delays === undefined) return leaseMsToWrite(before, phase, topology.profile, context.at - startedAt);
@@ -121,9 +119,12 @@ export function handleLeaseOutcome(
     // The store may apply the write now, later or never. Only a later success proves that it never will (TRAP-8): the next
     // write expects the same revision, so at most one of the two succeeds. A write that superseded a renewal may succeed even
     // after that renewal, which is safe because it vacates the lease of a member that has already stopped.
-    setUnknownOutcomeRevision(draft, draft.lease?.revision ?? 0);
-    const holderState = holderStateOf(draft);
-    if (holderState) setUnconfirmedWrites(draft, withoutOldest([...unconfirmedWritesOf(holderState), write]));
+    draft.unknownOutcomeRevision = draft.lease?.revision ?? 0;
+    const { holderState } = draft;
+    if (holderState)
+      patchHolderState(draft, {
+        unconfirmedWrites: withoutOldest([...holderState.unconfirmedWrites, write]),
+      });
     scheduleWakeUp(draft, context.at);
     return null;
   }
@@ -141,9 +142,7 @@ export function handleLeaseOutcome(
  * renewal from after it is in the store.
  */
 export function hasUnconfirmedWrite(draft: DataStoreDraft): boolean {
-  const { write, lease } = draft;
-  const unknownOutcomeRevision = unknownOutcomeRevisionOf(draft);
-  const holderState = holderStateOf(draft);
+  const { write, lease, unknownOutcomeRevision, holderState } = draft;
   const isRestarted = holderState?.renewedAt === Number.NEGATIVE_INFINITY;
   const mayStillApply = unknownOutcomeRevision !== null && unknownOutcomeRevision >= (lease?.revision ?? 0);
   return write !== null || mayStillApply || isRestarted;
@@ -151,18 +150,18 @@ export function hasUnconfirmedWrite(draft: DataStoreDraft): boolean {
 
 /** Confirms a write that timed out, when the watch reports it after all. This is common with a distant store or a slow disk. */
 export function confirmTimedOutWrite(draft: DataStoreDraft, { stamp }: LeaseRecord): boolean {
-  const write = unconfirmedWritesOf(holderStateOf(draft)).find(({ record }) => record.stamp === stamp);
+  const write = draft.holderState?.unconfirmedWrites.find(({ record }) => record.stamp === stamp);
   if (write) confirmRenewal(draft, write);
   return write !== undefined;
 }
 
 /** LEASE-1: the holder counts from before it sent the write. Any of its writes that is in the store is a renewal. */
 export function confirmRenewal(draft: DataStoreDraft, write: LeaseWrite): void {
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState || holderState.epoch !== write.record.epoch) return;
   // All other unconfirmed writes expected an earlier revision, so none of them can succeed any more (TRAP-8).
   patchHolderState(draft, { renewedAt: Math.max(holderState.renewedAt, write.sentAt) });
-  setUnconfirmedWrites(draft, []);
+  patchHolderState(draft, { unconfirmedWrites: [] });
 }
 
 /**
@@ -177,7 +176,7 @@ export function nextRenewalAt(
   if (!state.alignsRenewals) return dueAt;
   // Less than half, so that of any two schedules at least one joins the other.
   const earliestAt = at + renewMs / 3;
-  for (const holderState of Object.values(state.dataStores).map(holderStateOf))
+  for (const { holderState } of Object.values(state.dataStores))
     if (holderState && earliestAt <= holderState.nextRenewAt)
       dueAt = Math.min(dueAt, holderState.nextRenewAt);
   return dueAt;

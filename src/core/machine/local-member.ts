@@ -5,7 +5,6 @@ import { hostOf } from "../model/hosts.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import { membersAndWalCopy } from "../model/topology.ts";
 import { observeStorage } from "../observe/storage.ts";
-import { givingUp, holderStateOf, inspectionOf, inspectionStartedAt, patchHolderState } from "./accessors.ts";
 import type { MemberOp } from "./command.ts";
 import {
   type DataStoreDraft,
@@ -13,6 +12,7 @@ import {
   isAlive,
   isGivingUpLease,
   note,
+  patchHolderState,
   patchLocal,
   requestHeartbeat,
   type TransitionContext,
@@ -41,8 +41,8 @@ export function handleInspection(
   startedAt: number,
 ): void {
   const { local } = draft;
-  const previous = inspectionOf(local);
-  if (startedAt < local.changedAt || startedAt < inspectionStartedAt(local)) return;
+  const previous = local.inspection;
+  if (startedAt < local.changedAt || startedAt < local.inspectionStartedAt) return;
   if (isUrgentChange(previous, latest)) requestHeartbeat(context);
   if (latest.areCommitsStalled !== previous?.areCommitsStalled) invalidateRouting(context);
   if (latest.damaged && !previous?.damaged)
@@ -60,20 +60,20 @@ export function handleInspection(
   logLowDiskSpace(context, draft, latest);
   const storage = observeStorage(local.storage, latest, startedAt, storagePolicyOf(context.state.topology));
   patchLocal(draft, {
-    sight: latest,
-    sightAt: startedAt,
+    inspection: latest,
+    inspectionStartedAt: startedAt,
     storage,
-    late: lastResponsiveOf(local, latest, startedAt),
+    lastResponsive: lastResponsiveOf(local, latest, startedAt),
   });
 }
 
 function lastResponsiveOf(
-  { sight: inspection, late: lastResponsive }: LocalMemberState,
+  { inspection, lastResponsive }: LocalMemberState,
   latest: MemberInspection,
   startedAt: number,
-): LocalMemberState["late"] {
+): LocalMemberState["lastResponsive"] {
   if (latest.state !== "hung") return undefined;
-  return inspection?.state === "primary" ? { sight: inspection, since: startedAt } : lastResponsive;
+  return inspection?.state === "primary" ? { inspection, since: startedAt } : lastResponsive;
 }
 
 /**
@@ -81,8 +81,7 @@ function lastResponsiveOf(
  * must be able to stream and be promoted until it has the new one.
  */
 function haveSamePasswords(context: TransitionContext, draft: DataStoreDraft, passwords?: string): boolean {
-  const { dataStore, member, lease } = draft;
-  const holderState = holderStateOf(draft);
+  const { dataStore, member, lease, holderState } = draft;
   if (!holderState || isGivingUpLease(holderState) || lease?.record.phase !== "committed") return false;
   return membersAndWalCopy(dataStore).every(({ name, ...location }) => {
     const reported = reportOf(context, hostOf(location), name)?.passwords;
@@ -100,17 +99,17 @@ export function handleMemberOutcome(
   outcome: MemberOutcome,
 ): void {
   const { local } = draft;
-  const slot = (["op", "guard"] as const).find((name) => local[name]?.id === id);
+  const slot = (["op", "fencingOp"] as const).find((name) => local[name]?.id === id);
   if (!slot) return;
   const running = local[slot];
   const { timing } = context.state;
   const ok = outcome.kind === "succeeded";
-  if (slot === "guard")
+  if (slot === "fencingOp")
     patchLocal(draft, {
-      guard: null,
+      fencingOp: null,
       changedAt: context.at,
       // A running operation may start the member again. The agent then kills it again, after a pause.
-      guardRetryAt: ok && !local.op ? context.at : context.at + timing.guardRetryMs,
+      fencingRetryAt: ok && !local.op ? context.at : context.at + timing.fencingRetryMs,
     });
   else {
     const failures = ok ? 0 : local.failures + 1;
@@ -146,19 +145,19 @@ function applyOperation(
 ): void {
   const ok = outcome.kind === "succeeded";
   const patchInspection = (patch: Partial<MemberInspection>) => {
-    const previous = inspectionOf(draft.local);
+    const previous = draft.local.inspection;
     if (!previous) return;
     const inspection = { ...previous, ...patch };
     if (isUrgentChange(previous, inspection)) requestHeartbeat(context);
-    patchLocal(draft, { sight: inspection });
+    patchLocal(draft, { inspection });
   };
   switch (op.kind) {
     case "end":
       if (!ok) return;
       patchInspection({ state: "stopped", streaming: false, replicas: [], waitsFor: null });
       // LEASE-4. A kill that was ordered under an earlier lease does not prove that the member is stopped now.
-      if (isGivingUpLease(holderStateOf(draft)))
-        patchHolderState(draft, { ended: true, nextRenewAt: context.at });
+      if (isGivingUpLease(draft.holderState))
+        patchHolderState(draft, { isMemberStopped: true, nextRenewAt: context.at });
       return;
     case "switch-data":
       // After a failure, only an inspection can determine which data the member has.
@@ -176,7 +175,7 @@ function applyOperation(
       patchInspection({ position: outcome.position });
       if (outcome.position < op.position) return;
       return patchLocal(draft, {
-        taken: { basis: op.basis, from: op.from, position: outcome.position },
+        fetchedWal: { basis: op.basis, from: op.from, position: outcome.position },
       });
     case "seal":
     case "start-sealed":
@@ -275,8 +274,8 @@ function applyOperation(
         // The member starts again only after its successor is up, since a start costs CPU and disk at the worst moment.
         patchLocal(draft, { retryAt: context.at + context.state.topology.profile.leaseMs });
         return patchHolderState(draft, {
-          ...givingUp(describeHandover(holderStateOf(draft)?.change ?? null, context.at)),
-          ended: true,
+          giveUpReason: describeHandover(draft.holderState?.change ?? null, context.at),
+          isMemberStopped: true,
           finalPosition: outcome.position,
           nextRenewAt: context.at,
         });

@@ -20,20 +20,13 @@ import { NEVER } from "../model/time.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import { emptyWindow, observe } from "../observe/window.ts";
-import {
-  clearLeaseEnded,
-  heartbeatOf,
-  lastStoreResponseAt,
-  patchHolderState,
-  setHeartbeat,
-  setHolderState,
-} from "./accessors.ts";
 import { adaptTiming, measureLateness } from "./adaptive-timing.ts";
 import type { Command } from "./command.ts";
 import {
   clearWakeUp,
   type DataStoreDraft,
   type Hasher,
+  patchHolderState,
   patchLocal,
   type TransitionContext,
 } from "./context.ts";
@@ -107,8 +100,8 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
       markStoreAvailable(context);
       return forAll(context, (draft) => inheritReachability(context, draft));
     case "store-heard": {
-      const wasStoreLost = context.at - lastStoreResponseAt(context.state) > context.state.timing.storeLostMs;
-      context.state.storeHeardAt = context.at;
+      const wasStoreLost = context.at - context.state.lastStoreResponseAt > context.state.timing.storeLostMs;
+      context.state.lastStoreResponseAt = context.at;
       return wasStoreLost ? forAll(context, () => {}) : undefined;
     }
     case "record-changed":
@@ -173,8 +166,8 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
         if (draft.dataStore.name === event.dataStore) draft.isStandbyWanted = event.isWanted;
       });
     case "neighbours-heard":
-      context.state.neighbours = event.neighbours;
-      context.state.silentPlanes = event.silent;
+      context.state.localProcesses = event.neighbours;
+      context.state.unresponsivePlanes = event.silent;
       if (event.roundTripMs) context.state.roundTripMs = event.roundTripMs;
       return;
     case "ports-probed":
@@ -196,8 +189,8 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
 }
 
 function markStoreAvailable(context: TransitionContext): void {
-  context.state.storeSeenAt = context.at;
-  context.state.storeHeardAt = context.at;
+  context.state.lastStoreWriteAt = context.at;
+  context.state.lastStoreResponseAt = context.at;
 }
 
 function refusalIn(outcome: WriteOutcome): string | undefined {
@@ -215,8 +208,8 @@ function handleRecord(context: TransitionContext, key: string, revision: number,
       );
     }
     case "agent": {
-      if (name === context.state.self && revision > heartbeatOf(context.state).revision)
-        setHeartbeat(context.state, { ...heartbeatOf(context.state), revision });
+      if (name === context.state.self && revision > context.state.heartbeat.revision)
+        context.state.heartbeat = { ...context.state.heartbeat, revision };
       const before = context.state.agents[name];
       if (!record || (before && revision <= before.revision)) return;
       const agent = record as AgentRecord;
@@ -280,8 +273,8 @@ function handleLeaseRecord(
   const write = draft.write;
   // Compare stamps, not content: the store may hold an earlier attempt of the same renewal (LEASE-1).
   const isOwnWrite = write !== null && record?.stamp === write.record.stamp;
-  if (!isOwnWrite) clearLeaseEnded(draft);
-  if (record?.phase === "committed") draft.heardAt = context.at;
+  if (!isOwnWrite) draft.leaseEndedAt = null;
+  if (record?.phase === "committed") draft.lastRenewalSeenAt = context.at;
   if (record?.phase === "claimed" && draft.claim?.epoch !== record.epoch)
     draft.claim = summarizeClaim(context, draft, record);
   // A standby at the final position may claim immediately, so inspect the member now.
@@ -330,7 +323,7 @@ function confirmFromWatch(
 }
 
 function handleWriteOutcome(context: TransitionContext, id: number, outcome: WriteOutcome): void {
-  if (heartbeatOf(context.state).pending?.id === id) {
+  if (context.state.heartbeat.pending?.id === id) {
     handleHeartbeatOutcome(context, outcome);
     return forAll(context, () => {});
   }
@@ -379,7 +372,7 @@ function applyConfirmedWrite(
       handleStepOutcome(context, draft, "announce", "succeeded", "");
       break;
     case "vacate":
-      setHolderState(draft, null);
+      draft.holderState = null;
       return invalidateRouting(context);
     case "renew":
     case "publish":
@@ -387,7 +380,7 @@ function applyConfirmedWrite(
     default:
       return purpose satisfies never;
   }
-  draft.heardAt = context.at;
+  draft.lastRenewalSeenAt = context.at;
   extendFencingDeadlines(context, draft);
 }
 
@@ -442,9 +435,8 @@ function forMember(
 }
 
 function nextWakeAt(context: TransitionContext): number {
-  const { routing, storeLoaded, dataStores } = context.state;
-  const heartbeat = heartbeatOf(context.state);
-  let at = storeLoaded && !heartbeat.pending ? heartbeat.nextBeatAt : NEVER;
+  const { routing, storeLoaded, dataStores, heartbeat } = context.state;
+  let at = storeLoaded && !heartbeat.pending ? heartbeat.nextWriteAt : NEVER;
   at = Math.min(at, routing.applyAt, nextRequestRetryAt(context.state));
   if (storeLoaded && routing.stale && routing.pending === null) at = Math.min(at, nextTableAt(routing));
   for (const current of Object.values(dataStores)) at = Math.min(at, current.wakeAt);

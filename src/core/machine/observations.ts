@@ -12,7 +12,6 @@ import type { Topology } from "../model/topology.ts";
 import { votersOf } from "../model/voters.ts";
 import type { Observation } from "../observe/window.ts";
 import { countTargets, exceedsLegacyTableSize } from "../traffic/size.ts";
-import { heartbeatOf, setHeartbeat } from "./accessors.ts";
 import { isAlive, type TransitionContext } from "./context.ts";
 import type { AgentState } from "./state.ts";
 
@@ -28,14 +27,14 @@ export function recordObservations(
   unlisted?: "up",
 ): boolean {
   const { state } = context;
-  const before = state.sees;
+  const before = state.healthByTarget;
   const defaultHealth = unlisted ?? state.unlisted;
   const hasChanged = Object.entries(updates).some(
     ([target, health]) => (before[target] ?? state.unlisted) !== health,
   );
   if (!hasChanged && defaultHealth === state.unlisted) return false;
   const healthByTarget = Object.entries({ ...before, ...updates });
-  state.sees = Object.fromEntries(
+  state.healthByTarget = Object.fromEntries(
     defaultHealth === undefined
       ? healthByTarget
       : healthByTarget.filter(([, health]) => health !== defaultHealth),
@@ -43,7 +42,7 @@ export function recordObservations(
   if (defaultHealth !== undefined) state.unlisted = defaultHealth;
   // With thousands of services, changes wait for the next heartbeat. Otherwise each would cost a write that all agents read.
   if (hasChanged && !exceedsLegacyTableSize(state.topology))
-    setHeartbeat(state, { ...heartbeatOf(state), dirty: true });
+    state.heartbeat = { ...state.heartbeat, dirty: true };
   return hasChanged;
 }
 
@@ -63,7 +62,7 @@ export function reportedObservations(context: TransitionContext): Observations {
 
 /** VERDICT-2 needs to know whether a vantage point sees everything down. It then lists every target, and omits `unlisted`. */
 function localObservations({ state }: TransitionContext): Observations {
-  const { topology, sees: healthByTarget, unlisted } = state;
+  const { topology, healthByTarget, unlisted } = state;
   const hasUnlisted = unlisted !== undefined && Object.keys(healthByTarget).length < countTargets(topology);
   return hasUnlisted ? { sees: healthByTarget, unlisted } : { sees: healthByTarget };
 }
@@ -82,7 +81,7 @@ function allObservations(
 
 /** The observations for the status: every target by name, unless there are thousands. */
 export function statusObservations(
-  { topology, self, agents, sees: healthByTarget, unlisted }: AgentState,
+  { topology, self, agents, healthByTarget, unlisted }: AgentState,
   region: RegionName,
 ) {
   const reported =

@@ -6,8 +6,13 @@ import { hostOf } from "../model/hosts.ts";
 import type { RegionName } from "../model/id.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
-import { holderStateOf, inspectionOf, patchHolderState, setWaitReason } from "./accessors.ts";
-import { type DataStoreDraft, isAlive, scheduleWakeUp, type TransitionContext } from "./context.ts";
+import {
+  type DataStoreDraft,
+  isAlive,
+  patchHolderState,
+  scheduleWakeUp,
+  type TransitionContext,
+} from "./context.ts";
 import { regionsInMaintenance } from "./drains.ts";
 import { reachabilityOf } from "./reachability.ts";
 import { confirmedReports, rankingFacts, reachableReports } from "./reports.ts";
@@ -27,7 +32,7 @@ export function evaluateSwitchover(
   lease: LeaseRecord,
   request: RequestRecord,
 ): SwitchoverDecision {
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
   const reports = inspection?.waitsFor ? confirmedReports(context, draft) : reachableReports(context, draft);
   return decideSwitchover({
@@ -60,18 +65,18 @@ export function awaitReadiness(
   { epoch }: LeaseRecord,
   because: string,
 ): boolean {
-  const { since = seenAt, saidAt: reportedAt = Number.NEGATIVE_INFINITY } = holderStateOf(draft) ?? {};
+  const { since = seenAt, waitReportedAt = Number.NEGATIVE_INFINITY } = draft.holderState ?? {};
   const until = Math.max(seenAt, since) + readyWithinMs;
   if (until <= context.at) return false;
-  setWaitReason(draft, `the ${request.kind} waits: ${because}`);
+  draft.waitReason = `the ${request.kind} waits: ${because}`;
   scheduleWakeUp(draft, until);
   const detail = `waits: ${because}`;
   if (request.detail === detail) return true;
-  if (context.at < reportedAt + reportEveryMs) {
-    scheduleWakeUp(draft, reportedAt + reportEveryMs);
+  if (context.at < waitReportedAt + reportEveryMs) {
+    scheduleWakeUp(draft, waitReportedAt + reportEveryMs);
     return true;
   }
-  patchHolderState(draft, { saidAt: context.at });
+  patchHolderState(draft, { waitReportedAt: context.at });
   // Pin the request to this epoch: after another change of primary, operators no longer expect it to run.
   writeRequest(context, { ...request, ifEpoch: epoch }, revision, "pending", detail);
   return true;

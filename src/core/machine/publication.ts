@@ -11,19 +11,18 @@
  */
 import { highestSavedPublication } from "../decide/claim.ts";
 import { diskEpochOf, type LeaseRecord } from "../model/record.ts";
-import { inspectionOf } from "./accessors.ts";
 import { type DataStoreDraft, patchLocal, type TransitionContext } from "./context.ts";
 import { reportsOf } from "./reports.ts";
 
 export function savePublication(context: TransitionContext, draft: DataStoreDraft): void {
   const { lease, member, local } = draft;
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   const { primary, durable } = lease?.record ?? {};
   if (!member || !primary || !durable || !inspection || diskEpochOf(inspection) !== primary.epoch) return;
   const publication = durable.publication ?? 0;
-  if (publication <= (inspection.publication ?? 0) || context.at < local.rememberAt) return;
+  if (publication <= (inspection.publication ?? 0) || context.at < local.publicationRetryAt) return;
   // An inspection shows whether the number is on disk. If not, the agent tries again.
-  patchLocal(draft, { rememberAt: context.at + context.state.timing.retryMs });
+  patchLocal(draft, { publicationRetryAt: context.at + context.state.timing.retryMs });
   context.commands.push({ kind: "remember", member, epoch: primary.epoch, publication });
 }
 

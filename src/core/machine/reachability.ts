@@ -10,7 +10,6 @@ import type { InstantMs } from "../model/time.ts";
 import type { DataStore } from "../model/topology.ts";
 import { votersOn } from "../model/voters.ts";
 import type { ProbeFacts } from "../observe/reachability.ts";
-import { heartbeatOf, setHeartbeat } from "./accessors.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import type { AgentState } from "./state.ts";
 
@@ -28,7 +27,7 @@ export function handleReachability(
     return (state === "down" || state === "unstable") && state !== current.reachability?.[port][primary];
   });
   context.state.dataStores = { ...context.state.dataStores, [name]: { ...current, reachability: report } };
-  if (isVerdict) setHeartbeat(context.state, { ...heartbeatOf(context.state), nextBeatAt: context.at });
+  if (isVerdict) context.state.heartbeat = { ...context.state.heartbeat, nextWriteAt: context.at };
 }
 
 /** Whether another host has sent a heartbeat just now. An older report may predate a fault that all regions share. */
@@ -38,7 +37,7 @@ export function hasRecentHeartbeat(
   host: HostName,
 ): boolean {
   const seenAt = agents[host]?.seenAt ?? Number.NEGATIVE_INFINITY;
-  return host !== self && at - seenAt <= 2 * timing.beatMs + 500;
+  return host !== self && at - seenAt <= 2 * timing.heartbeatMs + 500;
 }
 
 /** The recent reports that were made during the term of the last primary. */
@@ -58,7 +57,7 @@ export function recentReports(state: AgentState, at: InstantMs, name: StoreName)
 export function reachabilityOf(state: AgentState, name: StoreName): Reachability {
   return {
     voters: votersOn(state.dataStores[name]?.lease?.record ?? {}, state.topology),
-    reports: recentReports(state, state.storeSeenAt, name),
+    reports: recentReports(state, state.lastStoreWriteAt, name),
   };
 }
 

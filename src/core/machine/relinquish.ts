@@ -10,17 +10,9 @@
 import { type ObservedLease, observedLeaseMs } from "../lease/lease.ts";
 import type { Revision } from "../model/id.ts";
 import {
-  extensionScheduleOf,
-  giveUpReasonOf,
-  holderStateOf,
-  nextFencingAttemptAt,
-  patchHolderState,
-  runningFencingOp,
-  setWaitReason,
-} from "./accessors.ts";
-import {
   type DataStoreDraft,
   note,
+  patchHolderState,
   patchLocal,
   runOp,
   scheduleWakeUp,
@@ -35,29 +27,28 @@ import type { HolderState } from "./state.ts";
 
 /** Performs the next step of giving up the lease (HOLDER-2). */
 export function relinquish(context: TransitionContext, draft: DataStoreDraft): void {
-  const { lease, member, local } = draft;
-  const holderState = holderStateOf(draft);
+  const { lease, member, local, holderState } = draft;
   if (!holderState || !lease || !member) return;
   if (holderState.gateOpen) sendGateMode(context, draft, "closed");
-  if (!holderState.ended) {
-    if (runningFencingOp(local)?.op.kind === "end") return;
-    if (context.at < nextFencingAttemptAt(local)) return scheduleWakeUp(draft, nextFencingAttemptAt(local));
+  if (!holderState.isMemberStopped) {
+    if (local.fencingOp?.op.kind === "end") return;
+    if (context.at < local.fencingRetryAt) return scheduleWakeUp(draft, local.fencingRetryAt);
     note(
       context,
       "alarm",
       draft.dataStore.name,
-      `${draft.member} stops being primary of epoch ${holderState.epoch}: ${giveUpReasonOf(holderState)}`,
+      `${draft.member} stops being primary of epoch ${holderState.epoch}: ${holderState.giveUpReason}`,
     );
     return runOp(context, draft, { kind: "end" }, context.state.timing.endWithinMs);
   }
   if (draft.write && draft.write.purpose !== "renew") return;
   if (mayBePrimaryElsewhere(context, draft, holderState, lease)) return;
   // Retry immediately against a new revision, and after a pause against the same one.
-  if (context.at < holderState.nextRenewAt && holderState.vacatedOn === lease.revision)
+  if (context.at < holderState.nextRenewAt && holderState.vacateRevision === lease.revision)
     return scheduleWakeUp(draft, holderState.nextRenewAt);
   patchHolderState(draft, {
-    nextRenewAt: context.at + extensionScheduleOf(context.state.timing).intervalMs,
-    vacatedOn: lease.revision,
+    nextRenewAt: context.at + context.state.timing.extensionIntervalMs,
+    vacateRevision: lease.revision,
   });
   // Supersede a renewal in flight. Waiting for it would double the delay with a distant store.
   const record = draft.write?.record ?? lease.record;
@@ -74,7 +65,7 @@ export function relinquish(context: TransitionContext, draft: DataStoreDraft): v
     basis: isCrash ? announceStop(context, draft, holderState, lease.revision) : record.basis,
     renewal: record.renewal + 1,
     durable,
-    because: giveUpReasonOf(holderState),
+    because: holderState.giveUpReason,
   });
   if (final === null) patchLocal(draft, { failures: 0 });
 }
@@ -86,21 +77,18 @@ export function relinquish(context: TransitionContext, draft: DataStoreDraft): v
 function mayBePrimaryElsewhere(
   context: TransitionContext,
   draft: DataStoreDraft,
-  { unseenSince: watchingSince, epoch }: HolderState,
+  { cloneWatchSince, epoch }: HolderState,
   { record, seenAt }: ObservedLease,
 ): boolean {
-  if (watchingSince === undefined || epoch <= draft.local.firedEpoch) return false;
-  const { storeHeardAt: storeRespondedAt, timing, topology } = context.state;
+  if (cloneWatchSince === undefined || epoch <= draft.local.firedEpoch) return false;
+  const { lastStoreResponseAt, timing, topology } = context.state;
   // Without the store, a holder can continue on its peers' promises (LEASE-6), so the wait restarts.
   const since =
-    storeRespondedAt + timing.storeLostMs < context.at ? context.at : Math.max(watchingSince, seenAt);
-  if (since !== watchingSince) patchHolderState(draft, { unseenSince: since });
+    lastStoreResponseAt + timing.storeLostMs < context.at ? context.at : Math.max(cloneWatchSince, seenAt);
+  if (since !== cloneWatchSince) patchHolderState(draft, { cloneWatchSince: since });
   const until = since + observedLeaseMs(record, topology.profile);
   if (until <= context.at) return false;
-  setWaitReason(
-    draft,
-    `${draft.member} is not running as primary on this host: waiting one lease duration to confirm that no other host renews the lease`,
-  );
+  draft.waitReason = `${draft.member} is not running as primary on this host: waiting one lease duration to confirm that no other host renews the lease`;
   scheduleWakeUp(draft, until);
   return true;
 }
@@ -112,11 +100,11 @@ function mayBePrimaryElsewhere(
 function announceStop(
   context: TransitionContext,
   draft: DataStoreDraft,
-  { epoch, endBasis: announcedRevision }: HolderState,
+  { epoch, announcedBasis }: HolderState,
   revision: Revision,
 ): Revision {
-  const sealRevision = announcedRevision ?? -revision;
-  patchHolderState(draft, { endBasis: sealRevision });
+  const sealRevision = announcedBasis ?? -revision;
+  patchHolderState(draft, { announcedBasis: sealRevision });
   notifyPeers(context, draft, { epoch, basis: sealRevision });
   return sealRevision;
 }

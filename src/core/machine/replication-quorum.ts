@@ -19,20 +19,11 @@ import { standbyRole } from "../model/survival.ts";
 import { NEVER, type SpanMs } from "../model/time.ts";
 import { type Member, membersAndWalCopy, regionOf, whyNotPermitted } from "../model/topology.ts";
 import {
-  holderStateOf,
-  inspectionOf,
-  inspectionStartedAt,
-  lastStoreWriteAt,
-  patchHolderState,
-  runningFencingOp,
-  setUnderReplicatedUpTo,
-  underReplicatedUpTo,
-} from "./accessors.ts";
-import {
   type DataStoreDraft,
   isAlive,
   isGivingUpLease,
   note,
+  patchHolderState,
   runOp,
   scheduleWakeUp,
   type TransitionContext,
@@ -47,14 +38,12 @@ import { isReseedRequested } from "./reseed.ts";
 import { enforceRpo } from "./rpo.ts";
 
 export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { local } = draft;
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(local);
+  const { local, holderState } = draft;
+  const { inspection } = local;
   if (!holderState || isGivingUpLease(holderState) || inspection?.state !== "primary") return;
   if (draft.dataStore.replication === "asynchronous") return advanceAsynchronous(context, draft, record);
   advanceRemoteRpo(context, draft, record);
-  if (suspendsQuorum(holderState) || holderState.frozen || runningFencingOp(draft.local) || inspection.frozen)
-    return;
+  if (suspendsQuorum(holderState) || holderState.frozen || draft.local.fencingOp || inspection.frozen) return;
   const actual = inspection.waitsFor;
   // If PostgreSQL refuses the agent's connection, its standbys are unknown. They may all stream, so leave them published.
   if (actual === null) return;
@@ -67,7 +56,7 @@ export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft,
   if (next.kind === "done") {
     // After a restart of this agent, or a manual change, PostgreSQL may wait for other standbys than the state says.
     const expected = holderState.configured.standbys.map((standby) => standby.member);
-    const isApplied = inspectionStartedAt(local) > holderState.configuredAt;
+    const isApplied = local.inspectionStartedAt > holderState.configuredAt;
     const hasOthers = !actual.standbys.every((name) => expected.includes(name));
     const differs =
       isApplied &&
@@ -76,22 +65,22 @@ export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft,
         hasOthers);
     // PostgreSQL's setting is weaker than the published one, which violates QUORUM-1.
     if (differs && (hasOthers || actual.acknowledgements < holderState.configured.acknowledgements)) {
-      if (underReplicatedUpTo(holderState) !== Number.POSITIVE_INFINITY)
+      if (holderState.underReplicatedUpTo !== Number.POSITIVE_INFINITY)
         note(
           context,
           "warning",
           draft.dataStore.name,
           `synchronous_standby_names was changed outside Holdfast: commits waited for ${actual.acknowledgements} standby(s)${hasOthers ? ` (${actual.standbys.join(", ")})` : ""}, and wait for ${holderState.configured.acknowledgements} again`,
         );
-      setUnderReplicatedUpTo(draft, Number.POSITIVE_INFINITY);
-    } else if (isApplied && underReplicatedUpTo(holderState) === Number.POSITIVE_INFINITY)
-      setUnderReplicatedUpTo(draft, inspection.inserted);
+      patchHolderState(draft, { underReplicatedUpTo: Number.POSITIVE_INFINITY });
+    } else if (isApplied && holderState.underReplicatedUpTo === Number.POSITIVE_INFINITY)
+      patchHolderState(draft, { underReplicatedUpTo: inspection.inserted });
     // An unconfirmed lease write may publish a stronger set, so wait for its outcome (TRAP-8).
     if (differs && !local.op && !hasUnconfirmedWrite(draft) && context.at >= local.retryAt)
       configure(context, draft, holderState.configured);
     // Publish a later position, so that a standby without the under-replicated writes is not trusted (PROOF-3).
     const hasUnderReplicatedWrites =
-      isApplied && record.durable.position < underReplicatedUpTo(holderStateOf(draft));
+      isApplied && record.durable.position < (draft.holderState?.underReplicatedUpTo ?? 0);
     if (differs || !(hasUnderReplicatedWrites || isOutdated(context, draft, record))) return;
   } else if (next.kind === "configure") {
     // TRAP-8: an unconfirmed publication may promise more than the lease that this agent has seen.
@@ -105,7 +94,7 @@ export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft,
   // Writes from before the new set took effect may be only on other standbys. So the published position must be measured
   // after that moment, and a standby below it is not trusted (PROOF-3).
   const strengthened = sameSet(set, holderState.configured);
-  if (strengthened && inspectionStartedAt(local) <= holderState.configuredAt) return;
+  if (strengthened && local.inspectionStartedAt <= holderState.configuredAt) return;
   const position = strengthened
     ? Math.max(record.durable.position, set.acknowledgements > 0 ? inspection.inserted : inspection.position)
     : record.durable.position;
@@ -132,7 +121,7 @@ export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft,
 }
 
 function configure(context: TransitionContext, draft: DataStoreDraft, set: QuorumSet): void {
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState) return;
   runOp(
     context,
@@ -164,9 +153,8 @@ function configure(context: TransitionContext, draft: DataStoreDraft, set: Quoru
  *   to wait for its seal too.
  */
 function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): QuorumSet {
-  const { dataStore, local } = draft;
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(local);
+  const { dataStore, local, holderState } = draft;
+  const { inspection } = local;
   const detachedSince: Record<string, number> = {};
   const intact = { standbys: [] as MemberRef[], attached: 0 };
   const spare = { standbys: [] as MemberRef[], attached: 0 };
@@ -176,7 +164,7 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
   const excluded = regionsExcludedFromQuorum(context.state);
   const policy = storagePolicyOf(context.state.topology);
   // Heartbeats pass through the control store, so their absence means nothing while it is down.
-  const isStoreAvailable = context.at - lastStoreWriteAt(context.state) <= context.state.timing.silentMs;
+  const isStoreAvailable = context.at - context.state.lastStoreWriteAt <= context.state.timing.silentMs;
   const graceMs = standbyGraceMs(context, draft);
   const lost = onLostHosts(context, draft, record);
   for (const member of membersAndWalCopy(dataStore)) {
@@ -251,9 +239,8 @@ function onLostHosts(
   draft: DataStoreDraft,
   record: LeaseRecord,
 ): readonly MemberName[] {
-  const { dataStore } = draft;
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(draft.local);
+  const { dataStore, holderState } = draft;
+  const { inspection } = draft.local;
   if (!dataStore.survive || dataStore.strict || !inspection) return [];
   const behind = inspection.replicas
     .filter(({ flushed }) => flushed < inspection.position)
@@ -265,7 +252,7 @@ function onLostHosts(
   const { leaseMs } = effectiveProfile(record, context.state.topology.profile);
   return behind.flatMap(([member, { since }]) => {
     const heartbeatAt = context.state.agents[hostOfMember(dataStore, member) ?? ""]?.seenAt ?? since;
-    return Math.max(since, heartbeatAt) + leaseMs < inspectionStartedAt(draft.local) ? [member] : [];
+    return Math.max(since, heartbeatAt) + leaseMs < draft.local.inspectionStartedAt ? [member] : [];
   });
 }
 
@@ -286,7 +273,7 @@ export function isSpare(
 /** Position up to which enough published standbys have every write. It never goes down (TRAP-5). */
 export function publishedPosition(draft: DataStoreDraft): Lsn {
   const durable = draft.lease?.record.durable;
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   if (!durable || inspection?.state !== "primary") return 0;
   const count = draft.dataStore.replication === "asynchronous" ? 1 : durable.acknowledgements;
   if (count === 0) return inspection.position;
@@ -304,7 +291,7 @@ export function withFlushed(
   { lease, local }: DataStoreDraft,
   standbys: readonly MemberRef[],
 ): readonly MemberRef[] {
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   return standbys.map((standby) => {
     const { member, incarnation } = standby;
     const published = lease?.record.durable.standbys.find(
@@ -322,9 +309,8 @@ function asynchronousStandbys(
   draft: DataStoreDraft,
   record: LeaseRecord,
 ): readonly MemberRef[] {
-  const { dataStore, local } = draft;
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(local);
+  const { dataStore, local, holderState } = draft;
+  const { inspection } = local;
   const intact: MemberRef[] = [];
   const damaged: MemberRef[] = [];
   let intactStreams = false;
@@ -353,7 +339,7 @@ export function tracksRpo(context: TransitionContext, draft: DataStoreDraft, rec
 
 /** Publishes the standbys, and enforces the RPO. */
 function advanceAsynchronous(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState) return;
   const standbys = asynchronousStandbys(context, draft, record);
   const wanted: QuorumSet = { acknowledgements: 0, standbys };

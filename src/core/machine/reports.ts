@@ -19,7 +19,6 @@ import { type DirectReport, diskEpochOf, type MemberReport } from "../model/reco
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { type DataStore, membersAndWalCopy, regionOf } from "../model/topology.ts";
 import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
-import { heartbeatOf, holderStateOf, inspectionOf } from "./accessors.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
 import { unreachableMembers } from "./reachability.ts";
@@ -34,13 +33,12 @@ export function notifyPeers(
   const report = localReport(draft);
   if (!draft.member || !report) return;
   const others = membersAndWalCopy(draft.dataStore).filter(({ name }) => name !== draft.member);
-  const { boot } = context.state;
-  const heartbeat = heartbeatOf(context.state);
+  const { boot, heartbeat } = context.state;
   context.commands.push({
     kind: "tell-seal",
     regions: [...new Set(others.map(hostOf))],
     member: draft.member,
-    told: { boot, beat: heartbeat.beat, report, ...(ended && { ended }) },
+    told: { boot, beat: heartbeat.sequence, report, ...(ended && { ended }) },
     timeoutMs: context.state.timing.storeTimeoutMs,
   });
 }
@@ -51,12 +49,12 @@ export function handleDirectReport(
   directReport: DirectReport,
 ): void {
   if (directReport.report.seal !== null)
-    context.state.told = { ...context.state.told, [member]: directReport };
+    context.state.directReports = { ...context.state.directReports, [member]: directReport };
 }
 
 export function handleStopReport(draft: DataStoreDraft, member: string, { boot, ended }: DirectReport): void {
   if (ended && draft.dataStore.members.some(({ name }) => name === member))
-    draft.toldEnd = { boot, ...ended };
+    draft.stopReport = { boot, ...ended };
 }
 
 /** The latest report about the member of another host. */
@@ -66,7 +64,7 @@ export function reportOf(
   member: string,
 ): MemberReport | undefined {
   const record = context.state.agents[host]?.record;
-  const directReport = context.state.told[member];
+  const directReport = context.state.directReports[member];
   const isNewer =
     directReport !== undefined && directReport.boot === record?.boot && record.beat <= directReport.beat;
   return isNewer ? directReport.report : record?.members[member];
@@ -87,14 +85,14 @@ export function reportsOf(context: TransitionContext, draft: DataStoreDraft): Ma
 const reportHungAfterMs: SpanMs = 2000;
 
 function reportedInspection({
-  sight: inspection,
-  sightAt: inspectedAt,
-  late: lastResponsive,
+  inspection,
+  inspectionStartedAt,
+  lastResponsive,
 }: DataStoreDraft["local"]): MemberInspection | null {
   return lastResponsive &&
     inspection?.state === "hung" &&
-    inspectedAt < lastResponsive.since + reportHungAfterMs
-    ? lastResponsive.sight
+    inspectionStartedAt < lastResponsive.since + reportHungAfterMs
+    ? lastResponsive.inspection
     : inspection;
 }
 
@@ -143,7 +141,7 @@ export function localReport(draft: DataStoreDraft): MemberReport | null {
 
 /** An unusable primary that stays pages an operator. With mere packet loss, clients are still served. */
 function diagnosticsOf(draft: DataStoreDraft, { remarks }: MemberInspection): Pick<MemberReport, "remarks"> {
-  const { symptom, decision } = holderStateOf(draft)?.unusable ?? {};
+  const { symptom, decision } = draft.holderState?.unusable ?? {};
   if (decision?.kind !== "hold") return remarks ? { remarks } : {};
   const urgency = symptom === "lossy" ? "look" : "page";
   return {
@@ -183,7 +181,7 @@ export function confirmedReports(
   context: TransitionContext,
   draft: DataStoreDraft,
 ): ReadonlyMap<MemberName, MemberReport> {
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   const replicas = inspection?.replicas ?? [];
   const isStreaming = (name: MemberName) =>
     replicas.some(({ member, streaming }) => member === name && streaming);

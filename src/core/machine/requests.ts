@@ -10,7 +10,6 @@ import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import { NEVER } from "../model/time.ts";
-import { pendingUpdateOf } from "./accessors.ts";
 import { type DataStoreDraft, nextId, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import type { ObservedRequest } from "./state.ts";
@@ -41,17 +40,20 @@ function send(context: TransitionContext, { record, revision }: ObservedRequest)
     record,
     timeoutMs: context.state.timing.storeTimeoutMs,
   });
-  cacheRequest(context, { record, revision, answer: { id, retryAt: NEVER } });
+  cacheRequest(context, { record, revision, pendingUpdate: { id, retryAt: NEVER } });
 }
 
 /** Handles the outcome of a request update. Returns false if `id` belongs to another write. */
 export function handleRequestOutcome(context: TransitionContext, id: number, outcome: WriteOutcome): boolean {
-  const cached = Object.values(context.state.requests).find((request) => pendingUpdateOf(request)?.id === id);
+  const cached = Object.values(context.state.requests).find((request) => request.pendingUpdate?.id === id);
   if (!cached) return false;
   const { record, revision } = cached;
   // REQUEST-1. After a conflict the watch reports the current record.
   if (outcome.kind === "unknown")
-    cacheRequest(context, { ...cached, answer: { id, retryAt: context.at + context.state.timing.retryMs } });
+    cacheRequest(context, {
+      ...cached,
+      pendingUpdate: { id, retryAt: context.at + context.state.timing.retryMs },
+    });
   else
     cacheRequest(context, { record, revision: outcome.kind === "succeeded" ? outcome.revision : revision });
   return true;
@@ -68,7 +70,7 @@ export function nextRequestRetryAt({ requests }: TransitionContext["state"]): In
 }
 
 function updateRetryAt(request: ObservedRequest): InstantMs {
-  return pendingUpdateOf(request)?.retryAt ?? NEVER;
+  return request.pendingUpdate?.retryAt ?? NEVER;
 }
 
 function cacheRequest(context: TransitionContext, cached: ObservedRequest): void {

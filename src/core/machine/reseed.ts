@@ -7,7 +7,6 @@ import { decideReseed } from "../decide/reseed.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { isTargetOf } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
-import { pendingUpdateOf } from "./accessors.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import type { MemberOutcome } from "./event.ts";
 import { awaitReadiness } from "./planned-change.ts";
@@ -32,7 +31,7 @@ export function acceptReseed(
     if (responsibleMember !== draft.member) continue;
     const decision = decideReseed({ request, lease, dataStore, reports: reportsOf(context, draft) });
     if (decision.kind === "reseed") return request.id;
-    if (decision.kind === "wait" && (decision.because === "" || pendingUpdateOf(cached))) continue;
+    if (decision.kind === "wait" && (decision.because === "" || cached.pendingUpdate)) continue;
     if (decision.kind === "wait" && awaitReadiness(context, draft, cached, lease, decision.because)) continue;
     writeRequest(context, request, revision, "refused", decision.because);
   }

@@ -3,8 +3,7 @@ import { withMemberRestart } from "../decide/restart.ts";
 import type { MemberName } from "../model/id.ts";
 import type { LeaseRecord, MemberRestart, RestartProgress } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import { holderStateOf, patchHolderState, setWaitReason } from "./accessors.ts";
-import { type DataStoreDraft, scheduleWakeUp, type TransitionContext } from "./context.ts";
+import { type DataStoreDraft, patchHolderState, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import { writeRequest } from "./requests.ts";
 import type { ObservedRequest } from "./state.ts";
 
@@ -30,7 +29,7 @@ function openRestarts(context: TransitionContext, { dataStore }: DataStoreDraft)
 
 /** Refuses concurrent requests, which could restart two members at once. */
 export function refuseOthers(context: TransitionContext, draft: DataStoreDraft, runningId: string): void {
-  for (const { record, revision, answer: pendingUpdate } of openRestarts(context, draft))
+  for (const { record, revision, pendingUpdate } of openRestarts(context, draft))
     if (record.id !== runningId && record.status === "pending" && !pendingUpdate)
       writeRequest(
         context,
@@ -95,7 +94,7 @@ export function stepSince(
 ): InstantMs {
   // The key omits `detail`, because a new reason for waiting is not a new step.
   const step = `${record.id} ${JSON.stringify(record.restart ?? null)}`;
-  const restart = holderStateOf(draft)?.restart;
+  const restart = draft.holderState?.restart;
   if (restart?.step === step) return restart.since;
   patchHolderState(draft, { restart: { step, since: context.at } });
   return context.at;
@@ -117,7 +116,7 @@ export function waitFor(
   const until = since + withinMs;
   if (until <= context.at) return false;
   scheduleWakeUp(draft, until);
-  setWaitReason(draft, `the rolling restart waits: ${because}`);
+  draft.waitReason = `the rolling restart waits: ${because}`;
   const { record, revision } = cached;
   const { restart = null } = record;
   if (restart?.turn?.how === "start") return true;

@@ -10,7 +10,6 @@ import { decideRestart, describeMember, describeSkipped, membersToRestart } from
 import { isUpdateRestart } from "../model/package-update.ts";
 import type { LeaseRecord, MemberRestart, RequestRecord, RestartProgress } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
-import { holderStateOf, leaseEndedAt, pendingUpdateOf, setWaitReason } from "./accessors.ts";
 import { type DataStoreDraft, note, scheduleWakeUp, type TransitionContext } from "./context.ts";
 import type { MemberOutcome } from "./event.ts";
 import { evaluateSwitchover } from "./planned-change.ts";
@@ -47,7 +46,7 @@ export function advanceRestart(
   // The last primary failed during its in-place restart. Closing that incident must not complete the request (RESTART-3).
   if (draft.incident?.request === cached.record.id) draft.incident = { ...draft.incident, request: "" };
   // An update of the request is still in flight.
-  if (pendingUpdateOf(cached)) return null;
+  if (cached.pendingUpdate) return null;
   const { record: request } = cached;
   const progress = request.restart ?? null;
   if (request.status === "pending" || progress === null) {
@@ -59,10 +58,7 @@ export function advanceRestart(
   if (current === null) continueRestart(context, draft, cached, lease, progress);
   // An update would overwrite a value that only a newer version understands (FORMAT-2).
   else if (current.how === "unknown")
-    setWaitReason(
-      draft,
-      `the rolling restart waits: the restart of ${current.member} is in a step that only a newer version knows; upgrade this agent`,
-    );
+    draft.waitReason = `the rolling restart waits: the restart of ${current.member} is in a step that only a newer version knows; upgrade this agent`;
   else if (current.member !== lease.holder) awaitReturn(context, draft, cached, lease, progress, current);
   // The member was to restart as a standby, but is the primary now, so it comes last.
   else if (current.how === "start")
@@ -81,7 +77,7 @@ export function dueStandbyRestart(context: TransitionContext, draft: DataStoreDr
   const cached = restartOf(context, draft);
   const current = cached?.record.restart?.turn;
   const isLocalMember = cached?.record.status === "running" && current?.member === draft.member;
-  return isLocalMember && !pendingUpdateOf(cached) && current?.how === "start" ? cached.record.id : null;
+  return isLocalMember && !cached.pendingUpdate && current?.how === "start" ? cached.record.id : null;
 }
 
 /** Records the outcome of the local member's restart. */
@@ -98,8 +94,8 @@ export function recordRestartOutcome(
   if (outcome.kind === "succeeded") return finishMemberRestart(context, cached, progress, draft.member);
   // The primary was lost meanwhile. The next holder continues the request (RESTART-3).
   if (
-    holderStateOf(draft) === null &&
-    (leaseEndedAt(draft) !== null || draft.lease?.record.phase !== "committed")
+    draft.holderState === null &&
+    (draft.leaseEndedAt !== null || draft.lease?.record.phase !== "committed")
   )
     return;
   fail(

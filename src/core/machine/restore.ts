@@ -11,7 +11,6 @@
  */
 import { type ObservedLease, sealRevisionOfLease } from "../lease/lease.ts";
 import { diskEpochOf, type LeaseRecord } from "../model/record.ts";
-import { inspectionOf } from "./accessors.ts";
 import { type DataStoreDraft, patchLocal, type TransitionContext } from "./context.ts";
 import { writeLease } from "./lease-write.ts";
 import { reportsOf } from "./reports.ts";
@@ -19,7 +18,7 @@ import { writeRequest } from "./requests.ts";
 
 /** The ID of the request whose restored data is staged on this host, or null. */
 export function stagedRestoreRequest(context: TransitionContext, { local }: DataStoreDraft): string | null {
-  const inspection = inspectionOf(local);
+  const { inspection } = local;
   const { restored } = inspection ?? {};
   const request = restored?.isReady ? context.state.requests[restored.request]?.record : undefined;
   return request?.kind === "restore" && request.status === "running" ? request.id : null;
@@ -57,7 +56,7 @@ export function claimRestored(
     renewal: 0,
     basis: sealRevisionOfLease(lease.record, lease.revision),
     restored: { at: epoch, request },
-    because: `${draft.dataStore.name} begins again with ${inspectionOf(draft.local)?.restored?.what ?? "restored data"}`,
+    because: `${draft.dataStore.name} begins again with ${draft.local.inspection?.restored?.what ?? "restored data"}`,
   });
 }
 

@@ -16,7 +16,6 @@ import { isSameJson } from "../traffic/canonical.ts";
 import { compileTable, type RoutingFacts, type StoreFact } from "../traffic/compile.ts";
 import { roundTripsIn } from "../traffic/distance/round-trips.ts";
 import { exceedsLegacyTableSize } from "../traffic/size.ts";
-import { heartbeatOf, holderStateOf, inspectionOf, setHeartbeat } from "./accessors.ts";
 import { isAlive, isGivingUpLease, nextId, type TransitionContext } from "./context.ts";
 import { extraHoldMs } from "./cutover.ts";
 import { canariesOf, drainsOf } from "./drains.ts";
@@ -73,8 +72,7 @@ export function handleDrain(
 }
 
 export function handleTableApplied(context: TransitionContext, generation: number): void {
-  const { routing, timing } = context.state;
-  const heartbeat = heartbeatOf(context.state);
+  const { routing, timing, heartbeat } = context.state;
   if (generation <= routing.applied) return;
   const applyAt = generation >= (routing.signed?.table.generation ?? 0) ? NEVER : routing.applyAt;
   context.state.routing = { ...routing, applied: generation, applyAt };
@@ -82,8 +80,8 @@ export function handleTableApplied(context: TransitionContext, generation: numbe
   // to the store would disturb the clients that return just now.
   if (isBehind(context, generation)) invalidateRouting(context);
   const isAwaited = Object.values(routing.signed?.table.stores ?? {}).some(({ changing }) => changing);
-  const nextBeatAt = Math.min(heartbeat.nextBeatAt, context.at + timing.tellAppliedWithinMs);
-  setHeartbeat(context.state, isAwaited ? { ...heartbeat, dirty: true } : { ...heartbeat, nextBeatAt });
+  const nextWriteAt = Math.min(heartbeat.nextWriteAt, context.at + timing.reportAppliedWithinMs);
+  context.state.heartbeat = isAwaited ? { ...heartbeat, dirty: true } : { ...heartbeat, nextWriteAt };
 }
 
 /**
@@ -96,7 +94,7 @@ export function isBehind({ state: { routing } }: TransitionContext, applied: Gen
 
 export function handleTableOutcome(context: TransitionContext, outcome: WriteOutcome): void {
   const { timing } = context.state;
-  const { problem: _, restUntil: throttledUntil, ...routing } = context.state.routing;
+  const { problem: _, throttledUntil, ...routing } = context.state.routing;
   const isUnknown = outcome.kind === "unknown";
   const pauseMs = isUnknown && outcome.lasting ? timing.retryMaxMs : timing.retryMs;
   // The record may have been deleted.
@@ -108,7 +106,7 @@ export function handleTableOutcome(context: TransitionContext, outcome: WriteOut
     stale: outcome.kind !== "succeeded",
     retryAt: isUnknown ? context.at + pauseMs : routing.retryAt,
     ...(isUnknown && { problem: outcome.because }),
-    ...(outcome.kind === "succeeded" && throttledUntil !== undefined && { restUntil: throttledUntil }),
+    ...(outcome.kind === "succeeded" && throttledUntil !== undefined && { throttledUntil }),
   };
 }
 
@@ -131,8 +129,8 @@ function watchCanaries(context: TransitionContext): void {
       agent === undefined ||
       hostsIn(topology, name).some((host) => isAlive(context, host.name)),
   );
-  if (areAllRegionsAlive === routing.isWhole) return;
-  context.state.routing = { ...routing, isWhole: areAllRegionsAlive };
+  if (areAllRegionsAlive === routing.areAllRegionsAlive) return;
+  context.state.routing = { ...routing, areAllRegionsAlive };
   invalidateRouting(context);
 }
 
@@ -160,7 +158,7 @@ function publishIfDue(context: TransitionContext): void {
     context.at < routing.retryAt
   )
     return;
-  if (context.at < (routing.restUntil ?? context.at)) return;
+  if (context.at < (routing.throttledUntil ?? context.at)) return;
   const isLarge = exceedsLegacyTableSize(context.state.topology);
   // Commands for the lease or a member go first. The table follows at once, with the next event.
   if (isLarge && context.commands.some(({ kind }) => kind === "write" || kind === "member")) return;
@@ -181,7 +179,7 @@ function publishIfDue(context: TransitionContext): void {
     issuedBy: context.state.self,
     digest: context.hasher.digest,
   });
-  const throttle = isLarge ? { restUntil: context.at + healthEveryMs } : {};
+  const throttle = isLarge ? { throttledUntil: context.at + healthEveryMs } : {};
   if (table === previous) {
     context.state.routing = { ...routing, stale: false, ...throttle };
     return;
@@ -209,8 +207,8 @@ function isPublisher(context: TransitionContext): boolean {
     if (record?.phase !== "committed" || current?.voted === current?.lease?.revision) continue;
     return (
       record.holder === current?.member &&
-      holderStateOf(current) !== null &&
-      !isGivingUpLease(holderStateOf(current))
+      current.holderState !== null &&
+      !isGivingUpLease(current.holderState)
     );
   }
   if (topology.dataStores.length > 0) return false;
@@ -257,7 +255,7 @@ function factsOf(context: TransitionContext): RoutingFacts {
     };
     const holdMs = extraHoldMs(current);
     // Only HTTP requests are held for a stall, so a topology without services needs no new table.
-    const isStalled = 0 < topology.services.length && inspectionOf(current.local)?.areCommitsStalled;
+    const isStalled = 0 < topology.services.length && current.local.inspection?.areCommitsStalled;
     // During a claim the table still names the last primary. It is fenced, and edges need its name to hold requests.
     stores[current.dataStore.name] = committed
       ? {
@@ -301,7 +299,9 @@ function factsOf(context: TransitionContext): RoutingFacts {
   }
   // A table includes canaries only if every agent reads that format (FORMAT-3).
   const supportedCanaries = allAgentsSupport(context.state, "versions") ? canariesOf(context.state) : [];
-  const canaries = supportedCanaries.filter(({ percent }) => routing.isWhole === true || percent === 100);
+  const canaries = supportedCanaries.filter(
+    ({ percent }) => routing.areAllRegionsAlive === true || percent === 100,
+  );
   const levels = Object.fromEntries(
     Object.entries(context.state.levels).map(([service, { record }]) => [service, requestedLevel(record)]),
   );
@@ -319,7 +319,7 @@ function factsOf(context: TransitionContext): RoutingFacts {
 
 /** Marks the table for recompilation. Call this after every change that the table depends on. */
 export function invalidateRouting(context: TransitionContext): void {
-  const { restUntil: throttledUntil, ...routing } = context.state.routing;
+  const { throttledUntil, ...routing } = context.state.routing;
   if (!routing.stale || throttledUntil !== undefined) context.state.routing = { ...routing, stale: true };
 }
 
@@ -338,7 +338,7 @@ export function invalidateOnLatencyChange(
 }
 
 /** The earliest time of the next compilation. */
-export function nextTableAt({ retryAt, restUntil: throttledUntil }: Routing): InstantMs {
+export function nextTableAt({ retryAt, throttledUntil }: Routing): InstantMs {
   return Math.max(retryAt, throttledUntil ?? retryAt);
 }
 

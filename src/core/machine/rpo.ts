@@ -3,19 +3,9 @@
 import type { Lsn } from "../model/database/lsn.ts";
 import type { InstantMs } from "../model/time.ts";
 import {
-  holderStateOf,
-  inspectionOf,
-  inspectionStartedAt,
-  nextFencingAttemptAt,
-  patchHolderState,
-  runningFencingOp,
-  setWalSamples,
-  walSampledAt,
-  walSamplesOf,
-} from "./accessors.ts";
-import {
   type DataStoreDraft,
   isGivingUpLease,
+  patchHolderState,
   runOp,
   scheduleWakeUp,
   type TransitionContext,
@@ -27,21 +17,20 @@ const samplesMax = 600;
 
 /** Records when unreplicated writes may have been acknowledged. Must run before the steps that enforce the RPO. */
 export function trackUnreplicatedWrites(context: TransitionContext, draft: DataStoreDraft): void {
-  const { local } = draft;
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(local);
+  const { local, holderState } = draft;
+  const { inspection } = local;
   if (!holderState || isGivingUpLease(holderState) || inspection?.state !== "primary") return;
   const bound = rpoBoundOf(draft);
   if (!bound) return;
   // New writes count from the previous inspection, because they may have been acknowledged right after it (P3).
   const samples = withSample(
-    walSamplesOf(holderState),
-    walSampledAt(holderState),
+    holderState.walSamples,
+    holderState.walSampledAt,
     inspection.position,
     bound.maxMs / samplesMax,
   ).filter(([, lsn]) => lsn > bound.position);
-  const isNewInspection = walSampledAt(holderState) < inspectionStartedAt(local);
-  setWalSamples(draft, samples, inspectionStartedAt(local));
+  const isNewInspection = holderState.walSampledAt < local.inspectionStartedAt;
+  patchHolderState(draft, { walSamples: samples, walSampledAt: local.inspectionStartedAt });
   // The gate uses the latest measurement.
   if (isNewInspection && holderState.gateOpen && gateModeOf(holderState) === "open")
     sendGateMode(context, draft);
@@ -59,14 +48,13 @@ function withSample(samples: WalSamples, since: InstantMs, position: Lsn, stepMs
 /** When writes must be held. Half of the RPO is reserved for publishing and freezing. */
 export function rpoDueAt(draft: DataStoreDraft): InstantMs {
   const bound = rpoBoundOf(draft);
-  const oldestUnreplicated =
-    bound && walSamplesOf(holderStateOf(draft)).find(([, lsn]) => lsn > bound.position);
+  const oldestUnreplicated = bound && draft.holderState?.walSamples.find(([, lsn]) => lsn > bound.position);
   return bound && oldestUnreplicated ? oldestUnreplicated[0] + bound.maxMs / 2 : Number.POSITIVE_INFINITY;
 }
 
 /** Holds or releases writes. `replicated` is the position that the next renewal would publish. */
 export function enforceRpo(context: TransitionContext, draft: DataStoreDraft, replicated: Lsn): void {
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState) return;
   const bound = rpoBoundOf(draft);
   // Compare the instant and not the age: with another rounding the timer would fire too early again and again.
@@ -82,8 +70,7 @@ export function enforceRpo(context: TransitionContext, draft: DataStoreDraft, re
   if (suspendsQuorum(holderState)) return;
   if (holdAt <= context.at) freeze(context, draft, "rpo");
   else scheduleWakeUp(draft, holdAt);
-  const fencingOp = runningFencingOp(draft.local);
-  const fencingRetryAt = nextFencingAttemptAt(draft.local);
+  const { fencingOp, fencingRetryAt } = draft.local;
   if (context.at < holdAt && holderState.frozen === "rpo" && !fencingOp) {
     if (context.at < fencingRetryAt) return scheduleWakeUp(draft, fencingRetryAt);
     patchHolderState(draft, { frozen: "" });

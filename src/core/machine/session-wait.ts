@@ -7,13 +7,12 @@
 import { sessionWaitMs } from "../model/session.ts";
 import type { SpanMs } from "../model/time.ts";
 import {
-  holderStateOf,
-  inspectionOf,
+  type DataStoreDraft,
+  note,
   patchHolderState,
-  pendingUpdateOf,
-  setWaitReason,
-} from "./accessors.ts";
-import { type DataStoreDraft, note, scheduleWakeUp, type TransitionContext } from "./context.ts";
+  scheduleWakeUp,
+  type TransitionContext,
+} from "./context.ts";
 import { writeRequest } from "./requests.ts";
 import type { PlannedChange } from "./state.ts";
 
@@ -36,14 +35,14 @@ function mayWait(
   change: PlannedChange,
 ): boolean {
   if (change.isUrgent || change.inPlace === "restore" || change.inPlace === "cutover") return false;
-  if (local.storage?.report.condition === "stalled" || inspectionOf(local)?.areCommitsStalled) return false;
+  if (local.storage?.report.condition === "stalled" || local.inspection?.areCommitsStalled) return false;
   const waitMs = state.requests[change.request]?.record.sessions?.waitMs ?? sessionWaitMs;
   return at < (change.sessionWait?.since ?? at) + waitMs;
 }
 
 /** The preparation has found `sessions`. Schedules the next check, or refuses the request. */
 export function awaitSessions(context: TransitionContext, draft: DataStoreDraft, sessions: string): void {
-  const change = holderStateOf(draft)?.change;
+  const change = draft.holderState?.change;
   if (!change) return;
   const sessionWait = {
     since: change.sessionWait?.since ?? context.at,
@@ -52,7 +51,7 @@ export function awaitSessions(context: TransitionContext, draft: DataStoreDraft,
   };
   patchHolderState(draft, { change: { ...change, sessionWait } });
   const cached = context.state.requests[change.request];
-  if (!cached || pendingUpdateOf(cached)) return;
+  if (!cached || cached.pendingUpdate) return;
   const { record, revision } = cached;
   const detail = `waits for SQL sessions: ${sessions}`;
   if (record.sessions?.keep && !mayWait(context, draft, change)) {
@@ -78,7 +77,7 @@ export function recordInterrupted(
   draft: DataStoreDraft,
   sessions: string,
 ): string | null {
-  const cached = context.state.requests[holderStateOf(draft)?.change?.request ?? ""];
+  const cached = context.state.requests[draft.holderState?.change?.request ?? ""];
   if (cached?.record.sessions?.keep) return wouldBreak(sessions);
   note(context, "warning", draft.dataStore.name, `these SQL sessions could not move: ${sessions}`);
   if (cached?.record.kind === "switchover" || cached?.record.kind === "failback")
@@ -94,8 +93,8 @@ export function recordInterrupted(
 
 /** SESSIONWAIT-2. Returns true, and sets the wait reason, if the automatic `change` must not begin yet. */
 export function defersToWork(draft: DataStoreDraft, change: string): boolean {
-  const sessions = inspectionOf(draft.local)?.sessionWork;
-  if (sessions !== undefined) setWaitReason(draft, `the ${change} waits for SQL sessions: ${sessions}`);
+  const sessions = draft.local.inspection?.sessionWork;
+  if (sessions !== undefined) draft.waitReason = `the ${change} waits for SQL sessions: ${sessions}`;
   return sessions !== undefined;
 }
 

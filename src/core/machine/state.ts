@@ -1,6 +1,6 @@
 /**
- * The state of an agent's machine. It is immutable plain data, so that any moment can be saved, compared and replayed. Field
- * names appear in recordings, and must not change; `accessors.ts` gives the terse ones descriptive names.
+ * The state of an agent's machine. It is immutable plain data, so that any moment can be saved, compared and replayed.
+ * Recordings store it: when you rename a field, add its released name to `observers/recording.ts`.
  */
 
 import type { QuorumSet } from "../act/quorum.ts";
@@ -57,11 +57,11 @@ export interface AgentState {
   /** Identifies this agent process; changes at each start. */
   readonly boot: string;
   /** This agent's version and supported formats (`model/formats.ts`). Absent in 0.1.0. */
-  readonly speaks?: VersionInfo;
+  readonly versionInfo?: VersionInfo;
   /** The latest reports of the local edges and fencers. Absent until one responds. */
-  readonly neighbours?: LocalProcessVersions;
+  readonly localProcesses?: LocalProcessVersions;
   /** Local edges and routers that do not respond. */
-  readonly silentPlanes?: readonly string[] | undefined;
+  readonly unresponsivePlanes?: readonly string[] | undefined;
   readonly roundTripMs?: AgentRecord["roundTripMs"];
   readonly lossyLinks?: LossyLinks | undefined;
   readonly topology: Topology;
@@ -79,16 +79,16 @@ export interface AgentState {
   /** Whether the initial read of the control store is complete. */
   readonly storeLoaded: boolean;
   /** When the store last accepted or reported a write, which it can only do with a quorum. */
-  readonly storeSeenAt: InstantMs;
+  readonly lastStoreWriteAt: InstantMs;
   /** When the store last responded at all. An etcd member reports watch progress even without a quorum. */
-  readonly storeHeardAt: InstantMs;
+  readonly lastStoreResponseAt: InstantMs;
   /** Why the store rejected the last write, if the cause needs an operator. */
   readonly storeRefusal?: string | undefined;
   readonly agents: Readonly<Record<HostName, ObservedAgent>>;
   /** Absent until an agent has stored it. */
   readonly featureLevel?: Readers["featureLevel"];
   /** Direct reports of other agents about their sealed members (REPORT-1). */
-  readonly told: Readonly<Record<MemberName, DirectReport>>;
+  readonly directReports: Readonly<Record<MemberName, DirectReport>>;
   readonly requests: Readonly<Record<string, ObservedRequest>>;
   /** Degradation levels that operators have set. Only the routing table uses them. */
   readonly levels: Readonly<Record<ServiceName, ObservedLevel>>;
@@ -97,14 +97,14 @@ export interface AgentState {
   /** Health check samples from `probed` events, by target. */
   readonly windows: Readonly<Record<string, Window>>;
   /** Service health as this agent observes it, by target. The object is replaced only when an observation changes. */
-  readonly sees: Readonly<Record<string, Observation>>;
+  readonly healthByTarget: Readonly<Record<string, Observation>>;
   /**
-   * Health of every target of the topology that `sees` does not name. The field is absent if the agent has not probed all
+   * Health of every target of the topology that `healthByTarget` does not name. The field is absent if the agent has not probed all
    * of them yet.
    */
   readonly unlisted?: "up";
   /** The state of this agent's heartbeat writes. */
-  readonly own: HeartbeatState;
+  readonly heartbeat: HeartbeatState;
   readonly routing: Routing;
   readonly dataStores: Readonly<Record<StoreName, DataStoreState>>;
 }
@@ -121,7 +121,7 @@ export interface ObservedRequest {
   readonly record: RequestRecord;
   readonly revision: Revision;
   /** This agent's unconfirmed update of the request: in flight, or to be retried at `retryAt` (REQUEST-1). */
-  readonly answer?: { readonly id: number; readonly retryAt: InstantMs };
+  readonly pendingUpdate?: { readonly id: number; readonly retryAt: InstantMs };
   /** When this agent first saw or created the request. */
   readonly seenAt?: InstantMs;
 }
@@ -139,7 +139,7 @@ export interface ObservedDrain {
 /** The record of this agent, and the progress of its writes. */
 export interface HeartbeatState {
   readonly revision: Revision;
-  readonly beat: number;
+  readonly sequence: number;
   /** Whether something that other agents wait for has changed since the last write. */
   readonly dirty: boolean;
   readonly pending: {
@@ -147,11 +147,11 @@ export interface HeartbeatState {
     readonly record: AgentRecord;
     readonly sentAt: InstantMs;
   } | null;
-  readonly nextBeatAt: InstantMs;
+  readonly nextWriteAt: InstantMs;
   /** Round trips of the last writes, oldest first. */
-  readonly took: readonly SpanMs[];
+  readonly roundTripsMs: readonly SpanMs[];
   /** When a write last had an unknown outcome, if ever. */
-  readonly slowAt?: InstantMs;
+  readonly unknownOutcomeAt?: InstantMs;
 }
 
 export interface Routing {
@@ -166,9 +166,9 @@ export interface Routing {
   /** Whether something that the table depends on has changed since the last comparison. */
   readonly stale: boolean;
   /** After compiling a large table, health changes alone trigger no new one until this time. */
-  readonly restUntil?: InstantMs;
+  readonly throttledUntil?: InstantMs;
   /** Whether every serving region has a live agent. Only tracked during a canary release (TRIAL-1). */
-  readonly isWhole?: boolean;
+  readonly areAllRegionsAlive?: boolean;
   /** Why this agent failed to publish its last table, if it did. */
   readonly problem?: string;
 }
@@ -188,7 +188,7 @@ export interface DataStoreState {
   /** Whether read-only service needs the local member to run (READONLY-1). */
   readonly isStandbyWanted?: boolean;
   /** The last direct report that a primary has stopped (FOLLOWER-6), with the `boot` of its agent. */
-  readonly toldEnd: { readonly boot: string; readonly epoch: Epoch; readonly basis: Revision } | null;
+  readonly stopReport: { readonly boot: string; readonly epoch: Epoch; readonly basis: Revision } | null;
   /** This agent's last claim: the member's proven position, and the ID of the approving request, which may be empty. */
   readonly proof: { readonly epoch: Epoch; readonly position: Lsn; readonly approval: string } | null;
   /** The lease write in flight. */
@@ -197,17 +197,17 @@ export interface DataStoreState {
    * The revision that the last write with an unknown outcome expected, or null. The store may still apply that write until
    * the lease has a higher revision (TRAP-8).
    */
-  readonly doubtful: Revision | null;
+  readonly unknownOutcomeRevision: Revision | null;
   /** This agent's state as the lease holder of one epoch, or null if it is not the holder. */
-  readonly tenure: HolderState | null;
+  readonly holderState: HolderState | null;
   /** Until when this agent has promised a holder not to vote that its lease has expired (LEASE-6). */
   readonly promisedUntil: InstantMs;
   /** The lease revision that this agent has voted expired. */
   readonly voted: Revision | null;
   /** When this agent last saw a write of a committed lease. An outage cannot have begun earlier. */
-  readonly heardAt: InstantMs;
+  readonly lastRenewalSeenAt: InstantMs;
   /** When this agent first saw the lease expired or vacant. Null while the lease is valid. */
-  readonly overSince: InstantMs | null;
+  readonly leaseEndedAt: InstantMs | null;
   /** The number of votes and seals for an expired or vacant lease revision, and when it last rose. */
   readonly evidence?: { readonly revision: Revision; readonly count: number; readonly since: InstantMs };
   readonly local: LocalMemberState;
@@ -216,9 +216,9 @@ export interface DataStoreState {
   /** The members whose gates this agent had reached before it restarted. */
   readonly knownGates?: readonly MemberName[];
   /** Why the agent is waiting instead of acting, for the status. Empty if there is nothing to do. */
-  readonly holding: string;
-  /** The operator action that would end the wait. Valid only while `holding` equals `because`. */
-  readonly asked?: { readonly because: string; readonly ask: PendingDecision } | undefined;
+  readonly waitReason: string;
+  /** The operator action that would end the wait. Valid only while `waitReason` equals `because`. */
+  readonly pendingDecision?: { readonly because: string; readonly decision: PendingDecision } | undefined;
   readonly wakeAt: InstantMs;
   readonly incident: OpenIncident | null;
 }
@@ -252,25 +252,25 @@ export interface HolderState {
   /** When the last confirmed renewal was sent (LEASE-1); -Infinity after a restart, until the first. */
   readonly renewedAt: InstantMs;
   /** Writes that timed out since the last confirmed one. Any of them may be in the store. */
-  readonly unanswered: readonly LeaseWrite[];
+  readonly unconfirmedWrites: readonly LeaseWrite[];
   /** When the holder sent the last extension request that a majority granted (LEASE-6). */
   readonly extendedAt: InstantMs;
   readonly nextRenewAt: InstantMs;
   /** Why writes are frozen: the lease was not renewed, or the RPO would be exceeded. Empty if they are not frozen. */
   readonly frozen: "" | "lease" | "rpo";
   /** Why the holder is giving up the lease, or empty. Once this is set, the holder stops renewing, kills its member and then writes `vacant`. */
-  readonly over: string;
+  readonly giveUpReason: string;
   /** Whether the member is confirmed to have stopped, so that the holder may vacate the lease. */
-  readonly ended: boolean;
+  readonly isMemberStopped: boolean;
   /** Since when this agent has watched for renewals by a cloned host (HOLDER-8). Absent once its member is confirmed as primary. */
-  readonly unseenSince?: InstantMs | undefined;
+  readonly cloneWatchSince?: InstantMs | undefined;
   /** The seal revision that the holder announced after its member stopped (FOLLOWER-6). */
-  readonly endBasis: Revision | null;
+  readonly announcedBasis: Revision | null;
   /** The final WAL position after a clean shutdown. */
   readonly finalPosition: Lsn | null;
   readonly hungSince: InstantMs | null;
   /** Since when the member's disk has been full. */
-  readonly fullSince: InstantMs | null;
+  readonly diskFullSince: InstantMs | null;
   /** Changes of primary caused by storage, with their ages at `since`. */
   readonly storageMoves?: readonly StorageMove[];
   /** The last decision about stalled or slow storage. Absent while storage is healthy. */
@@ -294,9 +294,9 @@ export interface HolderState {
     readonly fork?: TimelineFork;
   } | null;
   /** Revision of the lease that a vacating write was last sent against. */
-  readonly vacatedOn: Revision | null;
+  readonly vacateRevision: Revision | null;
   /** The holder's recent lease extension requests, with the hosts that granted each (LEASE-6). */
-  readonly asks: readonly ExtensionRequest[];
+  readonly extensionRequests: readonly ExtensionRequest[];
   /** The commit quorum that this agent last set in PostgreSQL, or will set at the promotion. */
   readonly configured: QuorumSet;
   /** When that setting took effect; `NEVER` while it is being applied. */
@@ -305,26 +305,26 @@ export interface HolderState {
    * The position up to which commits may have waited for fewer standbys than published, because `synchronous_standby_names`
    * was changed outside Holdfast. Infinite until the setting is restored.
    */
-  readonly looseTo?: Lsn;
+  readonly underReplicatedUpTo?: Lsn;
   /** Since when each standby has not streamed in this epoch, or has had no live agent. */
   readonly detachedSince: Readonly<Record<MemberName, InstantMs>>;
   /** Lagging standbys, and when the flush position of each last advanced (SURVIVE-5). */
   readonly behind?: Readonly<Record<MemberName, { readonly flushed: Lsn; readonly since: InstantMs }>>;
   readonly change: PlannedChange | null;
   /** The start of the healthy period that automatic failback waits out, or null if none has begun (FAILBACK-2). */
-  readonly calmSince: InstantMs | null;
+  readonly healthySince: InstantMs | null;
   /** The current step of a rolling restart, and when it began. */
   readonly restart?: { readonly step: string; readonly since: InstantMs };
   /** When the holder last wrote a reason for waiting into a request. */
-  readonly saidAt?: InstantMs;
+  readonly waitReportedAt?: InstantMs;
   readonly gateOpen: boolean;
   /**
    * Samples of the primary's unreplicated WAL positions with their times, oldest first. Recorded only while an RPO is
    * enforced.
    */
-  readonly track: WalSamples;
+  readonly walSamples: WalSamples;
   /** When the position was last measured. */
-  readonly trackedAt: InstantMs;
+  readonly walSampledAt: InstantMs;
   /** The highest position of a standby in another region, and when it last advanced. Only with `survive: zone`. */
   readonly remote?: { readonly position: Lsn; readonly since: InstantMs };
 }
@@ -353,35 +353,35 @@ export interface PlannedChange {
   readonly isUrgent?: true;
 }
 
-/** The local member: its last inspection (`sight`) and the operations running on it. */
+/** The local member: its last inspection and the operations running on it. */
 export interface LocalMemberState {
   /** The last inspection of the member, updated with the results of later operations. It is null before the first one. */
-  readonly sight: MemberInspection | null;
-  /** When the inspection behind `sight` began. */
-  readonly sightAt: InstantMs;
+  readonly inspection: MemberInspection | null;
+  /** When that inspection began. */
+  readonly inspectionStartedAt: InstantMs;
   /** The observed health of the member's storage. The field is absent if storage is not measured. */
   readonly storage?: StorageWatch | undefined;
   /** While a primary's inspections time out: the last successful one, and when the timeouts began. */
-  readonly late?: { readonly sight: MemberInspection; readonly since: InstantMs } | undefined;
+  readonly lastResponsive?: { readonly inspection: MemberInspection; readonly since: InstantMs } | undefined;
   /** When an operation last changed the member: older inspections are dropped. */
   readonly changedAt: InstantMs;
   readonly op: RunningOp | null;
   /** A running `end`, `freeze` or `thaw`. These fencing operations do not wait for `op`. */
-  readonly guard: RunningOp | null;
+  readonly fencingOp: RunningOp | null;
   readonly retryAt: InstantMs;
   /** Like `retryAt`, for fencing operations, which use no exponential backoff. */
-  readonly guardRetryAt: InstantMs;
+  readonly fencingRetryAt: InstantMs;
   readonly failures: number;
   /** Why the last operation failed; empty if it succeeded. */
   readonly problem: string;
   /** The highest epoch for which the fencer has reported that it fired, or 0. */
   readonly firedEpoch: Epoch;
   /** When to retry saving the publication number to the member's disk. */
-  readonly rememberAt: InstantMs;
+  readonly publicationRetryAt: InstantMs;
   readonly notStreamingSince: InstantMs | null;
   readonly mustRejoin: boolean;
   /** WAL fetched after the seal (PROOF-8). Valid while the member is sealed against `basis`. */
-  readonly taken?: FetchedWal & { readonly basis: Revision };
+  readonly fetchedWal?: FetchedWal & { readonly basis: Revision };
 }
 
 export interface RunningOp {
@@ -426,31 +426,31 @@ export function initialState(options: {
       lease: null,
       leaseRevision: 0,
       claim: null,
-      toldEnd: null,
+      stopReport: null,
       proof: null,
       write: null,
-      doubtful: null,
-      tenure: null,
+      unknownOutcomeRevision: null,
+      holderState: null,
       promisedUntil: Number.NEGATIVE_INFINITY,
       voted: null,
-      heardAt: at,
-      overSince: null,
+      lastRenewalSeenAt: at,
+      leaseEndedAt: null,
       local: {
-        sight: null,
-        sightAt: Number.NEGATIVE_INFINITY,
+        inspection: null,
+        inspectionStartedAt: Number.NEGATIVE_INFINITY,
         changedAt: Number.NEGATIVE_INFINITY,
         op: null,
-        guard: null,
+        fencingOp: null,
         retryAt: Number.NEGATIVE_INFINITY,
-        guardRetryAt: Number.NEGATIVE_INFINITY,
+        fencingRetryAt: Number.NEGATIVE_INFINITY,
         failures: 0,
         problem: "",
         firedEpoch: 0,
-        rememberAt: Number.NEGATIVE_INFINITY,
+        publicationRetryAt: Number.NEGATIVE_INFINITY,
         notStreamingSince: null,
         mustRejoin: false,
       },
-      holding: "this agent has not read the control store yet",
+      waitReason: "this agent has not read the control store yet",
       wakeAt: NEVER,
       incident: null,
     };
@@ -458,7 +458,7 @@ export function initialState(options: {
   return {
     self,
     boot,
-    ...(versionInfo && { speaks: versionInfo }),
+    ...(versionInfo && { versionInfo }),
     topology,
     timing: timing(topology.profile, options.storeTimeoutMs),
     ...(topology.profile.name === "fitted" && { delays: delaysFrom(options.delays, at) }),
@@ -468,15 +468,15 @@ export function initialState(options: {
     nextId: 1,
     wakeAt: at,
     storeLoaded: false,
-    storeSeenAt: Number.NEGATIVE_INFINITY,
-    storeHeardAt: Number.NEGATIVE_INFINITY,
+    lastStoreWriteAt: Number.NEGATIVE_INFINITY,
+    lastStoreResponseAt: Number.NEGATIVE_INFINITY,
     agents: {},
-    told: {},
+    directReports: {},
     requests: {},
     levels: {},
     windows: {},
-    sees: {},
-    own: { revision: 0, beat: 0, dirty: true, pending: null, nextBeatAt: at, took: [] },
+    healthByTarget: {},
+    heartbeat: { revision: 0, sequence: 0, dirty: true, pending: null, nextWriteAt: at, roundTripsMs: [] },
     routing: {
       signed: null,
       revision: 0,
@@ -488,4 +488,12 @@ export function initialState(options: {
     },
     dataStores,
   };
+}
+
+/** The operator action that would end the wait, unless it was recorded for another reason than `waitReason`. */
+export function pendingDecisionOf(
+  { pendingDecision }: DataStoreState,
+  waitReason: string,
+): PendingDecision | undefined {
+  return pendingDecision?.because === waitReason ? pendingDecision.decision : undefined;
 }

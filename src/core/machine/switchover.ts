@@ -10,20 +10,13 @@ import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import type { NextPrimary } from "../model/session.ts";
 import { regionOf } from "../model/topology.ts";
 import {
-  holderStateOf,
-  inspectionOf,
-  patchHolderState,
-  pendingUpdateOf,
-  runningFencingOp,
-  setWaitReason,
-} from "./accessors.ts";
-import {
   type DataStoreDraft,
   giveUpLease,
   isAlive,
   isGivingUpLease,
   nextId,
   note,
+  patchHolderState,
   runOp,
   scheduleWakeUp,
   type TransitionContext,
@@ -57,17 +50,14 @@ const steps: readonly SagaStep[] = [
 ];
 
 export function advanceChange(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState || isGivingUpLease(holderState) || holderState.frozen === "lease") return;
   if (!holderState.change) return startNextChange(context, draft, record);
 
   if (awaitsCheckpoint(holderState.change))
-    setWaitReason(
-      draft,
-      holderState.change.sessionWait
-        ? `the planned change waits for SQL sessions: ${holderState.change.sessionWait.sessions}`
-        : `${draft.member} writes its dirty buffers before it stops, and serves clients meanwhile`,
-    );
+    draft.waitReason = holderState.change.sessionWait
+      ? `the planned change waits for SQL sessions: ${holderState.change.sessionWait.sessions}`
+      : `${draft.member} writes its dirty buffers before it stops, and serves clients meanwhile`;
   const next = nextSagaStep(steps, holderState.change.log);
   switch (next.kind) {
     case "run":
@@ -103,7 +93,7 @@ export function advanceChange(context: TransitionContext, draft: DataStoreDraft,
 }
 
 function startNextChange(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   if (inspection?.state !== "primary" || draft.write || draft.local.op) return;
   // STORAGE-5: an approval may be meant for this stall.
   if (draft.local.storage?.report.condition !== "stalled") refuseStaleApprovals(context, draft, record);
@@ -120,7 +110,7 @@ function startNextChange(context: TransitionContext, draft: DataStoreDraft, reco
       continue;
     }
     // This agent's last update of the request must be confirmed first.
-    if (request.status !== "pending" || pendingUpdateOf(cached)) continue;
+    if (request.status !== "pending" || cached.pendingUpdate) continue;
     const decision = evaluateSwitchover(context, draft, record, request);
     if (decision.kind === "hand-over") return handOver(context, draft, request, revision, decision);
     if (decision.kind === "wait" && awaitReadiness(context, draft, cached, record, decision.because))
@@ -145,7 +135,7 @@ function startNextChange(context: TransitionContext, draft: DataStoreDraft, reco
   const request: RequestRecord = { ...due, id: `${context.state.boot}-${nextId(context)}` };
   const decision = evaluateSwitchover(context, draft, record, request);
   if (decision.kind !== "hand-over") {
-    setWaitReason(draft, decision.because);
+    draft.waitReason = decision.because;
     return;
   }
   if (request.kind === "switchover") countSwitchover(context, draft, request.why);
@@ -223,8 +213,8 @@ function beginChange(
 }
 
 function runStep(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord, step: string): void {
-  const change = holderStateOf(draft)?.change;
-  if (!change || runningFencingOp(draft.local)) return;
+  const change = draft.holderState?.change;
+  if (!change || draft.local.fencingOp) return;
   // SAGA-2: a step whose outcome is unknown may have taken effect.
   const isFirst = step !== "prepare" && change.log.every((entry) => entry.step !== step);
   const unavailableReason = isFirst ? whyTargetUnavailable(context, draft, change) : "";
@@ -289,7 +279,7 @@ function whyTargetUnavailable(
   { to, inPlace, request }: PlannedChange,
 ): string {
   const { dataStore, cutover } = draft;
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   if (inPlace === "cutover" && cutover?.id !== request) return "the upgrade was cancelled";
   // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
   if (inPlace || !inspection?.waitsFor) return "";
@@ -316,7 +306,7 @@ function pollStep(
   step: string,
   undoing: boolean,
 ): void {
-  const change = holderStateOf(draft)?.change;
+  const change = draft.holderState?.change;
   if (!change || undoing || step !== "hold") return;
   const startedAt = change.log.findLast((entry) => entry.step === step)?.at ?? context.at;
   const table = context.state.routing.signed?.table;
@@ -363,7 +353,7 @@ export function repeatPreparation(
   draft: DataStoreDraft,
   sessions?: string,
 ): void {
-  const change = holderStateOf(draft)?.change;
+  const change = draft.holderState?.change;
   if (!change || !isPreparing(change)) return;
   patchHolderState(draft, { change: { ...change, log: [] } });
   logStep(context, draft, "prepare", "unknown");
@@ -379,7 +369,7 @@ export function handleStepOutcome(
   event: "succeeded" | "failed" | "unknown",
   because: string,
 ): void {
-  const last = holderStateOf(draft)?.change?.log.findLast((entry) => entry.step === step);
+  const last = draft.holderState?.change?.log.findLast((entry) => entry.step === step);
   if (last?.event === "started") {
     // If a session does not finish in time, the change continues. The stop terminates that session, and its client does not know the outcome.
     logStep(context, draft, step, step === "drain" && event !== "succeeded" ? "succeeded" : event, because);
@@ -425,7 +415,7 @@ export function handlePrimaryRestart(
 
 /** Logs how long each step took, which explains the pause in writes. */
 function logStepDurations(context: TransitionContext, draft: DataStoreDraft): void {
-  const log = holderStateOf(draft)?.change?.log ?? [];
+  const log = draft.holderState?.change?.log ?? [];
   const durations = log.flatMap(({ step, event, at, because }) => {
     const startEntry = log.findLast((entry) => entry.step === step && entry.event === "started");
     if (event !== "succeeded" || !startEntry) return [];
@@ -446,7 +436,7 @@ function logStep(
   event: SagaEntry["event"],
   because = "",
 ): void {
-  const change = holderStateOf(draft)?.change;
+  const change = draft.holderState?.change;
   if (!change) return;
   patchHolderState(draft, {
     change: { ...change, log: [...change.log, { step, at: context.at, event, because }] },

@@ -7,15 +7,15 @@ export interface Timing {
   readonly storeTimeoutMs: SpanMs;
   /** The control store counts as unreachable after this long without a response. */
   readonly storeLostMs: SpanMs;
-  /** A holder requests an extension this long after its last renewal, and then every `askEveryMs` (LEASE-6). */
-  readonly askAfterMs: SpanMs;
-  readonly askEveryMs: SpanMs;
+  /** A holder requests an extension this long after its last renewal, and then every `extensionIntervalMs` (LEASE-6). */
+  readonly extensionAfterMs: SpanMs;
+  readonly extensionIntervalMs: SpanMs;
   /** Pause between two heartbeats, in which agents write their record. */
-  readonly beatMs: SpanMs;
+  readonly heartbeatMs: SpanMs;
   /** A vote waits at most this long for the seal that started with it. */
-  readonly tellSealWithinMs: SpanMs;
+  readonly reportSealWithinMs: SpanMs;
   /** A heartbeat reports within this time that the data planes have a new routing table. */
-  readonly tellAppliedWithinMs: SpanMs;
+  readonly reportAppliedWithinMs: SpanMs;
   /** An agent without a heartbeat for this long counts as silent. */
   readonly silentMs: SpanMs;
   /** The gate closes a region's sessions after this long without a heartbeat from its agent, if its edges are silent too. */
@@ -27,7 +27,7 @@ export interface Timing {
   /** The promotion timeout for the first primary, which must be created, and has no clients yet. */
   readonly initializeWithinMs: SpanMs;
   /** The second-best candidate waits this long for the best one. */
-  readonly patienceMs: SpanMs;
+  readonly candidateWaitMs: SpanMs;
   /** A stopped member that is probably not needed starts this long after a lease ends, if there is no claim by then. */
   readonly startStoppedAfterMs: SpanMs;
   /** A published standby that does not stream for this long is removed from the published set. */
@@ -38,7 +38,7 @@ export interface Timing {
   readonly retryMs: SpanMs;
   readonly retryMaxMs: SpanMs;
   /** Pause after an `end`, a `freeze` or a `thaw` failed; longer than an inspection takes, so that one gets through. */
-  readonly guardRetryMs: SpanMs;
+  readonly fencingRetryMs: SpanMs;
   /** A planned change waits this long for edges to report that they hold, and then for sessions to finish. */
   readonly holdWithinMs: SpanMs;
   readonly drainWithinMs: SpanMs;
@@ -63,11 +63,11 @@ export function timing(profile: LeaseProfile, storeTimeoutMs?: SpanMs): Timing {
     // Two tries, the first sent one renewal after the last that succeeded: 1100 - 250 = 850 -> 425 in `fast`.
     storeTimeoutMs: storeTimeoutMs ?? (freezeMs - renewMs) / 2,
     storeLostMs: renewMs * 1.5,
-    askAfterMs: renewMs * 1.5,
-    askEveryMs: renewMs / 2,
-    beatMs: renewMs,
-    tellSealWithinMs: 30,
-    tellAppliedWithinMs: 250,
+    extensionAfterMs: renewMs * 1.5,
+    extensionIntervalMs: renewMs / 2,
+    heartbeatMs: renewMs,
+    reportSealWithinMs: 30,
+    reportAppliedWithinMs: 250,
     silentMs: leaseMs * 1.5,
     // Other clients wait for the row locks of a lost region, at most 10 s. The gate may learn of the loss one renewal later. 6 s are two
     // heartbeats of `cautious`.
@@ -76,14 +76,14 @@ export function timing(profile: LeaseProfile, storeTimeoutMs?: SpanMs): Timing {
     hungMs: 2 * leaseMs,
     promoteWithinMs: Math.max(3 * leaseMs, 5000),
     initializeWithinMs: 120_000,
-    patienceMs: renewMs * 2,
+    candidateWaitMs: renewMs * 2,
     // Regions 80 ms apart claim after 0.9 s.
     startStoppedAfterMs: Math.min(leaseMs, 1000),
     redundancyWaitMs: Math.max(leaseMs, 2000),
     rejoinAfterMs: Math.max(6 * leaseMs, 15_000),
     retryMs: 50,
     retryMaxMs: 5000,
-    guardRetryMs: 150,
+    fencingRetryMs: 150,
     holdWithinMs: 150,
     drainWithinMs: 1000,
     stopWithinMs: 3000,
@@ -105,8 +105,15 @@ export function timing(profile: LeaseProfile, storeTimeoutMs?: SpanMs): Timing {
  * primary or standby keep the values of the longest lease.
  */
 export function fittedTiming(profile: LeaseProfile, shortestMs: SpanMs): Timing {
-  const { storeTimeoutMs, storeLostMs, askAfterMs, askEveryMs, beatMs, patienceMs } = timing(
-    profileForLease(shortestMs),
-  );
-  return { ...timing(profile), storeTimeoutMs, storeLostMs, askAfterMs, askEveryMs, beatMs, patienceMs };
+  const { storeTimeoutMs, storeLostMs, extensionAfterMs, extensionIntervalMs, heartbeatMs, candidateWaitMs } =
+    timing(profileForLease(shortestMs));
+  return {
+    ...timing(profile),
+    storeTimeoutMs,
+    storeLostMs,
+    extensionAfterMs,
+    extensionIntervalMs,
+    heartbeatMs,
+    candidateWaitMs,
+  };
 }

@@ -143,14 +143,19 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
       const { name, archive } = dataStore;
       const own = ownMember(dataStore);
       const wal = own && members.get(own.name)?.database.wal;
-      const sight = state().dataStores[name]?.local.sight;
-      if (!wal || !sight || !["primary", "standby"].includes(sight.state) || sight.sealedBasis !== 0)
+      const inspection = state().dataStores[name]?.local.inspection;
+      if (
+        !wal ||
+        !inspection ||
+        !["primary", "standby"].includes(inspection.state) ||
+        inspection.sealedBasis !== 0
+      )
         continue;
       const all = archive?.places.map((place) => recordOf(name, place)) ?? [];
-      const { incarnation } = sight;
+      const { incarnation } = inspection;
       if (incarnation && all.some((record) => record?.damaged?.includes(incarnation)))
         wal.reportDamage(incarnation);
-      const needed = walNeededFrom(all, sight.timeline);
+      const needed = walNeededFrom(all, inspection.timeline);
       // Its records may not have been read yet, and nothing is needed of an archive that has not begun.
       if (needed === null && (archive !== undefined || kept.has(name))) continue;
       const bytes = await wal.retainWalFrom(needed);

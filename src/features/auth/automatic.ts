@@ -29,7 +29,7 @@ function updateRestarts(
   return Object.values(requests).flatMap(({ record }) => {
     const { id, status, why } = record;
     const on = record.dataStore ?? "";
-    const epoch = dataStores[on]?.tenure?.epoch;
+    const epoch = dataStores[on]?.holderState?.epoch;
     const hasBegun = status === "running" && before.requests[id]?.record.status !== "running";
     if (!hasBegun || !isUpdateRestart(record) || epoch === undefined) return [];
     return {
@@ -51,7 +51,7 @@ function dataStoreActions(
   previous: DataStoreState | undefined,
   current: DataStoreState,
 ): readonly AuditNote[] {
-  const { dataStore, lease, incident, local, member, tenure } = current;
+  const { dataStore, lease, incident, local, member, holderState } = current;
   const notes: AuditNote[] = [];
   const idOf = (act: string, epoch: number) => `${act}/${dataStore.name}/${epoch}`;
   const note = (
@@ -98,8 +98,8 @@ function dataStoreActions(
       // Keepalives also stop after a graceful shutdown.
       { unless: idOf("give-up", local.firedEpoch) },
     );
-  if (tenure && tenure.frozen === "lease" && previous?.tenure?.frozen !== "lease")
-    note("freeze", tenure.epoch, "the lease could not be renewed in time, so writes wait", {
+  if (holderState && holderState.frozen === "lease" && previous?.holderState?.frozen !== "lease")
+    note("freeze", holderState.epoch, "the lease could not be renewed in time, so writes wait", {
       member: member ?? "",
     });
   return notes;

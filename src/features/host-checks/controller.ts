@@ -55,7 +55,8 @@ export function startHostChecks(
   const recordRequirements = async (name: StoreName) => {
     const { member, lease, local } = state().dataStores[name] ?? {};
     const { phase, holder, epoch = 0 } = lease?.record ?? {};
-    if (!member || holder !== member || phase !== "committed" || local?.sight?.state !== "primary") return;
+    if (!member || holder !== member || phase !== "committed" || local?.inspection?.state !== "primary")
+      return;
     const [last, startedAt] = [lastReads.get(name), clock.now()];
     if (last?.epoch === epoch && startedAt < last.nextAt) return;
     lastReads.set(name, { epoch, nextAt: startedAt + readEveryMs });

@@ -66,8 +66,9 @@ export function startPackageUpdates(
 
   every("restarting after a package update", decideEveryMs, async () => {
     remarks.clear();
-    for (const { dataStore, member, tenure, lease } of Object.values(options.state().dataStores)) {
-      if (!member || !tenure || tenure.over || lease?.record.phase !== "committed") continue;
+    for (const { dataStore, member, holderState, lease } of Object.values(options.state().dataStores)) {
+      if (!member || !holderState || holderState.giveUpReason || lease?.record.phase !== "committed")
+        continue;
       const decision = decide(dataStore);
       if (decision.kind === "wait") {
         const text = `no automatic restart for now: ${decision.because}`;
@@ -81,7 +82,7 @@ export function startPackageUpdates(
           kind: "restart",
           dataStore: dataStore.name,
           toRegion: null,
-          ifEpoch: tenure.epoch,
+          ifEpoch: holderState.epoch,
           by: automaticRequester,
           why: decision.because,
         },

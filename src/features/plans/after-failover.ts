@@ -37,7 +37,7 @@ const keptMax = 20;
 export function createLossWatch(
   topology: Topology,
   clock: ClockReadings,
-): (seen: Pick<AgentState, "dataStores" | "storeSeenAt">) => readonly DuePlan[] {
+): (seen: Pick<AgentState, "dataStores" | "lastStoreWriteAt">) => readonly DuePlan[] {
   const names = planNames(topology);
   const written = (topology.plans ?? []).flatMap(({ name, afterFailover }) => (afterFailover ? [name] : []));
   const wanted = written.length > 0 ? written : names.filter((name) => name === verificationPlanName);
@@ -47,21 +47,25 @@ export function createLossWatch(
   >();
   let due: readonly DuePlan[] = [];
   let lookedAt = clock.now();
-  return ({ dataStores, storeSeenAt }) => {
+  return ({ dataStores, lastStoreWriteAt }) => {
     if (wanted.length === 0) return due;
     const now = clock.now();
-    const isDeaf = deafAfterMs < now - Math.min(lookedAt, storeSeenAt);
+    const isDeaf = deafAfterMs < now - Math.min(lookedAt, lastStoreWriteAt);
     lookedAt = now;
     if (isDeaf) {
       led.clear();
       return due;
     }
-    for (const { dataStore, lease, heardAt } of Object.values(dataStores)) {
+    for (const { dataStore, lease, lastRenewalSeenAt } of Object.values(dataStores)) {
       const primary = lease?.record.primary;
       const region = primary ? regionOf(dataStore, primary.member) : undefined;
       if (!primary || region === undefined) continue;
       const before = led.get(dataStore.name);
-      led.set(dataStore.name, { region, epoch: primary.epoch, heardAt: clock.wall() - (now - heardAt) });
+      led.set(dataStore.name, {
+        region,
+        epoch: primary.epoch,
+        heardAt: clock.wall() - (now - lastRenewalSeenAt),
+      });
       if (!before || primary.epoch <= before.epoch || region === before.region || primary.asked) continue;
       const plans = wanted.flatMap((name) => {
         const plan = [`${name} ${before.region}`, name].find((one) => names.includes(one));

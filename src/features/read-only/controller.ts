@@ -1,5 +1,4 @@
 /** Read-only service while a data store has no primary: gathers the facts for `decisions.ts`, and reports the result. */
-import { inspectionOf } from "../../core/machine/accessors.ts";
 import type { AgentEventBody } from "../../core/machine/event.ts";
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
 import type { MemberName } from "../../core/model/id.ts";
@@ -73,7 +72,7 @@ function startFallback(
   runtime.every(`looking for a primary of ${name}`, probeEveryMs, () => {
     const { storeLoaded, topology } = machine.state();
     isGateOpen = isProbing && probes.some(({ result }) => result === "open");
-    isProbing = !storeLoaded || current().heardAt + 2 * topology.profile.renewMs < clock.now();
+    isProbing = !storeLoaded || current().lastRenewalSeenAt + 2 * topology.profile.renewMs < clock.now();
     if (!isProbing) return stopProbing();
     for (const probe of probes) probe.send();
   });
@@ -116,7 +115,7 @@ function remarkOn(
     return remark("unknown-age", `${member} serves no reads, because the age of its data is unknown`);
   if (until <= now)
     return remark("too-old", `${member} serves no reads, because its data is older than ${maxAge}`);
-  if (inspectionOf(local)?.state !== "standby")
+  if (local.inspection?.state !== "standby")
     return remark("waiting", `${member} serves no reads until it runs as a standby`);
   return remark(
     "serving",

@@ -4,15 +4,11 @@
  * READONLY-2. The service begins only after an ordinary failover would have finished, and then lasts until there is a primary.
  * READONLY-3. Data of unknown age, or older than `maxAge`, is not served.
  */
-import {
-  holderStateOf,
-  inspectionOf,
-  pendingDecisionOf,
-  waitReasonOf,
-} from "../../core/machine/accessors.ts";
+
 import { isInPlannedPause } from "../../core/machine/cutover.ts";
 import { confirmedAt } from "../../core/machine/fencing.ts";
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
+import { pendingDecisionOf } from "../../core/machine/state.ts";
 import { unusableAfterMs } from "../../core/model/database/reachability.ts";
 import type { Epoch, Incarnation } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -45,7 +41,7 @@ export interface OutageWatch {
 
 export interface OutageFacts {
   readonly now: InstantMs;
-  readonly state: Pick<AgentState, "topology" | "storeSeenAt" | "storeLoaded">;
+  readonly state: Pick<AgentState, "topology" | "lastStoreWriteAt" | "storeLoaded">;
   readonly store: DataStoreState;
   /** Whether another member's gate admits writers. A primary can outlive the control store (LEASE-6). */
   readonly isGateOpen: boolean;
@@ -66,11 +62,11 @@ export function startWatch(now: InstantMs, freshness: Freshness | null): OutageW
 
 export function observeOutage(before: OutageWatch, facts: OutageFacts): OutageWatch {
   const { now, store } = facts;
-  const awaitsOperator = pendingDecisionOf(store, waitReasonOf(store)) !== undefined;
+  const awaitsOperator = pendingDecisionOf(store, store.waitReason) !== undefined;
   const watch = {
     phase: before.phase,
     primarySeenAt: Math.max(before.primarySeenAt, lastSignOfPrimary(before, facts)),
-    leaseWrittenAt: store.heardAt,
+    leaseWrittenAt: store.lastRenewalSeenAt,
     epoch: store.lease?.record.primary?.epoch,
     awaitsOperatorSince: awaitsOperator ? (before.awaitsOperatorSince ?? now) : null,
     freshness: freshnessOf(before.freshness, facts),
@@ -80,7 +76,7 @@ export function observeOutage(before: OutageWatch, facts: OutageFacts): OutageWa
 
 /** Until when the local member's data may be served (READONLY-3). */
 export function usableUntil({ freshness }: OutageWatch, { dataStore, local }: DataStoreState): InstantMs {
-  if (!dataStore.readOnlyFallback || !freshness || freshness.incarnation !== inspectionOf(local)?.incarnation)
+  if (!dataStore.readOnlyFallback || !freshness || freshness.incarnation !== local.inspection?.incarnation)
     return Number.NEGATIVE_INFINITY;
   return freshness.at + dataStore.readOnlyFallback.maxAgeMs;
 }
@@ -91,22 +87,22 @@ function lastSignOfPrimary(before: OutageWatch, { now, state, store, isGateOpen 
   const awaitsFirstPrimary = state.storeLoaded && !record?.primary && before.freshness === null;
   if (isGateOpen || isUnmanaged || awaitsFirstPrimary || isInPlannedPause(store, now)) return now;
   // A single write may be an old one that a returning control store delivers.
-  const sinceLastWriteMs = store.heardAt - before.leaseWrittenAt;
+  const sinceLastWriteMs = store.lastRenewalSeenAt - before.leaseWrittenAt;
   const isRenewed = 0 < sinceLastWriteMs && sinceLastWriteMs <= state.topology.profile.leaseMs;
   const isNewPrimary = before.epoch !== undefined && before.epoch !== record?.primary?.epoch;
   return Math.max(
     localPrimaryAt(store),
-    isRenewed || isNewPrimary ? store.heardAt : Number.NEGATIVE_INFINITY,
+    isRenewed || isNewPrimary ? store.lastRenewalSeenAt : Number.NEGATIVE_INFINITY,
   );
 }
 
 function localPrimaryAt(store: DataStoreState): InstantMs {
-  const holderState = holderStateOf(store);
+  const { holderState } = store;
   return holderState?.gateOpen ? confirmedAt(holderState) : Number.NEGATIVE_INFINITY;
 }
 
 function freshnessOf(before: Freshness | null, { store, replayedAt }: OutageFacts): Freshness | null {
-  const incarnation = inspectionOf(store.local)?.incarnation;
+  const incarnation = store.local.inspection?.incarnation;
   const at = replayedAt ?? localPrimaryAt(store);
   if (!incarnation || at === Number.NEGATIVE_INFINITY) return before;
   return before?.incarnation === incarnation && at <= before.at ? before : { incarnation, at };
@@ -116,7 +112,7 @@ function phaseOf(watch: OutageWatch, { now, state }: OutageFacts): OutageWatch["
   const leaseMs = unusableAfterMs(state.topology.profile);
   const overdueMs = now - watch.primarySeenAt - leaseMs;
   if (overdueMs < 0) return "normal";
-  const isStoreLost = state.storeSeenAt + leaseMs <= now;
+  const isStoreLost = state.lastStoreWriteAt + leaseMs <= now;
   const isBlocked = isStoreLost || (watch.awaitsOperatorSince ?? now) + operatorNeededAfterMs <= now;
   if (watch.phase === "read-only" || (isBlocked ? blockedGraceMs : failoverGraceMs) <= overdueMs)
     return "read-only";

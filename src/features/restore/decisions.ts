@@ -33,7 +33,7 @@ export function decideRestore(facts: RestoreFacts): Decision<RequestRecord, Rest
   const { state, dataStore, task } = facts;
   const { name: id, archive } = dataStore;
   const { lease, local, member } = state.dataStores[id] ?? {};
-  const { state: role, restored } = local?.sight ?? {};
+  const { state: role, restored } = local?.inspection ?? {};
   const { phase, holder, handover } = lease?.record ?? {};
   const isPrimary = phase === "committed" && holder === member && handover === null && role === "primary";
   const open = openRestore(state, id);

@@ -51,7 +51,7 @@ export function startSingletons(
   for (const { name: dataStore, members, singletons = [], onRoleChange = [] } of topology.dataStores) {
     const member = members.find((one) => hostOf(one) === region);
     if (!member || !host) continue;
-    // Until the store is loaded, a restarted agent has the lease but no tenure, and would stop the singletons of its own primary.
+    // Until the store is loaded, a restarted agent has the lease but no holder state, and would stop the singletons of its own primary.
     const facts = () => (options.state().storeLoaded ? options.state().dataStores[dataStore] : undefined);
     const common = {
       variables: { data_store: dataStore, region: regionOfHost(topology, region) },

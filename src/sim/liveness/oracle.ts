@@ -8,7 +8,6 @@
  * only where the rules demand one: it would lose asynchronous writes, or a move did not help (USABLE-4, USABLE-5).
  */
 
-import { holderStateOf } from "../../core/machine/accessors.ts";
 import { unusableAfterMs } from "../../core/model/database/reachability.ts";
 import { majorityOf } from "../../core/model/voters.ts";
 import type { FaultInjector } from "../fault-injector.ts";
@@ -41,7 +40,7 @@ export function expectService(
   }
   if (!hasProofWithout(new Set(siteList.filter((_, index) => minority.includes(index)))))
     return kernel.hit("stuck: nothing can be proven");
-  const reasons = siteList.flatMap(({ agent }) => agent.state?.dataStores[storeName]?.holding || []);
+  const reasons = siteList.flatMap(({ agent }) => agent.state?.dataStores[storeName]?.waitReason || []);
   kernel.violate(
     "LIVE-1",
     `most regions' clients cannot commit; the agents say: ${reasons.join("; ") || "nothing"}`,
@@ -50,6 +49,6 @@ export function expectService(
 
 function blockerAt({ agent }: Site): string | undefined {
   const dataStore = agent.state?.dataStores[storeName];
-  const decision = dataStore && holderStateOf(dataStore)?.unusable?.decision;
+  const decision = dataStore?.holderState?.unusable?.decision;
   return decision?.kind === "hold" ? decision.code : undefined;
 }

@@ -79,7 +79,13 @@ test("parts that overlap are joined without a gap, and nothing after a gap count
 
 const day = 86_400_000;
 const noon = 20_000 * day + day / 2;
-const sight = (takenAt: number) => ({ name: "a", takenAt, endedAt: takenAt + 1000, bytes: 80e6, end: 0 });
+const inspection = (takenAt: number) => ({
+  name: "a",
+  takenAt,
+  endedAt: takenAt + 1000,
+  bytes: 80e6,
+  end: 0,
+});
 const record = (change: Partial<ArchiveRecord> = {}): ArchiveRecord => ({
   ...{
     schema: 1,
@@ -89,7 +95,7 @@ const record = (change: Partial<ArchiveRecord> = {}): ArchiveRecord => ({
     completeAt: noon,
     problem: "",
   },
-  backups: { first: sight(noon - 9 * day), last: sight(noon - day / 2) },
+  backups: { first: inspection(noon - 9 * day), last: inspection(noon - day / 2) },
   ...change,
 });
 const policy = { places: [], backupHour: 2, keepMs: 14 * day, proveEveryMs: 7 * day };
@@ -142,7 +148,7 @@ test("a standby that is behind makes the archive complete only up to where its p
   const primary = { member: "a", incarnation: "i", epoch: 2 };
   const lease = { phase: "committed", epoch: 2, primary } as unknown as LeaseRecord;
   const seen = { epoch: 2, timeline: 2, position: 100, state: "standby", streaming: true };
-  const local = { sight: seen as unknown as MemberInspection, sightAt: 50_000 };
+  const local = { inspection: seen as unknown as MemberInspection, inspectionStartedAt: 50_000 };
   const report = { ...seen, state: "primary", position: 900 } as unknown as MemberReport;
   const source = sourceOf(lease, local, { report, seenAt: 49_000 });
   assert.deepEqual([source?.end, source?.known.end], [100, 900]);
@@ -213,7 +219,7 @@ test("the first backup after a gap stays the start of the restorable range", () 
   for (const days of [1, 2, 3])
     current = {
       ...current,
-      ...afterBackup(current, { first: sight(noon - 9 * day), last: sight(noon + days * day) }),
+      ...afterBackup(current, { first: inspection(noon - 9 * day), last: inspection(noon + days * day) }),
     };
   assert.equal(restorableFrom(current), from);
 });
@@ -234,7 +240,9 @@ test("backups that fail or outlast their interval leave time for the checks", ()
       chance: 0,
       paused,
     })?.kind;
-  const slow = { backups: { first: sight(noon - 9 * day), last: { ...sight(noon - day), endedAt: noon } } };
+  const slow = {
+    backups: { first: inspection(noon - 9 * day), last: { ...inspection(noon - day), endedAt: noon } },
+  };
   assert.equal(next({}), "back-up");
   assert.equal(next(slow), "find-loss");
   assert.equal(next(slow, ["find-loss", "mark"]), "back-up");

@@ -92,28 +92,28 @@ test("singletons run and hooks say primary only beside a primary with a committe
     epoch: 3,
     primary: { member: "pg-west", epoch: 3 },
   };
-  const tenure = { epoch: 3, over: "", change: null, frozen: "" };
+  const holderState = { epoch: 3, giveUpReason: "", change: null, frozen: "" };
   const leading = {
     dataStore,
     member: "pg-west",
     lease: { record },
-    tenure,
-    local: { sight: { state: "primary" } },
+    holderState,
+    local: { inspection: { state: "primary" } },
   };
   const lease = (change: object) => ({ lease: { record: { ...record, ...change } } });
-  const changing = (log: readonly object[]) => ({ tenure: { ...tenure, change: { log } } });
-  const standby = { member: "pg-north", tenure: null };
+  const changing = (log: readonly object[]) => ({ holderState: { ...holderState, change: { log } } });
+  const standby = { member: "pg-north", holderState: null };
   for (const [why, change, order, role] of [
     ["leading", {}, "run", "primary"],
-    ["the store is not read yet", { lease: null, tenure: null }, "keep", undefined],
-    ["the member is not inspected yet", { local: { sight: null } }, "keep", undefined],
-    ["the renewal is late", { tenure: { ...tenure, frozen: "lease" } }, "keep", "primary"],
+    ["the store is not read yet", { lease: null, holderState: null }, "keep", undefined],
+    ["the member is not inspected yet", { local: { inspection: null } }, "keep", undefined],
+    ["the renewal is late", { holderState: { ...holderState, frozen: "lease" } }, "keep", "primary"],
     ["a switchover's checkpoint", changing([]), "keep", "primary"],
     ["a switchover", changing([{ step: "prepare", event: "succeeded" }]), "stop", "primary"],
-    ["the lease is lost", { tenure: { ...tenure, over: "expired" } }, "stop", "demoted"],
+    ["the lease is lost", { holderState: { ...holderState, giveUpReason: "expired" } }, "stop", "demoted"],
     [
       "another member claims",
-      { ...lease({ phase: "claimed", holder: "pg-north" }), tenure: null },
+      { ...lease({ phase: "claimed", holder: "pg-north" }), holderState: null },
       "stop",
       "demoted",
     ],

@@ -19,8 +19,8 @@ function detectedBy(startedAt: number) {
   };
   const draft = {
     dataStore: { name: "orders-db", members: [] },
-    heardAt: 10_000,
-    overSince: 15_000,
+    lastRenewalSeenAt: 10_000,
+    leaseEndedAt: 15_000,
     local: {},
   };
   const primary = { member: "pg-west", epoch: 1 };
@@ -37,9 +37,11 @@ test("a new primary does not count as writable while its only standby has confir
     const record = { epoch: 2, status: "running", chronicle: emptyTimeline, steps: [] };
     const draft = {
       incident: { record, pending: null, startedAt: 0 },
-      tenure: { epoch: 2, configured: { acknowledgements: 1, standbys: [{ member: "pg-east" }] } },
+      holderState: { epoch: 2, configured: { acknowledgements: 1, standbys: [{ member: "pg-east" }] } },
       lease: { record: { phase: "committed" } },
-      local: { sight: { state: "primary", replicas: [{ member: "pg-east", streaming: true, ...more }] } },
+      local: {
+        inspection: { state: "primary", replicas: [{ member: "pg-east", streaming: true, ...more }] },
+      },
     };
     const context = { at: 2000, state: { routing: {} } };
     advanceIncident(...([context, draft] as unknown as Parameters<typeof advanceIncident>));

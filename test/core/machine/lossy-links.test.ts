@@ -23,9 +23,9 @@ test("a switchover continues when its announcement conflicts with its own timed-
   agent.tell({ kind: "write-replied", id: store().write!.id, outcome: { kind: "succeeded", revision: 10 } });
   agent.tell({ kind: "links-judged", lossy: { lostPercent: 30, clean: [{ from: "central", to: "east" }] } });
   agent.tell({ kind: "woken" });
-  assert.equal(store().tenure?.change?.to, "pg-central");
+  assert.equal(store().holderState?.change?.to, "pg-central");
   agent.tell({ kind: "woken" });
-  assert.notEqual(store().tenure?.unusable?.decision.kind, "hold");
+  assert.notEqual(store().holderState?.unusable?.decision.kind, "hold");
 
   const outcome = { kind: "succeeded", op: "prepare-stop" } as const;
   agent.tell({ kind: "member-replied", member: "pg-west", id: store().local.op!.id, outcome });

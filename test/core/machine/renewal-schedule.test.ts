@@ -10,18 +10,18 @@ const phases = fc.array(fc.integer({ min: 0, max: renewMs - 1 }), { minLength: 1
 
 /** Renews leases for ten seconds with timers that are `lateMs` late. Returns the number of schedules that are left. */
 function schedulesAfter(dueAt: readonly number[], lateMs: number, alignsRenewals: boolean): number {
-  const tenures = dueAt.map((nextRenewAt) => ({ nextRenewAt }));
-  const dataStores = Object.fromEntries(tenures.map((tenure, index) => [index, { tenure }]));
+  const holderStates = dueAt.map((nextRenewAt) => ({ nextRenewAt }));
+  const dataStores = Object.fromEntries(holderStates.map((holderState, index) => [index, { holderState }]));
   const state = { dataStores, alignsRenewals } as unknown as AgentState;
   for (let at = 0; at < 10_000; ) {
-    at = Math.min(...tenures.map(({ nextRenewAt }) => nextRenewAt)) + lateMs;
-    for (const tenure of tenures) {
-      if (at < tenure.nextRenewAt) continue;
-      tenure.nextRenewAt = nextRenewalAt({ at, state }, renewMs);
-      assert.ok(at < tenure.nextRenewAt && tenure.nextRenewAt <= at + renewMs);
+    at = Math.min(...holderStates.map(({ nextRenewAt }) => nextRenewAt)) + lateMs;
+    for (const holderState of holderStates) {
+      if (at < holderState.nextRenewAt) continue;
+      holderState.nextRenewAt = nextRenewalAt({ at, state }, renewMs);
+      assert.ok(at < holderState.nextRenewAt && holderState.nextRenewAt <= at + renewMs);
     }
   }
-  return new Set(tenures.map(({ nextRenewAt }) => nextRenewAt)).size;
+  return new Set(holderStates.map(({ nextRenewAt }) => nextRenewAt)).size;
 }
 
 test("the renewal schedules of an agent's leases converge without postponing any renewal", () => {

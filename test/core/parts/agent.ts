@@ -46,7 +46,7 @@ export function startAgent(
       return state;
     },
     get holding() {
-      return state.dataStores[storeName]?.holding ?? "";
+      return state.dataStores[storeName]?.waitReason ?? "";
     },
     tell,
     wait(spanMs) {

@@ -35,14 +35,14 @@ function agentAt(
     archive: { places: places.map((name) => ({ name, to })), backupHour: 2, proveEveryMs: 1e9 },
   };
   const regions = members.map(({ region: name }) => ({ name, agent: {} }));
-  const sight = { state: "standby", streaming: true, epoch: 1, timeline: 1, position, sealedBasis: 0 };
-  const leader = { ...sight, state: "primary", position: 900 };
-  const record = { reads: ownVersionInfo.reads, members: { "pg-east": leader, "pg-west": sight } };
+  const inspection = { state: "standby", streaming: true, epoch: 1, timeline: 1, position, sealedBasis: 0 };
+  const leader = { ...inspection, state: "primary", position: 900 };
+  const record = { reads: ownVersionInfo.reads, members: { "pg-east": leader, "pg-west": inspection } };
   const primary = { member: "pg-east", incarnation: "i", epoch: 1 };
   const lease = { record: { phase: "committed", epoch: 1, holder: "pg-east", primary } };
   const state = {
     topology: { name: "lab", regions, dataStores: [dataStore] },
-    dataStores: { "orders-db": { lease, local: { sight, sightAt: startedAt } } },
+    dataStores: { "orders-db": { lease, local: { inspection, inspectionStartedAt: startedAt } } },
     agents: { east: { record, seenAt: startedAt }, west: { record, seenAt: startedAt } },
   };
   const wal = {
@@ -81,9 +81,9 @@ function agentAt(
     archiving: { ...archiving, hear: runtime.hear },
     records,
     wal,
-    reports: { east: leader, west: sight },
+    reports: { east: leader, west: inspection },
     seeAllAt(at: number): void {
-      state.dataStores["orders-db"].local.sightAt = at;
+      state.dataStores["orders-db"].local.inspectionStartedAt = at;
       for (const agent of Object.values(state.agents)) agent.seenAt = at;
     },
     async end(): Promise<ArchiveRecord> {

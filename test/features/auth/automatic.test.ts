@@ -48,7 +48,7 @@ test("the agent that leads a failover says so once, with its reason and incident
     epoch: 2,
     evidence: { incident: "db-2", from: "pg-west", to: "pg-central" },
   });
-  assert.deepEqual(automaticActions(led, change(led, { holding: "x" })), []);
+  assert.deepEqual(automaticActions(led, change(led, { waitReason: "x" })), []);
 });
 
 test("the others are silent, and so is an agent that finds the lease as it was before its start", () => {
@@ -64,7 +64,7 @@ test("a fence, a freeze and a lease that was given up are in it", () => {
     automaticActions(led, change(led, more)).map(({ id }) => id);
   const { local } = led.dataStores[name] as DataStoreState;
   assert.deepEqual(acts({ local: { ...local, firedEpoch: 2 } }), [`fence/${name}/2`]);
-  const tenure = { epoch: 2, frozen: "lease" } as DataStoreState["tenure"];
-  assert.deepEqual(acts({ tenure }), [`freeze/${name}/2`]);
+  const holderState = { epoch: 2, frozen: "lease" } as DataStoreState["holderState"];
+  assert.deepEqual(acts({ holderState }), [`freeze/${name}/2`]);
   assert.deepEqual(acts(lease("vacant", 2)), [`give-up/${name}/2`]);
 });

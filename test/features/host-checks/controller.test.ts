@@ -18,7 +18,7 @@ test("a new major version is recorded with its epoch, and a host that lacks it i
   const record = { phase: "committed", holder: "pg-west", epoch: 1 };
   const start = (host: string, state: string, majors: readonly number[]) => {
     const runtime = manualRuntime({ store: { compareAndSwap } as Store });
-    const db = { member: `pg-${host}`, lease: { record }, local: { sight: { state } } };
+    const db = { member: `pg-${host}`, lease: { record }, local: { inspection: { state } } };
     const problem = { code: "host-lacks", subject: host, severity: "warning", text: "", advice: "" } as const;
     const checks = startHostChecks(runtime, {
       state: () => ({ self: host, dataStores: { db } }) as unknown as AgentState,

@@ -16,7 +16,7 @@ const planned = {
 class World {
   now = 1_000_000;
   readonly watch: ReturnType<typeof createLossWatch>;
-  heardAt = this.now;
+  lastRenewalSeenAt = this.now;
 
   constructor(of: Topology = planned) {
     this.watch = createLossWatch(of, { now: () => this.now, wall: () => this.now });
@@ -27,8 +27,8 @@ class World {
     const [dataStore] = planned.dataStores;
     const lease = { record: { primary } };
     const seen = {
-      storeSeenAt: this.now - silentMs,
-      dataStores: { [storeName]: { dataStore, lease, heardAt: this.heardAt } },
+      lastStoreWriteAt: this.now - silentMs,
+      dataStores: { [storeName]: { dataStore, lease, lastRenewalSeenAt: this.lastRenewalSeenAt } },
     };
     return this.watch(seen as unknown as Seen);
   }
@@ -41,7 +41,7 @@ test("an agent that has led nothing knows which region was lost, and since when"
   const due = world.look({ member: "pg-central", epoch: 5 });
   const loss = { plan: "scale-out", region: "west", incident: `${storeName}-5`, since: 1_000_000 };
   assert.deepEqual(due, [loss]);
-  world.heardAt = world.now;
+  world.lastRenewalSeenAt = world.now;
   assert.deepEqual(world.look({ member: "pg-central", epoch: 5 }), [loss], "the same loss");
   assert.equal(world.look({ member: "pg-central", epoch: 6 }).length, 1, "it has only started again");
   assert.equal(world.look({ member: "pg-west", epoch: 7, asked: true }).length, 1, "a person wanted it");

@@ -15,19 +15,19 @@ const initial = initialState({ self: "central", boot: "", topology, at: 0 }).dat
 const standby: DataStoreState = {
   ...initial,
   dataStore: { ...initial.dataStore, readOnlyFallback: { maxAgeMs: 60_000 } },
-  local: { ...initial.local, sight: { state: "standby", incarnation: "a" } as MemberInspection },
+  local: { ...initial.local, inspection: { state: "standby", incarnation: "a" } as MemberInspection },
 };
-const approval = { because: standby.holding, ask: { kind: "approval", awaits: [] } } as const;
+const approval = { because: standby.waitReason, decision: { kind: "approval", awaits: [] } } as const;
 
-type Round = Partial<DataStoreState> & { readonly storeSeenAt?: number; readonly isGateOpen?: boolean };
+type Round = Partial<DataStoreState> & { readonly lastStoreWriteAt?: number; readonly isGateOpen?: boolean };
 
 /** The first letter of the phase in each second after the last renewal. */
 function phases(roundAt: (now: number) => Round): string {
   let watch = startWatch(-1000, null);
   return Array.from({ length: 17 }, (_, second) => {
     const now = second * 1000;
-    const { storeSeenAt = 0, isGateOpen = false, ...store } = roundAt(now);
-    const state = { topology, storeSeenAt, storeLoaded: true };
+    const { lastStoreWriteAt = 0, isGateOpen = false, ...store } = roundAt(now);
+    const state = { topology, lastStoreWriteAt, storeLoaded: true };
     watch = observeOutage(watch, { now, state, store: { ...standby, ...store }, isGateOpen, replayedAt: 0 });
     return watch.phase[0];
   }).join("");
@@ -35,21 +35,29 @@ function phases(roundAt: (now: number) => Round): string {
 
 const cases: readonly (readonly [string, string, (now: number) => Round])[] = [
   ["without a majority it begins after 7 s", "nnnnnpprrrrrrrrrr", () => ({})],
-  ["a failover gets 15 s", "nnnnnnnnnnnnnnnrr", (now) => ({ storeSeenAt: now })],
-  ["a wait for an operator gets 7 s", "nnnnnnnrrrrrrrrrr", (now) => ({ storeSeenAt: now, asked: approval })],
+  ["a failover gets 15 s", "nnnnnnnnnnnnnnnrr", (now) => ({ lastStoreWriteAt: now })],
+  [
+    "a wait for an operator gets 7 s",
+    "nnnnnnnrrrrrrrrrr",
+    (now) => ({ lastStoreWriteAt: now, pendingDecision: approval }),
+  ],
   [
     "a brief wait for proof does not count",
     "nnnnnnnnnnnnnnnrr",
-    (now) => ({ storeSeenAt: now, asked: now === 8000 ? approval : undefined }),
+    (now) => ({ lastStoreWriteAt: now, pendingDecision: now === 8000 ? approval : undefined }),
   ],
   ["a primary that outlives the store prevents it", "nnnnnnnnnnnnnnnnn", () => ({ isGateOpen: true })],
   [
     "a late write of the old lease does not end it",
     "nnnnnpprrrrrrrrrr",
-    (now) => (now < 9000 ? {} : { storeSeenAt: now, heardAt: 9000 }),
+    (now) => (now < 9000 ? {} : { lastStoreWriteAt: now, lastRenewalSeenAt: 9000 }),
   ],
   ["a new data store has no outage", "nnnnnnnnnnnnnnnnn", () => ({ local: initial.local })],
-  ["renewals end it", "nnnnnpprrrnnnnnnn", (now) => (now < 9000 ? {} : { storeSeenAt: now, heardAt: now })],
+  [
+    "renewals end it",
+    "nnnnnpprrrnnnnnnn",
+    (now) => (now < 9000 ? {} : { lastStoreWriteAt: now, lastRenewalSeenAt: now }),
+  ],
 ];
 for (const [name, expected, roundAt] of cases)
   test(`READONLY-2: ${name}`, () => assert.equal(phases(roundAt), expected));

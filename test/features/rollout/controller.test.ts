@@ -65,7 +65,7 @@ function agentOf(
   };
   const agent = {
     clock,
-    storeSeenAt: clock.at,
+    lastStoreWriteAt: clock.at,
     reads: Object.keys(formats),
     changes: 0,
     isFull: false,
@@ -102,7 +102,7 @@ function agentOf(
       ...start,
       dataStores: Object.fromEntries(dataStores),
       storeLoaded: true,
-      storeSeenAt: agent.storeSeenAt,
+      lastStoreWriteAt: agent.lastStoreWriteAt,
       agents: Object.fromEntries(heard.map(seen)),
     }),
     inForce: () => ({ topology, text: oldText, number, overrides }),
@@ -180,7 +180,7 @@ test("it keeps its topology while the control store is silent, since its success
   await rollout.look();
   assert.equal(agent.changes, 0);
   assert.equal(rollout.view().rollout?.problem, "the control store does not answer");
-  agent.storeSeenAt = agent.clock.at;
+  agent.lastStoreWriteAt = agent.clock.at;
   await rollout.look();
   assert.equal(agent.changes, 1);
 });
@@ -197,7 +197,7 @@ test("a change that failed is tried again, but not at once", async () => {
     assert.equal(agent.changes, tries);
     assert.match(rollout.view().rollout?.problem ?? "", /its folder is gone/);
     agent.clock.at += 3000;
-    agent.storeSeenAt = agent.clock.at;
+    agent.lastStoreWriteAt = agent.clock.at;
   }
 });
 
@@ -221,7 +221,7 @@ test("an agent says why it does not take it before the others give up, however l
   };
   rollout.hear({ key: "topology", value: JSON.stringify({ ...kept, ended: null }), revision: 7 });
   while (agent.written.length === 0 && agent.clock.at < beganAt + 60_000) {
-    agent.storeSeenAt = agent.clock.at;
+    agent.lastStoreWriteAt = agent.clock.at;
     await rollout.look();
     agent.clock.at += 500;
   }

@@ -10,12 +10,12 @@ import { hostOfMember } from "../../model/hosts.ts";
 import type { MemberInspection } from "../../model/inspection.ts";
 import { hasUnresponsiveGate } from "../../model/member-diagnostic.ts";
 import { type LeaseRecord, lowFreePercent } from "../../model/record.ts";
-import { holderStateOf, inspectionOf, patchHolderState } from "../accessors.ts";
 import {
   type DataStoreDraft,
   giveUpLease,
   isAlive,
   note,
+  patchHolderState,
   scheduleWakeUp,
   type TransitionContext,
 } from "../context.ts";
@@ -28,7 +28,7 @@ export function logLowDiskSpace(
   latest: MemberInspection,
 ): void {
   const { local, dataStore, member } = draft;
-  const previous = inspectionOf(local);
+  const previous = local.inspection;
   const wasLow = (previous?.freePercent ?? 100) < lowFreePercent;
   const isLow = (latest.freePercent ?? 100) < lowFreePercent;
   if (latest.full && !previous?.full)
@@ -53,16 +53,15 @@ export function watchDiskSpace(
   draft: DataStoreDraft,
   { durable }: LeaseRecord,
 ): void {
-  const { local } = draft;
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(local);
+  const { local, holderState } = draft;
+  const { inspection } = local;
   if (!holderState) return;
   if (!inspection?.full) {
-    if (holderState.fullSince !== null) patchHolderState(draft, { fullSince: null });
+    if (holderState.diskFullSince !== null) patchHolderState(draft, { diskFullSince: null });
     return;
   }
-  const since = holderState.fullSince ?? context.at;
-  if (holderState.fullSince === null) patchHolderState(draft, { fullSince: since });
+  const since = holderState.diskFullSince ?? context.at;
+  if (holderState.diskFullSince === null) patchHolderState(draft, { diskFullSince: since });
   const until = since + context.state.timing.hungMs;
   if (context.at < until) return scheduleWakeUp(draft, until);
   const reports = reportsOf(context, draft);

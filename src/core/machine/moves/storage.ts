@@ -14,16 +14,10 @@ import type { StorageMove } from "../../model/database/storage.ts";
 import type { LeaseRecord } from "../../model/record.ts";
 import type { SpanMs } from "../../model/time.ts";
 import {
-  holderStateOf,
-  inspectionOf,
-  patchHolderState,
-  setPendingDecision,
-  setWaitReason,
-} from "../accessors.ts";
-import {
   type DataStoreDraft,
   isGivingUpLease,
   note,
+  patchHolderState,
   scheduleWakeUp,
   type TransitionContext,
 } from "../context.ts";
@@ -35,7 +29,7 @@ const blockingMs: SpanMs = 200;
 
 /** Reacts to the committed primary's storage condition. Slow storage causes a switchover instead: see `dueSwitchover`. */
 export function watchStorage(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState || isGivingUpLease(holderState)) return;
   const isStalled = draft.local.storage?.report.condition === "stalled";
   // A switchover in progress must not be reported as prevented by its own hold-down.
@@ -50,9 +44,9 @@ export function watchStorage(context: TransitionContext, draft: DataStoreDraft, 
   }
   if (decision?.kind !== "hold") return;
   const { because } = decision;
-  setWaitReason(draft, because);
+  draft.waitReason = because;
   if (isStalled && code === "mode" && context.state.topology.mode === "approve")
-    setPendingDecision(draft, because, { kind: "approval", awaits: [] });
+    draft.pendingDecision = { because, decision: { kind: "approval", awaits: [] } };
   if (isNew) note(context, isStalled ? "alarm" : "warning", draft.dataStore.name, because);
 }
 
@@ -62,11 +56,11 @@ export function isBlockedByStorage(
   draft: DataStoreDraft,
   { durable }: LeaseRecord,
 ): boolean {
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   const { state, storage } = inspection ?? {};
   if (state !== "hung" || !storage || storage.isStarved || storage.waitingMs < blockingMs) return false;
   // HOLDER-8: this agent has not seen its member as primary yet.
-  if (holderStateOf(draft)?.unseenSince !== undefined) return false;
+  if (draft.holderState?.cloneWatchSince !== undefined) return false;
   const reports = reportsOf(context, draft);
   return durable.standbys.every(
     ({ member }) => member === draft.dataStore.walCopy?.name || reports.get(member)?.storage !== undefined,
@@ -86,7 +80,7 @@ export function movesToRecord(
 ): Pick<LeaseRecord, "storageMoves"> {
   const moves = [...recentMoves(draft, context.at)];
   const decision = decideOnStorage(context, draft, record);
-  if (decision?.kind === "fail-over" && !isGivingUpLease(holderStateOf(draft))) {
+  if (decision?.kind === "fail-over" && !isGivingUpLease(draft.holderState)) {
     const stalledMs = draft.local.storage?.report.waitingMs ?? 0;
     moves.push({ epoch: record.epoch, cause: "stalled", ageMs: 0, stalledMs, because: decision.because });
   }
@@ -99,7 +93,7 @@ export function decideOnStorage(
   draft: DataStoreDraft,
   lease: LeaseRecord,
 ): MoveDecision | null {
-  const inspection = inspectionOf(draft.local);
+  const { inspection } = draft.local;
   const primaryStorage = draft.local.storage?.report;
   if (!primaryStorage || primaryStorage.condition === "ok" || !inspection || lease.phase !== "committed")
     return null;

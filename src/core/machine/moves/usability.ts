@@ -8,17 +8,11 @@ import type { LeaseRecord } from "../../model/record.ts";
 import type { SpanMs } from "../../model/time.ts";
 import { votersOn } from "../../model/voters.ts";
 import {
-  holderStateOf,
-  inspectionOf,
-  patchHolderState,
-  setPendingDecision,
-  setWaitReason,
-} from "../accessors.ts";
-import {
   type DataStoreDraft,
   giveUpLease,
   isGivingUpLease,
   note,
+  patchHolderState,
   type TransitionContext,
 } from "../context.ts";
 import { isPreparing } from "../fencing.ts";
@@ -34,8 +28,8 @@ const backlogExplainsMs: SpanMs = 30_000;
 
 /** Judges the committed primary, and gives up its lease if a failover is due. `advanceChange` starts a due switchover. */
 export function watchUsability(context: TransitionContext, draft: DataStoreDraft, lease: LeaseRecord): void {
-  const holderState = holderStateOf(draft);
-  const inspection = inspectionOf(draft.local);
+  const { holderState } = draft;
+  const { inspection } = draft.local;
   if (
     !holderState ||
     isGivingUpLease(holderState) ||
@@ -62,8 +56,9 @@ export function watchUsability(context: TransitionContext, draft: DataStoreDraft
   });
   if (decision.kind === "fail-over") return giveUpLease(draft, decision.because);
   if (decision.kind !== "hold") return;
-  setWaitReason(draft, decision.because);
-  if (decision.awaitsApproval) setPendingDecision(draft, decision.because, { kind: "approval", awaits: [] });
+  draft.waitReason = decision.because;
+  if (decision.awaitsApproval)
+    draft.pendingDecision = { because: decision.because, decision: { kind: "approval", awaits: [] } };
   if (before?.decision.kind !== "hold" || before.decision.code !== decision.code)
     note(context, "alarm", draft.dataStore.name, decision.because);
 }
@@ -91,7 +86,7 @@ export function afterProbation(
   draft: DataStoreDraft,
   { abandoned }: LeaseRecord,
 ): Pick<LeaseRecord, "abandoned"> {
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!abandoned || !holderState) return {};
   return holderState.unusable || context.at < holderState.since + probationMs ? {} : { abandoned: undefined };
 }
@@ -125,7 +120,7 @@ function suspiciousFacts(
         durable,
         streaming.map(({ member }) => member),
       ),
-    hasWalBacklog: at < (holderStateOf(draft)?.walBacklogAt ?? Number.NEGATIVE_INFINITY) + backlogExplainsMs,
+    hasWalBacklog: at < (draft.holderState?.walBacklogAt ?? Number.NEGATIVE_INFINITY) + backlogExplainsMs,
     lossyLinks: state.lossyLinks,
   };
 }

@@ -9,8 +9,8 @@ import type { LeaseRecord, RequestRecord } from "../../model/record.ts";
 import { hasMultiHostRegion } from "../../model/survival.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import { isVoteQuorum, votersOn } from "../../model/voters.ts";
-import { holderStateOf, patchHolderState } from "../accessors.ts";
 import type { DataStoreDraft, TransitionContext } from "../context.ts";
+import { patchHolderState } from "../context.ts";
 import { automaticRequester } from "../failback.ts";
 import { hasRecentHeartbeat } from "../reachability.ts";
 import { rankingFacts, reportsOf } from "../reports.ts";
@@ -53,7 +53,7 @@ export function dueSwitchover(
   record: LeaseRecord,
   storageDecision: MoveDecision | null,
 ): Omit<RequestRecord, "id"> | null {
-  const decision = storageDecision ?? holderStateOf(draft)?.unusable?.decision;
+  const decision = storageDecision ?? draft.holderState?.unusable?.decision;
   if (decision?.kind !== "switch-over") return null;
   return {
     schema: 1,
@@ -72,7 +72,7 @@ export function dueSwitchover(
 
 /** Counts a switchover when it begins, so that the hold-down also spaces out attempts that are cancelled. */
 export function countSwitchover(context: TransitionContext, draft: DataStoreDraft, because: string): void {
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState) return;
   const move = {
     epoch: holderState.epoch,
@@ -85,7 +85,7 @@ export function countSwitchover(context: TransitionContext, draft: DataStoreDraf
 }
 
 export function recentMoves(draft: DataStoreDraft, at: InstantMs): readonly StorageMove[] {
-  const holderState = holderStateOf(draft);
+  const { holderState } = draft;
   if (!holderState?.storageMoves) return [];
   return holderState.storageMoves
     .map((move) => ({ ...move, ageMs: Math.round(move.ageMs + at - holderState.since) }))

@@ -4,7 +4,6 @@
  * READONLY-1. The member starts as a standby without an upstream, and is sealed against no lease. So it accepts no write, and
  *   counts in a proof only as any other unsealed standby does. A holder starts it only after the primary is confirmed to be gone.
  */
-import { holderStateOf, inspectionOf, runningFencingOp } from "../accessors.ts";
 import { type DataStoreDraft, note, runOp, scheduleWakeUp, type TransitionContext } from "../context.ts";
 import { pendingSwitch } from "../cutover.ts";
 import { disarm } from "../fencing.ts";
@@ -22,11 +21,11 @@ export function startStandbyForReads(context: TransitionContext, draft: DataStor
 
 function mayStart(draft: DataStoreDraft): boolean {
   const { local, lease, cutover } = draft;
-  const inspection = inspectionOf(local);
-  const holderState = holderStateOf(draft);
+  const { inspection } = local;
+  const { holderState } = draft;
   // A cluster that is not adopted has no incarnation.
   if (inspection?.state !== "stopped" || inspection.incarnation === null) return false;
-  if (local.op || runningFencingOp(local) || cutover || pendingSwitch(draft)) return false;
+  if (local.op || local.fencingOp || cutover || pendingSwitch(draft)) return false;
   if (lease?.record.phase === "released" || lease?.record.phase === "unknown") return false;
-  return holderState === null || (holderState.ended && holderState.change?.inPlace !== "restore");
+  return holderState === null || (holderState.isMemberStopped && holderState.change?.inPlace !== "restore");
 }

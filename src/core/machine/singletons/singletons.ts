@@ -8,12 +8,11 @@
 
 import type { Epoch } from "../../model/id.ts";
 import type { Member } from "../../model/topology.ts";
-import { holderStateOf, inspectionOf } from "../accessors.ts";
 import { isGivingUpLease } from "../context.ts";
 import { isPreparing } from "../fencing.ts";
 import type { DataStoreState } from "../state.ts";
 
-type Facts = Pick<DataStoreState, "dataStore" | "member" | "lease" | "tenure" | "local">;
+type Facts = Pick<DataStoreState, "dataStore" | "member" | "lease" | "holderState" | "local">;
 
 export type SingletonAction =
   | { readonly kind: "run"; readonly epoch: Epoch }
@@ -23,8 +22,8 @@ export type SingletonAction =
 
 export function singletonAction(facts: Facts): SingletonAction {
   const { lease, local } = facts;
-  const holderState = holderStateOf(facts);
-  const inspection = inspectionOf(local);
+  const { holderState } = facts;
+  const { inspection } = local;
   if (lease === null) return { kind: "keep" };
   if (!holderState || isGivingUpLease(holderState) || lease.record.phase !== "committed")
     return { kind: "stop" };
@@ -45,8 +44,8 @@ export interface HookRole {
 /** Returns the role to report to hooks, or null if no role is known, as during a failover between two other members. */
 export function hookRole(facts: Facts): HookRole | null {
   const { dataStore, member, lease, local } = facts;
-  const holderState = holderStateOf(facts);
-  const inspection = inspectionOf(local);
+  const { holderState } = facts;
+  const { inspection } = local;
   if (lease === null) return null;
   const { phase, holder, epoch } = lease.record;
   const demoted = { role: "demoted", epoch: lease.record.primary?.epoch ?? epoch, primary: null } as const;

@@ -38,19 +38,22 @@ const unsureMs: SpanMs = 3000;
  */
 export function sourceOf(
   lease: LeaseRecord | undefined,
-  { sight, sightAt }: { readonly sight: MemberInspection | null; readonly sightAt: InstantMs },
+  {
+    inspection,
+    inspectionStartedAt,
+  }: { readonly inspection: MemberInspection | null; readonly inspectionStartedAt: InstantMs },
   leader: { readonly report: MemberReport | undefined; readonly seenAt: InstantMs },
 ): Source | null {
-  if (lease?.phase !== "committed" || lease.primary === null || sight === null) return null;
+  if (lease?.phase !== "committed" || lease.primary === null || inspection === null) return null;
   const { primary: writer, epoch } = lease;
-  if (writer.epoch !== epoch || sight.epoch !== epoch || sight.position === 0) return null;
-  const { position: end, timeline } = sight;
-  if (sight.state === "primary")
-    return { writer, end, timeline, isPrimary: true, known: { end, at: sightAt - unsureMs } };
+  if (writer.epoch !== epoch || inspection.epoch !== epoch || inspection.position === 0) return null;
+  const { position: end, timeline } = inspection;
+  if (inspection.state === "primary")
+    return { writer, end, timeline, isPrimary: true, known: { end, at: inspectionStartedAt - unsureMs } };
   // A standby that has received nothing of the new timeline yet still names the one before.
   const { report, seenAt } = leader;
   const isThere = report?.epoch === epoch && report.timeline === timeline;
-  if (sight.state !== "standby" || !sight.streaming || !isThere) return null;
+  if (inspection.state !== "standby" || !inspection.streaming || !isThere) return null;
   // It may be far behind its primary.
   return { writer, end, timeline, isPrimary: false, known: { end: report.position, at: seenAt - unsureMs } };
 }
@@ -150,14 +153,14 @@ export function sourceIn({ dataStores, agents }: AgentState, dataStore: DataStor
   const holder = lease?.record.holder ?? "";
   const leader = agents[hostOfMember(dataStore, holder) ?? ""];
   if (!local || !leader) return null;
-  if (cutover && lease?.record.primary && local.sight && isStoppedFor(lease.record, cutover.id)) {
+  if (cutover && lease?.record.primary && local.inspection && isStoppedFor(lease.record, cutover.id)) {
     const { primary: writer, durable } = lease.record;
     const [end, isPrimary] = [durable.position, member === holder];
-    if (!isPrimary && local.sight.position < end) return null;
+    if (!isPrimary && local.inspection.position < end) return null;
     return {
       writer,
       end,
-      timeline: local.sight.timeline,
+      timeline: local.inspection.timeline,
       isPrimary,
       isStopped: true,
       known: { end, at: lease.seenAt },

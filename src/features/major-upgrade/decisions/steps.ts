@@ -77,9 +77,10 @@ function dueStep({ state, seen: { record } }: RunFacts, member: MemberName): Upg
       const store = state.dataStores[record.dataStore];
       const lease = store?.lease?.record;
       // A member that was down still needs its scratch copy, to switch to it.
-      if (!store?.local.sight || !lease || lease.epoch < (record.resumed?.epoch ?? record.epoch)) return null;
+      if (!store?.local.inspection || !lease || lease.epoch < (record.resumed?.epoch ?? record.epoch))
+        return null;
       if (
-        store.local.sight.state === "unknown" ||
+        store.local.inspection.state === "unknown" ||
         store.local.op?.op.kind === "switch-data" ||
         pendingSwitch(store)
       )

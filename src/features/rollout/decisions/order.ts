@@ -48,15 +48,15 @@ export function whyAbandoned(state: Pick<AgentState, "dataStores">, next: Topolo
 
 /** Returns why the lease machine must not be restarted now, or an empty string. */
 export function whyBusy({ dataStores }: AgentState): string {
-  for (const { dataStore, local, lease, tenure, overSince } of Object.values(dataStores)) {
+  for (const { dataStore, local, lease, holderState, leaseEndedAt } of Object.values(dataStores)) {
     if (local.op && local.op.op.kind !== "follow")
       return `${dataStore.name} is busy here (${local.op.op.kind})`;
     if (lease?.record.phase === "released") continue;
     if (
-      local.guard ||
-      overSince !== null ||
-      tenure?.over ||
-      tenure?.change ||
+      local.fencingOp ||
+      leaseEndedAt !== null ||
+      holderState?.giveUpReason ||
+      holderState?.change ||
       lease?.record.phase === "claimed" ||
       lease?.record.handover
     )
@@ -76,7 +76,8 @@ export function whyNotAdopted(
   facts: { readonly number: number; readonly now: InstantMs; readonly busy: string },
 ): string {
   // The new agent could read nothing, so no agent would renew the lease.
-  if (state.timing.storeLostMs < facts.now - state.storeSeenAt) return "the control store does not answer";
+  if (state.timing.storeLostMs < facts.now - state.lastStoreWriteAt)
+    return "the control store does not answer";
   if (facts.busy !== "") return facts.busy;
   if (typeof next === "string") return next;
   if (!votersOf(next).includes(state.self)) return `topology ${facts.number} has no agent in ${state.self}`;

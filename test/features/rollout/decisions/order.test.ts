@@ -10,7 +10,7 @@ import { committedLease } from "../../../core/parts/lease.ts";
 function withEndedLease(phase: LeaseRecord["phase"]): string {
   const state = initialState({ self: "east", boot: "east-2", topology: topologyOf(plainShape), at: 1000 });
   const lease = { record: { ...committedLease, phase }, revision: 9, seenAt: 1000 };
-  const store = { ...state.dataStores[storeName], lease, overSince: 1000 } as DataStoreState;
+  const store = { ...state.dataStores[storeName], lease, leaseEndedAt: 1000 } as DataStoreState;
   return whyBusy({ ...state, dataStores: { [storeName]: store } });
 }
 
