@@ -3,7 +3,8 @@
  *
  * Source: PostgreSQL 18, "Frontend/Backend Protocol". ReadyForQuery (Z) carries the transaction status: I idle, T in a block, E failed.
  */
-import { code, type MessageObserver, MessageSplitter } from "./message-splitter.ts";
+import { AwaitedRequests } from "./awaited-requests.ts";
+import { code, type MessageObserver, MessageSplitter, typeSet } from "./message-splitter.ts";
 import { startupMaxBytes } from "./startup-packet.ts";
 
 /** The first byte of a TLS handshake. No packet of PostgreSQL's begins with it: their lengths begin with zeros. */
@@ -20,6 +21,8 @@ const SYNC = code("S");
 const TERMINATE = code("X");
 const FLUSH = code("H");
 const [COPY_DATA, COPY_DONE, COPY_FAIL] = [..."dcf"].map(code);
+/** The last response to a Parse, Bind, Close, Describe or Execute. */
+const completesMessage = typeSet("123TnCIs");
 
 /** The caller must pass in both directions of a session, in the order in which it forwards them. */
 export class ProtocolState {
@@ -27,16 +30,11 @@ export class ProtocolState {
   readonly #fromClient: MessageSplitter;
   #isLoginComplete = false;
   #inTransaction = false;
-  /** Messages in flight that each produce one ReadyForQuery. */
-  #queries = 0;
-  #syncs = 0;
+  readonly #awaited = new AwaitedRequests();
   /** Extended-protocol messages were sent, and no Sync after them. */
   #unsynced = false;
   /** Like `#unsynced`, but also set if the messages follow a Query that is still in flight. */
   #isInRequest = false;
-  /** The queries that follow such messages. If the messages fail, the server skips everything up to the Sync. */
-  #queriesBeforeSync = 0;
-  #hasFailed = false;
   #isCopying = false;
   /** Syncs since CopyDone or CopyFail, which a client may send before the server has begun the COPY, or null if it has sent neither. */
   #syncsAfterCopy: number | null = null;
@@ -95,13 +93,12 @@ export class ProtocolState {
 
   /** Whether `readyCount` more ReadyForQuery messages complete all requests. */
   isCompletedBy(readyCount: number): boolean {
-    return this.#isLoginComplete && this.isBetweenRequests && this.#queries + this.#syncs === readyCount;
+    return this.#isLoginComplete && this.isBetweenRequests && this.#awaited.size === readyCount;
   }
 
   /** Exactly one complete request is in flight, so an error and one ReadyForQuery would be a valid response. */
   get awaitsOneRequest(): boolean {
-    const skipped = 0 < this.#syncs ? this.#queriesBeforeSync : 0;
-    return this.isCompletedBy(1 + skipped);
+    return this.#isLoginComplete && this.isBetweenRequests && this.#awaited.failAsOne;
   }
 
   /** The server expects COPY data. */
@@ -118,7 +115,7 @@ export class ProtocolState {
     return (
       this.#unsynced ||
       this.#isInRequest ||
-      this.#queries + this.#syncs > 0 ||
+      this.#awaited.size > 0 ||
       !this.#fromClient.isBetweenMessages ||
       !this.#fromServer.isBetweenMessages
     );
@@ -138,25 +135,24 @@ export class ProtocolState {
   }
 
   #onServer(type: number, first: number): void {
-    if (type === READY) {
-      if (this.#hasFailed && 0 < this.#syncs) this.#queries -= this.#queriesBeforeSync;
-      this.#queriesBeforeSync = 0;
-      this.#hasFailed = false;
+    if (completesMessage[type] === 1) this.#awaited.messageCompleted();
+    else if (type === READY) {
       // The first ReadyForQuery ends the login, and belongs to no request.
-      if (this.#isLoginComplete && 0 < this.#syncs) this.#syncs--;
-      else if (this.#isLoginComplete && 0 < this.#queries) this.#queries--;
+      if (this.#isLoginComplete) this.#awaited.requestCompleted();
       this.#isLoginComplete = true;
       this.#mayBeClosing = this.#hasTerminated;
       this.#isCopying = false;
       this.#syncsAfterCopy = null;
       this.#inTransaction = first !== IDLE;
-    } else if (type === ERROR) this.#mayBeClosing = this.#hasFailed = true;
-    else if (type === COPY_IN || type === COPY_BOTH) {
+    } else if (type === ERROR) {
+      this.#mayBeClosing = true;
+      this.#awaited.failed();
+      this.#unsynced ||= this.#awaited.isSkipping;
+    } else if (type === COPY_IN || type === COPY_BOTH) {
       this.#isCopying = true;
-      if (this.#queries > 0) return;
-      // The server ignores a Sync during the COPY, and responds to the one after it.
-      this.#syncs = this.#syncsAfterCopy ?? 0;
-      this.#unsynced = this.#syncs === 0;
+      if (this.#awaited.queries > 0) return;
+      this.#awaited.copyBegan(this.#syncsAfterCopy ?? 0);
+      this.#unsynced = this.#awaited.size === 0;
     }
   }
 
@@ -166,12 +162,11 @@ export class ProtocolState {
     switch (type) {
       case QUERY:
       case FUNCTION_CALL:
-        this.#queries++;
-        if (this.#unsynced) this.#queriesBeforeSync++;
+        this.#awaited.requestSent(false);
         this.#isInRequest = false;
         return;
       case SYNC:
-        this.#syncs++;
+        this.#awaited.requestSent(true);
         if (this.#syncsAfterCopy !== null) this.#syncsAfterCopy++;
         this.#unsynced = this.#isInRequest = false;
         return;
@@ -189,7 +184,8 @@ export class ProtocolState {
       default:
         // Parse, Bind, Describe, Execute and Close: their request ends with a Sync.
         this.#isInRequest = true;
-        if (this.#queries === 0) this.#unsynced = true;
+        this.#awaited.messageSent();
+        if (this.#awaited.queries === 0) this.#unsynced = true;
     }
   }
 }

@@ -74,7 +74,15 @@ function possibleEndings(open: readonly Exchange[]): ClientMessage[][] {
   if (partial.includes("E 57P03") && countCommits(partial) === 0) return [[]];
   const messages = open.flatMap(({ request }) => request);
   const mayCommit = ({ kind }: ClientMessage) => ["query", "execute", "sync"].includes(kind);
-  return [[], ...messages.flatMap((sent, at) => (mayCommit(sent) ? [messages.slice(0, at + 1)] : []))];
+  const endingsAt = (sent: ClientMessage, at: number) =>
+    [...committedParts(sent), sent].map((last) => [...messages.slice(0, at), last]);
+  return [[], ...messages.flatMap((sent, at) => (mayCommit(sent) ? endingsAt(sent, at) : []))];
+}
+
+/** A server may die within a query of several transactions. */
+function committedParts(sent: ClientMessage): ClientMessage[] {
+  const statements = sent.kind === "query" ? sent.statements.slice(0, -1) : [];
+  return statements.flatMap((sql, at) => (sql === "commit" ? query(...statements.slice(0, at + 1)) : []));
 }
 
 async function compare(
