@@ -128,7 +128,7 @@ test("the core and the decisions of features use no clock, randomness, timer, pr
 
 test("features, the runtime and the lease loop take time from the Clock port, and write through the runtime", () => {
   const simulated = sources.filter(({ file }) =>
-    /^src\/(features\/|runtime\/|agent\/(agent\.ts|(loop|history)\/))/.test(file),
+    /^src\/(features\/|runtime\/|agent\/(agent\.ts|(loop|history|wiring)\/))/.test(file),
   );
   const realTime =
     /\bDate\.now\b|\bset(Timeout|Interval|Immediate)\b|\bperformance\.|\bAbortSignal\.timeout\b|node:timers/;

@@ -79,7 +79,7 @@ const foreignBytesMax = 128 * 1024;
 const listenersMax = 64;
 /** Proxies close idle connections, often after 30 s. */
 const keepAliveMs = 10_000;
-/** Connections from other agents stay open between requests (`agent.ts` sets how often they are used). */
+/** Connections from other agents stay open between requests (`wiring/loops.ts` keeps them in use). */
 const keptMs = 75_000;
 /** A control store election takes 1 to 2 s, and the CLI must get the response within its 3 s timeout. */
 const submitTimeoutMs = 2_500;

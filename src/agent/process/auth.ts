@@ -14,9 +14,9 @@ import { Users } from "../../features/auth/users.ts";
 import { readFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
 import type { Log } from "../../runtime/log.ts";
 import { createRuntime } from "../../runtime/runtime.ts";
-import type { AgentOptions } from "../agent.ts";
 import type { ApiOptions } from "../api/api.ts";
 import type { AgentParts } from "../parts.ts";
+import type { AgentOptions } from "../wiring/options.ts";
 import type { AgentSetup } from "./setup.ts";
 
 export interface RunningAuth {
