@@ -53,7 +53,7 @@ export class Run {
       command: ["env", `USER_PASSWORD=${password}`, "sh", script, location],
       ...{ folder, port, signal, own: null, healthPath: null },
       ...{ dumps: [], requests: [], headers: {}, perSecond: 0 },
-      say: (text) => console.error(`${name}: ${text}`),
+      report: (text) => console.error(`${name}: ${text}`),
       show: () => undefined,
     });
     const run = new Run(dev, options);

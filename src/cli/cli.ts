@@ -29,31 +29,31 @@ const program = new Command("holdfast")
 
 // In place: the lab starts this process again with the same arguments.
 process.argv.splice(2, Number.POSITIVE_INFINITY, ...withoutNoun(process.argv.slice(2)));
-const [asked = "", next = ""] = process.argv.slice(2);
+const [requested = "", next = ""] = process.argv.slice(2);
 // Otherwise `upgrade` would take the option --to of its subcommand.
-program.enablePositionalOptions(asked === "upgrade" && next === "postgres");
-const isServer = ["agent", "edge", "fencer", "run"].includes(asked);
-const isKnown = Object.hasOwn(commands, asked);
-const meant = isKnown ? null : suggestedCommand(asked);
-if (meant !== null) {
+program.enablePositionalOptions(requested === "upgrade" && next === "postgres");
+const isServer = ["agent", "edge", "fencer", "run"].includes(requested);
+const isKnown = Object.hasOwn(commands, requested);
+const suggestion = isKnown ? null : suggestedCommand(requested);
+if (suggestion !== null) {
   process.stderr.write(
-    `error: unknown command '${asked}'\n(Did you mean ${spellingOf(meant)}?)\n(add "--help" to see all commands)\n`,
+    `error: unknown command '${requested}'\n(Did you mean ${spellingOf(suggestion)}?)\n(add "--help" to see all commands)\n`,
   );
   process.exit(exit.usage);
 }
 // The completion of a shell knows all of them.
-await registerIn(program, (name) => !isKnown || name === asked || asked === "completion");
-addNoun(asked === "help" ? next : asked);
+await registerIn(program, (name) => !isKnown || name === requested || requested === "completion");
+addNoun(requested === "help" ? next : requested);
 // After the commands were added, which would inherit it.
 program.configureHelp({ formatHelp: () => overview(program.description()) });
-nameVersion(program.commands);
+addVersionOption(program.commands);
 guardRepeatedOptions(program);
 program.hook("preAction", async (_program, command) => {
-  const hasFolders = command.options.some(({ long }) =>
+  const hasDirectories = command.options.some(({ long }) =>
     /^--(state-dir|secrets-dir|topology)$/.test(long ?? ""),
   );
   // Loaded only then: other commands must start quickly.
-  if (hasFolders) (await import("./topology/host-directories.ts")).applyHostDirectories(command);
+  if (hasDirectories) (await import("./topology/host-directories.ts")).applyHostDirectories(command);
 });
 
 /** A noun that came without a known subcommand lists its subcommands, or suggests the nearest. */
@@ -68,22 +68,22 @@ function addNoun(noun: string): void {
 }
 
 /** Of every command: `holdfast fencer --version` is what one types who wonders what a unit runs. */
-function nameVersion(all: readonly Command[]): void {
+function addVersionOption(all: readonly Command[]): void {
   for (const command of all) {
     command.addOption(new Option("--version").hideHelp());
     command.on("option:version", () => {
       process.stdout.write(`${version}\n`);
       process.exit(exit.ok);
     });
-    nameVersion(command.commands);
+    addVersionOption(command.commands);
   }
 }
 
-process.stdout.on("error", endWithOutput);
+process.stdout.on("error", onOutputError);
 process.stderr.on("error", () => undefined);
 
 /** A command without readers has nothing left to do. A process that serves goes on, also with a full disk for its log. */
-function endWithOutput(error: NodeJS.ErrnoException): void {
+function onOutputError(error: NodeJS.ErrnoException): void {
   if (isServer) return;
   // `holdfast schema | head`: the reader has seen enough.
   if (error.code === "EPIPE") process.exit(exit.ok);

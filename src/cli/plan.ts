@@ -35,10 +35,10 @@ export interface Plan {
   /** Packages and folders that hosts lack for it: their members go without. */
   readonly missing: readonly string[];
   /** Commands for hosts whose processes cannot take the change while they run. */
-  readonly byHand: readonly HandWork[];
+  readonly byHand: readonly ManualSteps[];
 }
 
-interface HandWork {
+interface ManualSteps {
   readonly region: string;
   readonly command: string;
   readonly because: string;
@@ -49,7 +49,7 @@ export function planOf(
   before: Topology,
   after: Topology,
   status: StatusView,
-  lacks: readonly UnmetRequirements[] = [],
+  unmet: readonly UnmetRequirements[] = [],
 ): Plan {
   const changes = diffTopologies(before, after);
   return {
@@ -65,18 +65,18 @@ export function planOf(
             .map(({ name }) => name),
         ),
       }),
-      ...lacks.flatMap(({ refused }) => refused),
+      ...unmet.flatMap(({ refused }) => refused),
     ],
     costs: regressionsOf(before, after),
     placement: placementChanges(before, after, status),
     lasting: irreversibleChanges(changes),
-    missing: lacks.flatMap(({ missing }) => missing),
+    missing: unmet.flatMap(({ missing }) => missing),
     byHand: [...hostWork(before, after), ...etcdWork(before, after), ...processWork(before, after, status)],
   };
 }
 
 /** What a whole host needs. */
-function hostWork(before: Topology, after: Topology): readonly HandWork[] {
+function hostWork(before: Topology, after: Topology): readonly ManualSteps[] {
   const { joining, leaving } = hostChanges(before, after);
   const membersOf = (region: string) =>
     before.dataStores.flatMap(({ members }) => members.filter((member) => hostOf(member) === region));
@@ -103,7 +103,7 @@ function hostWork(before: Topology, after: Topology): readonly HandWork[] {
 }
 
 /** A member of etcd moves between hosts that keep running. */
-function etcdWork(before: Topology, after: Topology): readonly HandWork[] {
+function etcdWork(before: Topology, after: Topology): readonly ManualSteps[] {
   return [
     ...membersOnlyIn(after, before).map(({ name }) => ({
       region: name,
@@ -126,7 +126,7 @@ function processesOf(topology: Topology, region: string): readonly string[] {
   );
 }
 
-function processWork(before: Topology, after: Topology, status: StatusView): readonly HandWork[] {
+function processWork(before: Topology, after: Topology, status: StatusView): readonly ManualSteps[] {
   const { joining, leaving } = hostChanges(before, after);
   return processChanges(before, after)
     .filter(({ region }) => !joining.includes(region) && !leaving.includes(region))
@@ -135,7 +135,7 @@ function processWork(before: Topology, after: Topology, status: StatusView): rea
 
 const verbs = { start: "enable --now", stop: "disable --now", restart: "restart" } as const;
 
-function handWork({ region, process, act, name }: ProcessChange, status: StatusView): HandWork {
+function handWork({ region, process, act, name }: ProcessChange, status: StatusView): ManualSteps {
   const moves = primariesIn(status, hostScope(status, region)).map(
     (store) => `"holdfast switchover ${store.name}"`,
   );

@@ -177,20 +177,20 @@ function waitOf({ kind, status }: RequestRecord): number {
 function printOutcome(record: RequestRecord, options: RequestOptions): void {
   if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
   const what = `${record.kind}${record.dataStore ? ` of ${record.dataStore}` : ""} (request ${record.id})`;
-  const say = (text: string) => {
+  const report = (text: string) => {
     if (!options.json) process.stdout.write(`${text}\n`);
   };
   switch (record.status) {
     case "succeeded":
-      say(`${what} is done: ${record.detail}`);
+      report(`${what} is done: ${record.detail}`);
       if (record.interrupted)
-        say(
+        report(
           `These SQL sessions could not move, and may have got an error:\n  ${record.interrupted.replaceAll("; ", "\n  ")}`,
         );
       return;
     case "pending":
     case "running":
-      if (!options.wait) return say(`${what} was sent; follow it with "holdfast status"`);
+      if (!options.wait) return report(`${what} was sent; follow it with "holdfast status"`);
       return reportError(
         `${what} is still ${record.status} after ${waitOf(record) / 1000} s and continues; "holdfast status" shows what it waits for`,
         exit.unknown,

@@ -60,13 +60,16 @@ export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
     EDGE_USER: edgeUser,
     SETPRIV: word(findProgram("setpriv") ?? "/usr/bin/setpriv"),
   };
-  const folder = join(packageDirectory, "systemd");
-  const files = readdirSync(folder).filter((file) => file.startsWith(`holdfast-${name}.`));
+  const directory = join(packageDirectory, "systemd");
+  const files = readdirSync(directory).filter((file) => file.startsWith(`holdfast-${name}.`));
   if (name === "fencer") files.push("holdfast-handover.service");
   const secrets = hasVault && name !== "edge" ? ["secrets"] : [];
   return files.sort().map((file) => {
     const sandbox = isHardened && file.endsWith(".service") ? ["common", name, ...secrets] : [];
-    const template = [join(folder, file), ...sandbox.map((part) => join(folder, "sandbox", `${part}.conf`))]
+    const template = [
+      join(directory, file),
+      ...sandbox.map((part) => join(directory, "sandbox", `${part}.conf`)),
+    ]
       .filter((part) => existsSync(part))
       .map((part) => readFileSync(part, "utf8"))
       .join("");
@@ -79,19 +82,19 @@ export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
 export const unitDirectory = "/etc/systemd/system";
 
 /** Files of all units in the folder that Holdfast wrote, also of those that a person changed since. */
-export function installedUnits(folder: string): readonly string[] {
-  const files = existsSync(folder) ? readdirSync(folder) : [];
+export function installedUnits(directory: string): readonly string[] {
+  const files = existsSync(directory) ? readdirSync(directory) : [];
   return files.filter(
     (file) =>
       /^holdfast-\w+\.(service|timer)$/.test(file) &&
-      readFileSync(join(folder, file), "utf8").startsWith(`# ${file}, written by "holdfast units"`),
+      readFileSync(join(directory, file), "utf8").startsWith(`# ${file}, written by "holdfast units"`),
   );
 }
 
 /** What the installed units say of their host, so that it gets the same ones after an upgrade. */
-export function installedPaths(folder: string): Partial<UnitPaths> {
+export function installedPaths(directory: string): Partial<UnitPaths> {
   const file = ["agent", "edge", "fencer"]
-    .map((name) => join(folder, `holdfast-${name}.service`))
+    .map((name) => join(directory, `holdfast-${name}.service`))
     .find((path) => existsSync(path));
   if (file === undefined) return {};
   const text = readFileSync(file, "utf8");
@@ -128,8 +131,8 @@ function markOf(file: string, text: string): string {
 export type Installed = "absent" | "current" | "outdated" | "changed";
 
 /** `changed`: not, or not any more, what Holdfast wrote. */
-export function findInstalled({ file, text }: Unit, folder: string): Installed {
-  const path = join(folder, file);
+export function findInstalled({ file, text }: Unit, directory: string): Installed {
+  const path = join(directory, file);
   if (!existsSync(path)) return "absent";
   const there = readFileSync(path, "utf8");
   if (there === text) return "current";
@@ -140,14 +143,14 @@ export function findInstalled({ file, text }: Unit, folder: string): Installed {
 /** A folder on the way to what the units start that their user may not enter, such as the home of the person who installed it. */
 export function findInaccessibleDirectory(): string | null {
   for (const path of [process.execPath, packageDirectory])
-    for (let folder = dirname(path); folder !== "/"; folder = dirname(folder))
-      if ((statSync(folder).mode & 0o001) === 0) return folder;
+    for (let directory = dirname(path); directory !== "/"; directory = dirname(directory))
+      if ((statSync(directory).mode & 0o001) === 0) return directory;
   return null;
 }
 
 /** What was changed by hand is kept beside it; systemd reads no file of that name. */
-export function installUnit(unit: Unit, folder: string): void {
-  const path = join(folder, unit.file);
-  if (findInstalled(unit, folder) === "changed") writeFileSync(`${path}.old`, readFileSync(path));
+export function installUnit(unit: Unit, directory: string): void {
+  const path = join(directory, unit.file);
+  if (findInstalled(unit, directory) === "changed") writeFileSync(`${path}.old`, readFileSync(path));
   writeFileSync(path, unit.text);
 }

@@ -93,9 +93,9 @@ function problemLine(measured: string): Diagnostic {
   return measurement("host-setup", "set up", measured, { fit: "problem", fits, advice: "" });
 }
 
-function laterLine(lacks: string): Diagnostic {
+function laterLine(missing: string): Diagnostic {
   return {
-    ...problemLine(lacks),
+    ...problemLine(missing),
     severity: "warning",
     advice: "holdfast join offers to install it when run in a terminal",
   };

@@ -84,12 +84,12 @@ function whatChanged({ name, epoch, primary }: DataStoreView, view: StatusView |
     : `${name} no longer has a primary`;
 }
 
-function newsFor({ about, loss, isAcknowledging }: Action, view: StatusView | null): string {
+function describeChanges({ about, loss, isAcknowledging }: Action, view: StatusView | null): string {
   const first = view?.alarm?.acknowledgedBy;
   if (isAcknowledging && first) return `${first} has already acknowledged the alert`;
   if (about) return whatChanged(about, view);
-  const standing = view?.dataStores.flatMap(({ losses = [] }) => losses.map(({ id }) => id)) ?? [];
-  return loss === undefined || standing.includes(loss) ? "" : "this loss was settled, or has changed";
+  const active = view?.dataStores.flatMap(({ losses = [] }) => losses.map(({ id }) => id)) ?? [];
+  return loss === undefined || active.includes(loss) ? "" : "this loss was settled, or has changed";
 }
 
 /** What the dialog says of its action. Without a tone it is under way. */
@@ -118,32 +118,35 @@ function Form(props: { readonly act: Action; readonly id: string; readonly name?
   const [by, setBy] = useState(() => localStorage.getItem(nameKey) ?? "");
   const [why, setWhy] = useState("");
   const [typed, setTyped] = useState("");
-  const [outcome, tell] = useState<Outcome | null>(null);
+  const [outcome, setOutcome] = useState<Outcome | null>(null);
   const { view } = useFeed();
 
   const isWatched = ({ detail }: RequestRecord) => {
-    tell({ text: `Under way${detail && `: ${detail}`}` });
+    setOutcome({ text: `Under way${detail && `: ${detail}`}` });
     return form.current !== null;
   };
   const run = async (event: Event) => {
     event.preventDefault();
     if (name === undefined) localStorage.setItem(nameKey, by);
-    tell({ text: "Sent; waiting for the agent." });
+    setOutcome({ text: "Sent; waiting for the agent." });
     try {
-      const answer = await act.run({ by: name ?? by.trim(), why: why.trim(), key: id });
-      if (answer === null || typeof answer === "string")
-        return tell({ tone: "good", text: answer ?? "Done" });
-      const { status, detail } = await followRequest(answer, isWatched);
-      tell({ tone: status === "succeeded" ? "good" : "bad", text: `${status}${detail && `: ${detail}`}` });
+      const response = await act.run({ by: name ?? by.trim(), why: why.trim(), key: id });
+      if (response === null || typeof response === "string")
+        return setOutcome({ tone: "good", text: response ?? "Done" });
+      const { status, detail } = await followRequest(response, isWatched);
+      setOutcome({
+        tone: status === "succeeded" ? "good" : "bad",
+        text: `${status}${detail && `: ${detail}`}`,
+      });
     } catch (error) {
       const { message, advice, status } = error as ApiError;
       const more = status === 0 ? "The request may still have arrived: check holdfast status." : advice;
-      tell({ tone: "bad", isRefused: true, text: html`${message}${more && html`<br />${more}`}` });
+      setOutcome({ tone: "bad", isRefused: true, text: html`${message}${more && html`<br />${more}`}` });
     }
   };
 
   const mayStart = outcome === null || outcome.isRefused;
-  const news = mayStart ? newsFor(act, view) : "";
+  const changes = mayStart ? describeChanges(act, view) : "";
   const isReasonNeeded = act.isReasonNeeded !== false;
   const isReady = (name ?? by.trim()) && (why.trim() || !isReasonNeeded) && typed === (act.typed ?? "");
   return html`<form ref=${form} onSubmit=${run}>
@@ -152,12 +155,12 @@ function Form(props: { readonly act: Action; readonly id: string; readonly name?
     ${isReasonNeeded && html`<label>Reason <input value=${why} onInput=${typing(setWhy)} required maxlength="500" autofocus placeholder="for the record" /></label>`}
     ${name === undefined && html`<label>Your name <input value=${by} onInput=${typing(setBy)} required maxlength="100" autocomplete="username" /></label>`}
     ${act.typed !== undefined && html`<label>Type <b>${act.typed}</b> to confirm <input value=${typed} onInput=${typing(setTyped)} autocomplete="off" /></label>`}
-    ${news && html`<p class="outcome bad" role="alert"><${StatusIcon} tone="warn" /> ${outcome ? "Since you sent this" : "Nothing was sent"}: ${news}. Close this, and look again.</p>`}
-    ${!news && outcome && html`<p class="outcome ${outcome.tone}" role=${outcome.isRefused ? "alert" : "status"}>${outcome.tone && html`<${StatusIcon} tone=${outcome.tone} /> `}${outcome.text}</p>`}
+    ${changes && html`<p class="outcome bad" role="alert"><${StatusIcon} tone="warn" /> ${outcome ? "Since you sent this" : "Nothing was sent"}: ${changes}. Close this, and look again.</p>`}
+    ${!changes && outcome && html`<p class="outcome ${outcome.tone}" role=${outcome.isRefused ? "alert" : "status"}>${outcome.tone && html`<${StatusIcon} tone=${outcome.tone} /> `}${outcome.text}</p>`}
     <details><summary>The same as a command</summary><${Command} line=${act.command(why || "...")} /></details>
     <p class="buttons">
-      <button type="button" onClick=${() => form.current?.closest("dialog")?.close()}>${outcome || news ? "Close" : "Cancel"}</button>
-      ${mayStart && !news && html`<button class="main" disabled=${!isReady}>${act.verb}</button>`}
+      <button type="button" onClick=${() => form.current?.closest("dialog")?.close()}>${outcome || changes ? "Close" : "Cancel"}</button>
+      ${mayStart && !changes && html`<button class="main" disabled=${!isReady}>${act.verb}</button>`}
     </p>
   </form>`;
 }

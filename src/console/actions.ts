@@ -173,9 +173,11 @@ export function confirmation({ id, act, by, why }: ProposalView): Action {
     run: async () => {
       const path = `/v1/proposals/${encodeURIComponent(id)}`;
       // The response is that of the confirmed action.
-      const answer = await send<{ readonly token?: string | null } | RequestRecord>("POST", path, {});
-      if ("status" in answer) return answer;
-      return answer.token ? `Done. Give this token to its owner; it is shown once: ${answer.token}` : null;
+      const response = await send<{ readonly token?: string | null } | RequestRecord>("POST", path, {});
+      if ("status" in response) return response;
+      return response.token
+        ? `Done. Give this token to its owner; it is shown once: ${response.token}`
+        : null;
     },
   };
 }

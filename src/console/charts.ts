@@ -17,7 +17,7 @@ interface Measures {
   readonly nameMax: number;
 }
 const phone: Measures = { width: 340, left: 86, nameMax: 10 };
-const desk: Measures = { width: 1000, left: 150, nameMax: 19 };
+const desktop: Measures = { width: 1000, left: 150, nameMax: 19 };
 const right = 12;
 
 /** A chart is drawn as wide as it is shown, so that its letters stay readable: also when a phone is turned. */
@@ -29,7 +29,7 @@ function useMeasures(): Measures {
     query.addEventListener("change", changed);
     return () => query.removeEventListener("change", changed);
   }, []);
-  return isPhone ? phone : desk;
+  return isPhone ? phone : desktop;
 }
 
 type Samples = RecentView["samples"];
@@ -56,16 +56,16 @@ function coloursFor({ store, recent }: Props): (member: string) => string {
 
 /** Returns which member was primary, from when to when. Each change has a sample of its own. */
 export function termsOf(samples: Samples, store: string) {
-  let isLed = false;
+  let hasPrimary = false;
   const terms: { member: string; epoch: number; from: number; to: number }[] = [];
   for (const { at, stores } of samples) {
     const seen = stores[store];
     const last = terms.at(-1);
-    const wasLed = isLed;
-    if (wasLed && last) last.to = Math.min(at, last.to + 20_000);
-    isLed = Boolean(seen?.primary);
+    const hadPrimary = hasPrimary;
+    if (hadPrimary && last) last.to = Math.min(at, last.to + 20_000);
+    hasPrimary = Boolean(seen?.primary);
     if (!seen?.primary) continue;
-    if (wasLed && last?.member === seen.primary && last.epoch === seen.epoch) last.to = at;
+    if (hadPrimary && last?.member === seen.primary && last.epoch === seen.epoch) last.to = at;
     else terms.push({ member: seen.primary, epoch: seen.epoch, from: at, to: at });
   }
   return terms;
@@ -143,9 +143,11 @@ export const LagChart = memo(function LagChart(props: Props & { readonly lag: La
   // The line is broken where nothing is known.
   const path = (member: string) => {
     const values = recent.samples.map((sample) => lagOf(sample, member));
-    const pen = (at: number) => ((values[at - 1] ?? null) === null ? "M" : "L");
+    const pathCommand = (at: number) => ((values[at - 1] ?? null) === null ? "M" : "L");
     return values
-      .map((value, at) => (value === null ? "" : `${pen(at)}${x(recent.samples[at]?.at ?? 0)} ${y(value)}`))
+      .map((value, at) =>
+        value === null ? "" : `${pathCommand(at)}${x(recent.samples[at]?.at ?? 0)} ${y(value)}`,
+      )
       .join("");
   };
   return html`<figure><figcaption>${lag.title}: ${members.map((member) => html`<span class="key"><i class=${colourOf(member)}></i>${member}</span>`)}</figcaption>

@@ -65,14 +65,14 @@ function Day({ slots }: { readonly slots: readonly CheckSlot[] }): VNode {
   const runs = slots.reduce((sum, slot) => sum + slot.runs, 0);
   const failed = slots.reduce((sum, slot) => sum + slot.failed, 0);
   const slowest = Math.max(...slots.map(({ slowestMs }) => slowestMs));
-  const told = `${failed} of ${runs} failed in the last day; the slowest took ${describeSpan(slowest)}`;
+  const summary = `${failed} of ${runs} failed in the last day; the slowest took ${describeSpan(slowest)}`;
   const columns = (isBad: boolean, top: number) =>
     slots
       .filter((slot) => slot.failed > 0 === isBad)
       .map(({ at }) => `M${x(at)} ${top}h1V${height}h-1z`)
       .join("");
-  return html`<svg class="day" viewBox=${`0 0 ${slotsInDay} ${height}`} preserveAspectRatio="none" role="img" aria-label=${told}>
-    <title>${told}</title>
+  return html`<svg class="day" viewBox=${`0 0 ${slotsInDay} ${height}`} preserveAspectRatio="none" role="img" aria-label=${summary}>
+    <title>${summary}</title>
     <path class="ground" d=${`M0 ${height - 3}h${slotsInDay}v3h-${slotsInDay}z`} />
     <path class="passed" d=${columns(false, height - 3)} /><path class="failed" d=${columns(true, 0)} /></svg>`;
 }

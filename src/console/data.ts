@@ -41,7 +41,7 @@ function Store(props: {
   const { store, view, recent } = props;
   const { archives = [], isStoreLost = false } = view;
   // Another agent's report on its member may be outdated.
-  const heard = reportingRegions(hostViews(view));
+  const reporting = reportingRegions(hostViews(view));
   const { name, epoch, phase, primary, durable, members, holding, takeover, early, stalled } = store;
   const waits =
     durable.acknowledgements === 0
@@ -49,7 +49,7 @@ function Store(props: {
       : `${early ? "Not every" : "Each"} commit waits for ${durable.acknowledgements} of ${durable.standbys.join(", ")}.`;
   const isPending = members.some(({ pending }) => pending !== undefined);
   return html`<${Card} title=${name} id=${`data-${name}`}>
-    <p class="lead">${primary ? `${primary.member} in ${primary.region} is the primary (epoch ${epoch}). ${waits}` : whyNobody(phase, isStoreLost)}</p>
+    <p class="lead">${primary ? `${primary.member} in ${primary.region} is the primary (epoch ${epoch}). ${waits}` : noPrimaryReason(phase, isStoreLost)}</p>
     ${holding && html`<p class="warn-text">${withoutCommand(holding)}${primary === null && html` <a href="#/now">Decide</a>`}</p>`}
     ${stalled && html`<p class="warn-text">Commits may wait: ${stalled}.</p>`}
     <${Losses} losses=${store.losses ?? []} />
@@ -58,7 +58,7 @@ function Store(props: {
     ${takeover && !store.survival && html`<p class="quiet">If ${primary?.region} fails now, ${withoutCommand(takeover.text)}.</p>`}
     <table class="rows">
       <thead><tr><th>Member</th><th>State</th><th class="n">Behind</th><th class="n">Disk free</th><th><span class="hidden">Act</span></th></tr></thead>
-      <tbody>${memberAndWalCopyViews(store).map((member) => html`<${Member} key=${member.name} store=${store} member=${member} isHeard=${heard.includes(hostOf(member))} />`)}</tbody>
+      <tbody>${memberAndWalCopyViews(store).map((member) => html`<${Member} key=${member.name} store=${store} member=${member} isHeard=${reporting.includes(hostOf(member))} />`)}</tbody>
     </table>
     ${archives.map((one) => one.dataStore === name && html`<${Archive} key=${one.place} archive=${one} />`)}
     ${isPending && html`<p class="buttons"><${ActionButton} act=${() => restart(store)}>Restart one after the other\u2026<//></p>`}
@@ -82,7 +82,7 @@ function Archive({ archive }: { readonly archive: ArchiveView }): VNode {
     ${archive.note && html`<p class="warn-text">${archive.note}</p>`}`;
 }
 
-function whyNobody(phase: DataStoreView["phase"], isStoreLost: boolean): string {
+function noPrimaryReason(phase: DataStoreView["phase"], isStoreLost: boolean): string {
   if (isStoreLost)
     return "This agent cannot reach the control store, and does not know which member accepts writes.";
   if (phase === "none") return "This data store has had no primary yet.";

@@ -56,7 +56,7 @@ export function useFeed(): Feed {
 const silentMs = 5_000;
 const againMs = 1_000;
 const restEveryMs = 5_000;
-let restAskedAt = Number.NEGATIVE_INFINITY;
+let detailsRequestedAt = Number.NEGATIVE_INFINITY;
 
 let connection: AbortController | null = null;
 
@@ -89,17 +89,17 @@ let offsetMs = Number.POSITIVE_INFINITY;
  * A status was produced after it was requested and before it arrived. These bounds correct the offset when a
  * clock is set.
  */
-function whenSaid({ saidAt }: StatusView, askedAt: number): number {
+function estimateSentAt({ saidAt }: StatusView, requestedAt: number): number {
   const now = performance.now();
   if (saidAt === undefined) return now;
-  offsetMs = Math.min(Math.max(offsetMs, askedAt - saidAt), now - saidAt);
+  offsetMs = Math.min(Math.max(offsetMs, requestedAt - saidAt), now - saidAt);
   setAgentClock(now - offsetMs);
   return saidAt + offsetMs;
 }
 
 /** Returns when the stream has fallen behind, because a new connection skips the backlog. */
 async function listen(signal: AbortSignal): Promise<void> {
-  const askedAt = performance.now();
+  const requestedAt = performance.now();
   const silence = new AbortController();
   const giveUp = () => silence.abort(new Error(`no data received for ${silentMs / 1_000} s`));
   let timer = setTimeout(giveUp, silentMs);
@@ -124,12 +124,12 @@ async function listen(signal: AbortSignal): Promise<void> {
         .join("\n");
       const before = feed.view;
       const view = reuseUnchanged(before, JSON.parse(text) as StatusView);
-      const at = whenSaid(view, askedAt);
+      const at = estimateSentAt(view, requestedAt);
       const isSlow = lateMs < performance.now() - at;
       change({ view, at, isSlow, problem: "", isRefused: false });
       const hasMoved = before !== null && rolesOf(before) !== rolesOf(view);
       // Fetch the rest only after the status, which it would otherwise delay.
-      if (hasMoved || restAskedAt + restEveryMs <= performance.now()) void askRest();
+      if (hasMoved || detailsRequestedAt + restEveryMs <= performance.now()) void fetchDetails();
       if (isSlow) return silence.abort();
     }
   } finally {
@@ -143,13 +143,13 @@ function rolesOf({ dataStores, regions }: StatusView): string {
   return [...leaders, ...liveRegions(regions)].join();
 }
 
-const askRecent = cachedGet<RecentView>("/v1/recent");
-const askOutlook = cachedGet<OutlookView>("/v1/outlook");
+const fetchRecent = cachedGet<RecentView>("/v1/recent");
+const fetchOutlook = cachedGet<OutlookView>("/v1/outlook");
 
-async function askRest(): Promise<void> {
-  restAskedAt = performance.now();
+async function fetchDetails(): Promise<void> {
+  detailsRequestedAt = performance.now();
   try {
-    const [recent, outlook] = await Promise.all([askRecent(), askOutlook()]);
+    const [recent, outlook] = await Promise.all([fetchRecent(), fetchOutlook()]);
     if (feed.view) storeConsoles(feed.view);
     if (recent !== feed.recent || outlook !== feed.outlook) change({ recent, outlook });
   } catch {

@@ -65,9 +65,9 @@ function Incident({ id }: { readonly id: string }): VNode {
     ${review !== null && html`<${Review} review=${review} isBrief=${answer !== null && "chronicle" in answer} />`}`;
 }
 
-function shown(answer: IncidentRecord | Degradation | RunView, review: ReviewView | null): VNode {
-  if ("chronicle" in answer) return html`<${Change} incident=${answer} review=${review} />`;
-  return answer.kind === "run" ? html`<${Run} run=${answer} />` : html`<${Order} order=${answer} />`;
+function shown(response: IncidentRecord | Degradation | RunView, review: ReviewView | null): VNode {
+  if ("chronicle" in response) return html`<${Change} incident=${response} review=${review} />`;
+  return response.kind === "run" ? html`<${Run} run=${response} />` : html`<${Order} order=${response} />`;
 }
 
 function Order({ order }: { readonly order: Degradation }): VNode {

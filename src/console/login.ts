@@ -25,11 +25,16 @@ export function consumeLoginResponse(): string {
 }
 
 /** Resolves with why the login failed, or an empty string on success. */
-export async function endLogin(answer: string): Promise<string> {
+export async function endLogin(response: string): Promise<string> {
   try {
     const signal = AbortSignal.timeout(loginTimeoutMs);
     const headers = { "content-type": "application/json" };
-    await call("/v1/login/end", { method: "POST", body: JSON.stringify({ answer }), headers, signal });
+    await call("/v1/login/end", {
+      method: "POST",
+      body: JSON.stringify({ answer: response }),
+      headers,
+      signal,
+    });
     return "";
   } catch (error) {
     return (error as Error).message;

@@ -52,16 +52,16 @@ function differing({ values, instead }: LostVersion, row: LostVersion["values"])
 export function settleAction(version: LostVersion, act: "bring-back" | "leave"): Action {
   const { id, table, key, values } = version;
   const row = `${table} ${key.join(", ")}`;
-  const bringsBack = act === "bring-back";
-  const effect = bringsBack
+  const restores = act === "bring-back";
+  const effect = restores
     ? values === null
       ? "The row is removed in all regions."
       : `The version is applied as a new write in all regions: ${differing(version, values)}.`
     : "The row stays as it is. The version is kept for 30 days, and can still be restored.";
   return {
-    title: bringsBack ? `Bring back the lost version of ${row}` : `Leave ${row} as it is`,
+    title: restores ? `Bring back the lost version of ${row}` : `Leave ${row} as it is`,
     effect: html`<p>${effect}</p>`,
-    verb: bringsBack ? "Bring back" : "Leave",
+    verb: restores ? "Bring back" : "Leave",
     command: () => `holdfast conflicts --${act} ${id}`,
     isReasonNeeded: false,
     run: async ({ by }) => {

@@ -123,13 +123,13 @@ addEventListener("keydown", (event) => {
 setInterval(tick, 1_000);
 
 consumeUrlToken();
-const answer = consumeLoginResponse();
-let isLoggingIn = answer !== "";
+const response = consumeLoginResponse();
+let isLoggingIn = response !== "";
 let loginProblem = "";
 if (!isLoggingIn) connect();
 draw();
 if (isLoggingIn) {
-  loginProblem = await endLogin(answer);
+  loginProblem = await endLogin(response);
   isLoggingIn = false;
   connect();
 }

@@ -26,11 +26,11 @@ export function maintenanceOf({ drains = [] }: RegionView): DrainView | undefine
 }
 
 export function beginMaintenance(view: StatusView, region: string): Action {
-  const led = primariesIn(view, region);
+  const primaries = primariesIn(view, region);
   return {
     title: `Prepare ${region} for maintenance`,
     effect: html`<p>Until you end the maintenance, ${region} gets no requests, and its silence pages no operator.
-        ${led.length > 0 && html` ${describeNames(led.map(({ name }) => name))} will switch over to another region: writes wait for a moment. ${preservedBy(...led)}`}</p>
+        ${primaries.length > 0 && html` ${describeNames(primaries.map(({ name }) => name))} will switch over to another region: writes wait for a moment. ${preservedBy(...primaries)}`}</p>
       <p>Before you switch the hosts off, run the command below as well: it waits for requests that are in progress, and checks etcd.</p>`,
     verb: "Begin",
     command: (why) => `holdfast maintenance ${region} --begin --reason ${quoted(why)}`,
@@ -68,8 +68,10 @@ export function allowAloneAction(view: StatusView, region: string, drain: DrainV
 }
 
 export function endMaintenance({ dataStores }: StatusView, region: string, drain: DrainView): Action {
-  const led = drain.maintenance?.led ?? [];
-  const moving = dataStores.filter(({ name, primary }) => led.includes(name) && primary?.region !== region);
+  const primaries = drain.maintenance?.led ?? [];
+  const moving = dataStores.filter(
+    ({ name, primary }) => primaries.includes(name) && primary?.region !== region,
+  );
   return {
     title: `End the maintenance of ${region}`,
     effect: html`<p>${region} gets requests again.

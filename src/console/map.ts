@@ -26,8 +26,8 @@ export function RegionMap({ view }: { readonly view: StatusView }): VNode {
   const rows = Math.ceil(regions.length / columns);
   const isGrid = ellipseMax < regions.length;
   const height = isGrid ? rows * rowHeight : regions.length <= 3 ? 250 : regions.length <= 6 ? 330 : 420;
-  const laid = isGrid ? gridOf(regions.length) : ellipseOf(regions.length, height);
-  const places = new Map(regions.map(({ name }, index) => [name, laid[index]]));
+  const layout = isGrid ? gridOf(regions.length) : ellipseOf(regions.length, height);
+  const places = new Map(regions.map(({ name }, index) => [name, layout[index]]));
   const flows = flowsOf(view);
   const isOnly = view.dataStores.length === 1;
   const areNamed = !isOnly && flows.length <= namedFlowsMax;
@@ -51,8 +51,8 @@ export function RegionMap({ view }: { readonly view: StatusView }): VNode {
     })}
     ${regions.map((region) => {
       const { x, y } = places.get(region.name) as Place;
-      const leads = view.dataStores.some(({ primary }) => primary?.region === region.name);
-      return html`<g key=${region.name} class="region ${looks[livenessOf(region)]} ${leads ? "writer" : ""}">
+      const hasPrimary = view.dataStores.some(({ primary }) => primary?.region === region.name);
+      return html`<g key=${region.name} class="region ${styles[livenessOf(region)]} ${hasPrimary ? "writer" : ""}">
         <rect x=${x - boxWidth / 2} y=${y - boxHeight / 2} width=${boxWidth} height=${boxHeight} rx="10" />
         <text class="name" x=${x} y=${y - 3} text-anchor="middle">${shortened(region.name)}</text>
         <text x=${x} y=${y + 17} text-anchor="middle">${roleOf(view, region)}</text>
@@ -102,12 +102,12 @@ interface Flow {
 
 /** Data stores between the same two regions share a line. */
 function flowsOf({ dataStores, regions }: StatusView): readonly Flow[] {
-  const heard = reportingRegions(regions);
+  const reporting = reportingRegions(regions);
   const flows = new Map<string, Flow>();
   for (const { name, primary, members } of dataStores)
     for (const { region, role, streaming } of members) {
       if (primary === null || region === primary.region || role === "primary") continue;
-      const isKnown = [primary.region, region].every((end) => heard.includes(end));
+      const isKnown = [primary.region, region].every((end) => reporting.includes(end));
       const broken = isKnown ? (streaming ? "" : "not streaming") : "not known";
       const key = `${primary.region} ${region} ${broken}`;
       const names = [...(flows.get(key)?.names ?? []), name];
@@ -120,20 +120,20 @@ function labelOf(names: readonly string[]): string {
   return names.length > 2 ? `${names.length} data stores` : names.map((name) => shortened(name)).join(", ");
 }
 
-const looks: Readonly<Record<Liveness, string>> = {
+const styles: Readonly<Record<Liveness, string>> = {
   ...{ heard: "alive", late: "unknown", silent: "silent", hidden: "unknown", new: "silent", none: "unknown" },
 };
 
 function roleOf({ dataStores }: StatusView, region: RegionView): string {
-  if (looks[livenessOf(region)] === "silent") return "silent";
+  if (styles[livenessOf(region)] === "silent") return "silent";
   if (livenessOf(region) === "hidden") return "not known";
   if (livenessOf(region) === "late") return "not responding";
   if (region.state === "draining" || region.state === "drained" || region.state === "fenced")
     return region.state;
-  const leads = dataStores.filter(({ primary }) => primary?.region === region.name);
-  if (leads.length > 0) {
+  const primaries = dataStores.filter(({ primary }) => primary?.region === region.name);
+  if (primaries.length > 0) {
     if (dataStores.length === 1) return "primary";
-    return `primary of ${leads.length === 1 ? shortened(leads[0]?.name ?? "", 12) : leads.length}`;
+    return `primary of ${primaries.length === 1 ? shortened(primaries[0]?.name ?? "", 12) : primaries.length}`;
   }
   const copies = dataStores.flatMap(({ members }) => members.filter((one) => one.region === region.name));
   if (copies.length === 0) return region.state === "unknown" ? "votes" : region.state;

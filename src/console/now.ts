@@ -27,7 +27,7 @@ export function Now({ feed, view }: { readonly feed: Feed; readonly view: Status
   const account = view.account as SituationView;
   return html`<${Verdict} feed=${feed} view=${view} account=${account} />
     <${Decisions} view=${view} account=${account} />
-    <${Alarm} view=${view} isFirst=${storesWithoutPrimary(view).length === 0} />
+    <${OpenAlert} view=${view} isFirst=${storesWithoutPrimary(view).length === 0} />
     <${Outcomes} view=${view} recent=${feed.recent} />
     <${Conditions} view=${view} account=${account} recent=${feed.recent} />
     <${Card} title="Regions">
@@ -61,11 +61,11 @@ function Verdict(props: {
 }
 
 /** `isFirst` highlights the acknowledgement, because no decision is more urgent. */
-function Alarm(props: { readonly view: StatusView; readonly isFirst: boolean }): VNode | null {
+function OpenAlert(props: { readonly view: StatusView; readonly isFirst: boolean }): VNode | null {
   const { alarm, isStoreLost } = props.view;
   // A recurring condition joins the alert only once it has lasted.
-  const isCalm = !isStoreLost && worstOf(conditionsOf(props.view)) !== "error";
-  if (!alarm || (alarm.isPast && !isCalm)) return null;
+  const isQuiet = !isStoreLost && worstOf(conditionsOf(props.view)) !== "error";
+  if (!alarm || (alarm.isPast && !isQuiet)) return null;
   const { id, acknowledgedBy, openedAt, since = openedAt, text = "opened", isPast = false } = alarm;
   const state =
     acknowledgedBy !== null
@@ -122,13 +122,13 @@ function One(props: {
   const loss = losses.find(({ id, rows = [] }) => key === lost + id && rows.length > 0);
   const isLoss = key.startsWith(lost);
   // It may end with a command: the one that the button is for, or one to copy.
-  const [told, line] = advice.split(
+  const [explanation, line] = advice.split(
     isLoss ? / holdfast (?:incident )?settle .*/ : /(?<= run:) (?=.* -c '.*'$)/,
   );
   // A region's summary may have no start of its own.
   const at = began.get(key) ?? Math.min(...effects.flatMap((effect) => began.get(effect.key) ?? []));
   return html`<li><${StatusIcon} tone=${tones[urgency]} title=${urgency} />
-    <div class="cause">${key.startsWith("unprotected/") ? text.split(": ")[0] : text}${loss ? html`<${Rows} view=${view} loss=${loss} />` : told && html`<br /><span class="quiet">${told}</span>`}${line && html`<${Command} line=${line} />`}<${Effects} effects=${effects} />
+    <div class="cause">${key.startsWith("unprotected/") ? text.split(": ")[0] : text}${loss ? html`<${Rows} view=${view} loss=${loss} />` : explanation && html`<br /><span class="quiet">${explanation}</span>`}${line && html`<${Command} line=${line} />`}<${Effects} effects=${effects} />
       ${isLoss && html`<p class="buttons"><${ActionButton} act=${() => settlement(key.slice(lost.length), text)}>Settle\u2026<//></p>`}</div>
     ${Number.isFinite(at) && html`<span class="quiet age"><${Ago} at=${at} /></span>`}</li>`;
 }

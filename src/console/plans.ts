@@ -41,10 +41,10 @@ export function Plans({ focus }: { readonly focus: string }): VNode {
         <thead><tr><th>Plan</th><th>Steps</th><th>Took</th></tr></thead>
         <tbody>${answer.plans.map((plan) => {
           const steps = stepsIn(plan, plan.now);
-          const trouble = steps.filter((step) => step.problem !== "").length;
+          const problemCount = steps.filter((step) => step.problem !== "").length;
           return html`<tr key=${plan.name}>
-            <th><${StatusIcon} tone=${trouble > 0 ? "warn" : "good"} title=${trouble > 0 ? "a step would fail now" : "possible now"} /> <a href=${linkTo(plan)}>${plan.name}</a></th>
-            <td data-name="steps">${steps.length}${trouble > 0 && html`, <b class="warn-text">${trouble} would fail now</b>`}</td>
+            <th><${StatusIcon} tone=${problemCount > 0 ? "warn" : "good"} title=${problemCount > 0 ? "a step would fail now" : "possible now"} /> <a href=${linkTo(plan)}>${plan.name}</a></th>
+            <td data-name="steps">${steps.length}${problemCount > 0 && html`, <b class="warn-text">${problemCount} would fail now</b>`}</td>
             <td data-name="took">${steps.flatMap((step) => (step.took ? [`${step.id} ${tookText(step)}`] : [])).join("; ")}</td></tr>`;
         })}</tbody>
       </table>

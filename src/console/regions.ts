@@ -36,7 +36,7 @@ export function Regions({ feed, view }: { readonly feed: Feed; readonly view: St
       const isLost = next?.severity === "gone" && !region.agentAlive;
       const orders = (region.drains ?? []).filter(({ maintenance }) => maintenance === undefined);
       return html`<tr key=${region.name}>
-        <th><${StatusIcon} tone=${tone === "good" && isAiling(view, region) ? "warn" : tone} /> ${region.name}</th>
+        <th><${StatusIcon} tone=${tone === "good" && hasUnhealthyMember(view, region) ? "warn" : tone} /> ${region.name}</th>
         <td>${part && html`${part}<br />`}${region.state !== "active" && region.state !== "unknown" && html`<b>${region.state}</b>, `}${text}
           ${region.hosts?.map((host) => html`<br /><${StatusIcon} tone=${agentText(host, oldMs).tone} /> ${host.name}, zone ${host.zone}: ${agentText(host, oldMs).text}`)}
           ${orders.map(({ service, percent, version, isPaused, by, why }) => html`<br /><span class="warn-text">${percent} % of ${service ?? "all requests"} routed ${version === undefined ? "elsewhere" : `to version ${version}`}${isPaused && " (paused until all regions serve)"} by ${by}: ${why}</span>`)}
@@ -92,20 +92,20 @@ const severities: Readonly<Record<string, string>> = {
 
 function partOf({ dataStores }: StatusView, region: RegionView): string {
   const { name, isWitness } = region;
-  const isHeard = livenessOf(region) === "heard";
-  const led = dataStores.filter(({ primary }) => primary?.region === name);
-  if (led.length > 0)
-    return `${isHeard ? "" : "was "}primary of ${describeNames(led.map((store) => store.name))}`;
+  const isReporting = livenessOf(region) === "heard";
+  const primaries = dataStores.filter(({ primary }) => primary?.region === name);
+  if (primaries.length > 0)
+    return `${isReporting ? "" : "was "}primary of ${describeNames(primaries.map((store) => store.name))}`;
   if (dataStores.some(({ walCopy }) => walCopy?.region === name)) return "keeps the newest WAL";
   if (isWitness) return "only votes";
   const copies = dataStores.flatMap(({ members }) => members.filter((member) => member.region === name));
-  if (!isHeard || copies.length === 0) return "";
+  if (!isReporting || copies.length === 0) return "";
   return copies.some(({ streaming }) => streaming) ? "standby" : "its standby is not streaming";
 }
 
-function isAiling({ dataStores }: StatusView, { name }: RegionView): boolean {
-  const isWell = (one: MemberView) => (one.role === "primary" || one.streaming) && one.disk === undefined;
-  return dataStores.flatMap(memberAndWalCopyViews).some((one) => one.region === name && !isWell(one));
+function hasUnhealthyMember({ dataStores }: StatusView, { name }: RegionView): boolean {
+  const isHealthy = (one: MemberView) => (one.role === "primary" || one.streaming) && one.disk === undefined;
+  return dataStores.flatMap(memberAndWalCopyViews).some((one) => one.region === name && !isHealthy(one));
 }
 
 function agentText(region: RegionView, oldMs: number): { readonly tone: Tone; readonly text: string } {
@@ -120,7 +120,7 @@ function agentText(region: RegionView, oldMs: number): { readonly tone: Tone; re
   if (life === "late" || oldMs > 0) return { tone: "quiet", text: `last heard ${age} ago` };
   // What it sees of other regions is said there.
   const bad = Object.entries(sees).filter(
-    ([place, sight]) => sight === "down" && place.endsWith(`/${name}`),
+    ([place, observation]) => observation === "down" && place.endsWith(`/${name}`),
   ).length;
   if (bad === 0) return { tone: "good", text: "agent alive" };
   return { tone: "warn", text: `agent alive, ${bad} of its services ${bad === 1 ? "is" : "are"} down` };

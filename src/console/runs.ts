@@ -5,7 +5,7 @@ import { describeSpan, withoutCommand } from "../core/model/primitives/describe.
 import type { RunResponse, RunStepView, RunSummary, RunView } from "../core/model/run.ts";
 import { isWaiting } from "../features/plans/decisions/answers.ts";
 import { stepsIn } from "../features/plans/decisions/page.ts";
-import { askedText } from "../features/plans/decisions/run-view.ts";
+import { promptText } from "../features/plans/decisions/run-view.ts";
 import { type Action, ActionButton } from "./action-dialog.ts";
 import { send } from "./api-client.ts";
 import { Ago, Card, Command, quoted, StatusIcon, type Tone, timeOf } from "./components.ts";
@@ -56,7 +56,7 @@ export function answerAction(
 ): Action {
   return {
     title: `${verbs[answer]}: ${answer === "undo" || answer === "stop" ? plan : step.text}`,
-    effect: html`<p>${askedText(step)}</p><p>${effects[answer]}</p>`,
+    effect: html`<p>${promptText(step)}</p><p>${effects[answer]}</p>`,
     verb: verbs[answer],
     ...((answer === "done" || answer === "approve" || answer === "again") && { isReasonNeeded: false }),
     command: (why) => `holdfast plan answer ${id} ${answer} --step ${step.id} --reason ${quoted(why)}`,
@@ -113,17 +113,17 @@ export function RunList({ runs }: { readonly runs: readonly RunView[] }): VNode 
 
 function stateOf({ ended, steps }: RunView): { readonly tone: Tone; readonly text: string } {
   if (ended) return { tone: tones[ended.how] ?? "quiet", text: ended.because };
-  const asking = steps.find(({ answers }) => answers.length > 0);
-  return asking
-    ? { tone: "bad", text: `waits for an operator: ${askedText(asking)}` }
+  const waitingStep = steps.find(({ answers }) => answers.length > 0);
+  return waitingStep
+    ? { tone: "bad", text: `waits for an operator: ${promptText(waitingStep)}` }
     : { tone: "quiet", text: "under way" };
 }
 
 export function Run({ run }: { readonly run: RunView }): VNode {
   const { plan, by, why, at, steps, answers, ended, id } = run;
   const { tone, text } = stateOf(run);
-  const isAsking = steps.some((step) => step.answers.length > 0);
-  const ends = ended || isAsking ? [] : run.isBack ? (["stop"] as const) : (["undo", "stop"] as const);
+  const awaitsOperator = steps.some((step) => step.answers.length > 0);
+  const ends = ended || awaitsOperator ? [] : run.isBack ? (["stop"] as const) : (["undo", "stop"] as const);
   return html`<${Card} title=${`Plan: ${plan}`}>
       <p class="lead" role="status"><${StatusIcon} tone=${tone} /> ${text}</p>
       <p class="quiet">Begun by ${by}, ${timeOf(at)}${why && `: ${why}`}</p>

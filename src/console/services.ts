@@ -26,14 +26,14 @@ export function Services({ view, focus }: { readonly view: StatusView; readonly 
       failed > 0 ? [service] : [],
     ),
   );
-  const troubled = new Set([
+  const impaired = new Set([
     ...[...(view.traffic?.failing ?? []), ...(view.traffic?.held ?? [])].map(({ service }) => service),
     ...view.regions.flatMap(({ drains = [] }) =>
       drains.flatMap(({ service, automatic }) => (automatic ? [service] : [])),
     ),
   ]);
   const bad = new Set(
-    view.services.filter((one) => toneOf(one, failing.has(one.name) || troubled.has(one.name)) !== "good"),
+    view.services.filter((one) => toneOf(one, failing.has(one.name) || impaired.has(one.name)) !== "good"),
   );
   const found = view.services.filter(
     (service) =>
@@ -53,7 +53,7 @@ export function Services({ view, focus }: { readonly view: StatusView; readonly 
         (service) =>
           html`<${Row} key=${service.name} service=${service} journeys=${ofService(view.journeys, service)}
             dependencies=${ofService(view.dependencies, service)} history=${ofService(answer?.checks, service)}
-            results=${ofService(view.traffic?.clients, service)} isTroubled=${troubled.has(service.name)} />`,
+            results=${ofService(view.traffic?.clients, service)} isTroubled=${impaired.has(service.name)} />`,
       )}</tbody>
     </table>
     ${more}

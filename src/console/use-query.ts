@@ -2,9 +2,9 @@
 import { useEffect, useState } from "preact/hooks";
 import { cachedGet } from "./api-client.ts";
 
-const lookEveryMs = 3_000;
+const pollEveryMs = 3_000;
 
-interface Heard<T> {
+interface QueryState<T> {
   readonly answer: T | null;
   readonly problem: string;
   /** The previous response, and how much earlier it arrived. */
@@ -17,27 +17,27 @@ const nothing = { answer: null, problem: "", before: null, sinceMs: 0 };
  * Keeps the last response while the agent is unresponsive. With `isCounter`, an identical response also
  * counts as an update.
  */
-export function useQuery<T>(path: string, isCounter = false): Heard<T> {
-  const [state, setState] = useState<Heard<T>>(nothing);
+export function useQuery<T>(path: string, isCounter = false): QueryState<T> {
+  const [state, setState] = useState<QueryState<T>>(nothing);
   useEffect(() => {
     let isOpen = true;
-    let heard: Heard<T> = nothing;
-    let heardAt = 0;
-    const ask = cachedGet<T>(path);
-    const look = async () => {
+    let latest: QueryState<T> = nothing;
+    let fetchedAt = 0;
+    const fetchValue = cachedGet<T>(path);
+    const poll = async () => {
       try {
-        const answer = await ask();
-        if (isCounter || answer !== heard.answer || heard.problem !== "")
-          heard = { answer, problem: "", before: heard.answer, sinceMs: performance.now() - heardAt };
-        heardAt = performance.now();
+        const answer = await fetchValue();
+        if (isCounter || answer !== latest.answer || latest.problem !== "")
+          latest = { answer, problem: "", before: latest.answer, sinceMs: performance.now() - fetchedAt };
+        fetchedAt = performance.now();
       } catch (error) {
-        heard = { ...heard, problem: (error as Error).message };
+        latest = { ...latest, problem: (error as Error).message };
       }
-      if (isOpen) setState(heard);
+      if (isOpen) setState(latest);
     };
     setState(nothing);
-    void look();
-    const timer = setInterval(() => void look(), lookEveryMs);
+    void poll();
+    const timer = setInterval(() => void poll(), pollEveryMs);
     return () => {
       isOpen = false;
       clearInterval(timer);

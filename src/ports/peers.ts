@@ -33,10 +33,10 @@ export interface WalRequest {
 }
 
 export interface Peers {
-  tell(region: RegionName, notice: SealNotice, signal: AbortSignal): Promise<void>;
+  sendSeal(region: RegionName, notice: SealNotice, signal: AbortSignal): Promise<void>;
   /** Keeps a connection to each agent open, so that a message takes only half a round trip. Never rejects. */
   keepNear(signal: AbortSignal): Promise<void>;
-  ask(region: RegionName, request: PeerRequest, signal: AbortSignal): Promise<PeerResponse>;
+  requestPromise(region: RegionName, request: PeerRequest, signal: AbortSignal): Promise<PeerResponse>;
   /** Reads WAL from the copy on the host of `region`. */
   readWal(region: RegionName, request: WalRequest, signal: AbortSignal): Promise<WalChunk>;
   /** See `MajorUpgrade.readPiece`. */

@@ -23,7 +23,7 @@ test("a member that looks the same is looked at less often, until it changes or 
     fencer: { state: async () => null },
   } as unknown as MemberParts;
   const stopping = new AbortController();
-  const pace = { everyMs: 1, calmEveryMs: 60_000 };
+  const pace = { everyMs: 1, idleEveryMs: 60_000 };
   const runtime = timedRuntime({}, stopping.signal);
   const round = inspectRound(parts, "pg-west", unit, pace, () => undefined, runtime);
   const until = async (is: () => boolean) => {

@@ -21,7 +21,7 @@ test("one bound holds for all parts, and the end names the one that did not come
     return found;
   };
   const beganAt = performance.now();
-  const awaitPart = awaitComponents({ withinMs: 2000, host, say: (text) => said.push(text) });
+  const awaitPart = awaitComponents({ withinMs: 2000, host, report: (text) => said.push(text) });
   assert.equal(await awaitPart("the agent", () => slowly(said.length === 0 ? null : "up")), "up");
   await assert.rejects(
     awaitPart("the control store", () => slowly(null)),
@@ -39,6 +39,6 @@ test("one bound holds for all parts, and the end names the one that did not come
 });
 
 test("what is there at once is not worth a word", async () => {
-  const awaitPart = awaitComponents({ withinMs: 1000, host, say: (text) => assert.fail(text) });
+  const awaitPart = awaitComponents({ withinMs: 1000, host, report: (text) => assert.fail(text) });
   assert.equal(await awaitPart("the agent", async () => 7), 7);
 });

@@ -17,7 +17,7 @@ test("settings are read for each start, and one that cannot read them is tried a
     if (said.length === 3) stopping.abort();
   };
   const processes = [{ name: "etcd", command: "sh", args: ["-c", "exit $CODE"], env }] as const;
-  await supervise({ processes, dataDirs: [], runner: null, say }, stopping.signal);
+  await supervise({ processes, dataDirs: [], runner: null, report: say }, stopping.signal);
   assert.deepEqual(
     said.map((text) => /\((.*)\)/.exec(text)?.[1]),
     ["exit code 1", "no such file", "exit code 3"],

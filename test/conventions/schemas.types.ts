@@ -33,8 +33,8 @@ interface Bodies {
   run: Result<"runs">[number];
   topology: ReturnType<Rollout["view"]>;
   changeTopology: Exclude<Awaited<ReturnType<Rollout["change"]>>, { problem: unknown }>["view"];
-  people: AuthResult<"viewPeople">;
-  changePeople: AuthResult<"changePeople">;
+  people: AuthResult<"viewUsers">;
+  changePeople: AuthResult<"changeUsers">;
   signEvidence: AuthResult<"signEvidence">;
   audit: AuthResult<"audit">;
   login: SessionBody;

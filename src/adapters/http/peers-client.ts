@@ -32,7 +32,7 @@ const bodyBytesMax = 16 * 1024;
 /** A piece of WAL has 4 MiB, written as base64. */
 const walBytesMax = 8 * 1024 * 1024;
 
-/** `ask` rejects with HOLDFAST_PEER_UNREACHABLE or HOLDFAST_PEER_ANSWER. In both cases, nothing was promised. */
+/** `requestPromise` rejects with HOLDFAST_PEER_UNREACHABLE or HOLDFAST_PEER_ANSWER. In both cases, nothing was promised. */
 export class PeersClient implements Peers {
   readonly #options: PeersClientOptions;
   readonly #agent: Agent;
@@ -56,7 +56,7 @@ export class PeersClient implements Peers {
     this.#wal = new Agent({ ...commonOptions, connections: 1, maxResponseSize: walBytesMax });
   }
 
-  async ask(region: RegionName, payload: PeerRequest, signal: AbortSignal): Promise<PeerResponse> {
+  async requestPromise(region: RegionName, payload: PeerRequest, signal: AbortSignal): Promise<PeerResponse> {
     const address = this.#options.agents[region];
     const errorPrefix = `cannot query the agent of ${region}`;
     if (address === undefined) {
@@ -131,7 +131,7 @@ export class PeersClient implements Peers {
     return { ...piece, bytes: Buffer.from(piece.bytes, "base64") };
   }
 
-  async tell(region: RegionName, notice: SealNotice, signal: AbortSignal): Promise<void> {
+  async sendSeal(region: RegionName, notice: SealNotice, signal: AbortSignal): Promise<void> {
     await this.#sendOneWay(region, "POST", "/v1/peer/seal", JSON.stringify(notice), signal);
   }
 

@@ -61,7 +61,7 @@ export interface Api {
   /**
    * Hands this address over to another API. Event subscribers are disconnected, so that they reconnect to it.
    */
-  answerBy(other: Pick<Api, "fetch">): void;
+  delegateTo(other: Pick<Api, "fetch">): void;
   /** Resolves within a second, even with event subscribers. */
   close(): Promise<void>;
   /** For tests: a request without a socket. */
@@ -97,16 +97,18 @@ export function createApi(options: ApiOptions): Api {
   const app = new Hono();
 
   const access = options.access ?? openAccess;
-  const door = createAccessMiddleware(
+  const middleware = createAccessMiddleware(
     clock,
     access,
     (given) => isOneOf(tokens(), given),
     options.guard,
     options.keys,
   );
-  const serve: ServeRoute = (name, answer) => {
+  const serve: ServeRoute = (name, handle) => {
     const { method, path } = routes[name];
-    app.on(method.toUpperCase(), path, (c) => door.pass(c, name, (asking) => answer(c, asking)));
+    app.on(method.toUpperCase(), path, (c) =>
+      middleware.pass(c, name, (authorized) => handle(c, authorized)),
+    );
   };
 
   if (options.trust) guardProcesses(app, options.trust, (c) => isOneOf(tokens(), bearerOf(c) ?? ""));
@@ -263,7 +265,7 @@ export function createApi(options: ApiOptions): Api {
       const signal = AbortSignal.any([closing.signal, gone.signal]);
       const keepAlive = () =>
         clock.after(keepAliveMs, () => {
-          if (!door.knows(c)) return gone.abort();
+          if (!middleware.knows(c)) return gone.abort();
           void stream.write(": still here\n\n").catch(() => {});
           cancel = keepAlive();
         });
@@ -290,28 +292,28 @@ export function createApi(options: ApiOptions): Api {
   });
 
   let server: Server | null = null;
-  let answer: Api["fetch"] = app.fetch;
+  let handle: Api["fetch"] = app.fetch;
   return {
     fetch: app.fetch,
-    answerBy(other) {
-      answer = other.fetch;
+    delegateTo(other) {
+      handle = other.fetch;
       closing.abort();
     },
     async listen(address) {
-      const made = createAdaptorServer({
-        fetch: (request, env) => answer(request, env),
+      const created = createAdaptorServer({
+        fetch: (request, env) => handle(request, env),
         // The default for requests without a Host header, such as a load balancer's HTTP/1.0 check of
         // `/readyz`.
         hostname: "localhost",
       }) as Server;
       // Legitimate clients send their headers at once. A slow client must not hold a socket.
-      made.headersTimeout = 5_000;
-      made.requestTimeout = 10_000;
-      made.keepAliveTimeout = keptMs;
-      if (options.trust) serveTlsAndPlain(made, options.trust.live);
-      await bind(made, address);
-      server = made;
-      const { port } = made.address() as { port: number };
+      created.headersTimeout = 5_000;
+      created.requestTimeout = 10_000;
+      created.keepAliveTimeout = keptMs;
+      if (options.trust) serveTlsAndPlain(created, options.trust.live);
+      await bind(created, address);
+      server = created;
+      const { port } = created.address() as { port: number };
       return { host: address.host, port };
     },
     async close() {

@@ -35,9 +35,9 @@ export function serveAuthRoutes(
     const until = found.kind === "known" ? found.until : null;
     return c.json({ name: actor.name, how: actor.how, ...actor.grant, until, may: permittedActions(actor) });
   });
-  serve("people", (c) => c.json(access.viewPeople()));
+  serve("people", (c) => c.json(access.viewUsers()));
   serve("changePeople", async (c, { body: { by, ...change } }) => {
-    const outcome = await access.changePeople(change, by);
+    const outcome = await access.changeUsers(change, by);
     return "code" in outcome ? problemResponse(outcome) : c.json(outcome);
   });
   serve("provider", (c) => {

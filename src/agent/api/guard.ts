@@ -9,7 +9,7 @@ import type { Run, RunBody, RunResponseBody } from "../../core/model/run.ts";
 import { regionOfScope } from "../../core/model/scope.ts";
 import type { LevelBody, StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { answered } from "../../features/plans/decisions/answers.ts";
+import { applyResponse } from "../../features/plans/decisions/answers.ts";
 import { type Expand, inCase } from "../../features/plans/decisions/expand.ts";
 import { caseOf } from "../../features/plans/decisions/view.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -60,7 +60,7 @@ function stepsStartedBy(run: Run, { answer, step }: RunResponseBody): readonly P
     return awaitingResponse.filter(({ id }) => step === undefined || id === step);
   }
   if (answer !== "undo") return [];
-  const rolledBack = answered(run, { step: "", answer, by: "", why: "", at: 0 });
+  const rolledBack = applyResponse(run, { step: "", answer, by: "", why: "", at: 0 });
   return typeof rolledBack === "string" ? [] : rolledBack.steps.slice(run.steps.length);
 }
 

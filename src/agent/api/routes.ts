@@ -252,7 +252,7 @@ export type BodyOf<N extends RouteName> = (typeof routes)[N]["takes"] extends in
   : null;
 
 /** Responses may have more fields than are described. */
-const described = (answer: z.ZodType) => z.toJSONSchema(answer, { io: "output" });
+const described = (response: z.ZodType) => z.toJSONSchema(response, { io: "output" });
 const problemSchema = described(problemDetails);
 
 export function openApi(): object {

@@ -8,7 +8,7 @@ import { outcomesResponse } from "../../features/outcomes/routes.ts";
 import { millis, openEnum, text, wholeNumber } from "../../runtime/routes.ts";
 import { drainOrder, levelOrder, requestResponse } from "./responses.ts";
 
-const sights = z.record(text, openEnum("up", "suspected", "down"));
+const observations = z.record(text, openEnum("up", "suspected", "down"));
 
 const hostName = text.optional().describe("absent: the host with the name of the region");
 
@@ -207,7 +207,7 @@ const region = z.looseObject({
     .describe("the region's edges -> changed fields of the topology that they read at their next start"),
   silentPlanes: z.array(text).optional().describe("edges and routers that do not answer its agent"),
   beatMsAgo: millis.nullable(),
-  sees: sights.describe("service/region -> health as seen by this region's agent"),
+  sees: observations.describe("service/region -> health as seen by this region's agent"),
   drains: z
     .array(
       drainOrder.extend({

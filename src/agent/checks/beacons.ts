@@ -48,7 +48,7 @@ const rowMaxAgeMs = 5000;
 /** Longer round trips are not measured. */
 const sentKept = 64;
 const sealBytes = 16;
-const goodbyeWithinMs = 100;
+const stopNoticeTimeoutMs = 100;
 
 const beacon = z.object({
   from: z.string(),
@@ -79,10 +79,10 @@ export class Beacons {
   }
 
   /** If it cannot listen, there is no matrix, and all else works. `complain` gets the reason. */
-  start(at: Address, complain: (because: string) => void): void {
+  start(at: Address, onError: (because: string) => void): void {
     const socket = createSocket(at.host.includes(":") ? "udp6" : "udp4");
     this.#socket = socket;
-    socket.on("error", (error) => complain(error.message));
+    socket.on("error", (error) => onError(error.message));
     socket.on("message", (bytes) => this.#hear(bytes));
     const sendSoon = () => {
       this.#stopSending = this.#options.clock.after(beaconPauseMs(this.view()), () => {
@@ -128,7 +128,7 @@ export class Beacons {
     const socket = this.#socket;
     if (socket === null) return;
     // An unresolvable host name must not keep the port open.
-    await Promise.race([this.#send({ stops: true }), sleep(this.#options.clock, goodbyeWithinMs)]);
+    await Promise.race([this.#send({ stops: true }), sleep(this.#options.clock, stopNoticeTimeoutMs)]);
     this.#socket = null;
     await socket[Symbol.asyncDispose]();
   }
@@ -144,7 +144,7 @@ export class Beacons {
     const number = this.#number++;
     this.#sentAt.set(number, now);
     this.#sentAt.delete(number - sentKept);
-    const heard = Object.fromEntries(
+    const received = Object.fromEntries(
       [...this.#traces].map(([from, trace]) => [
         from,
         { number: trace.numbers.at(-1) ?? 0, boot: trace.boot, agoMs: now - trace.lastAt },
@@ -154,7 +154,7 @@ export class Beacons {
       from: region,
       boot,
       number,
-      heard,
+      heard: received,
       hears: this.#hearings(now),
       ...more,
     } satisfies Beacon);
@@ -168,17 +168,17 @@ export class Beacons {
 
   #hear(bytes: Buffer): void {
     const { region, boot, agents, clock } = this.#options;
-    const told = this.#read(bytes);
-    if (told === null || told.from === region || !Object.hasOwn(agents, told.from)) return;
+    const message = this.#read(bytes);
+    if (message === null || message.from === region || !Object.hasOwn(agents, message.from)) return;
     const now = clock.now();
-    if (told.stops) this.#stopped.set(told.from, told.boot);
-    const own = told.heard[region];
+    if (message.stops) this.#stopped.set(message.from, message.boot);
+    const own = message.heard[region];
     const sentAt = own?.boot === boot ? this.#sentAt.get(own.number) : undefined;
     const roundTripMs = own && sentAt !== undefined ? Math.max(0, now - sentAt - own.agoMs) : null;
-    const { number } = told;
-    const trace = this.#traces.get(told.from) ?? null;
-    this.#traces.set(told.from, recordBeacon(trace, { boot: told.boot, number, at: now, roundTripMs }));
-    this.#rows.set(told.from, { hears: told.hears, at: now });
+    const { number } = message;
+    const trace = this.#traces.get(message.from) ?? null;
+    this.#traces.set(message.from, recordBeacon(trace, { boot: message.boot, number, at: now, roundTripMs }));
+    this.#rows.set(message.from, { hears: message.hears, at: now });
   }
 
   #read(bytes: Buffer): Beacon | null {

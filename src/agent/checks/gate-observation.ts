@@ -11,7 +11,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Gate } from "../../ports/router.ts";
 
 const everyMs = 5000;
-const answerWithinMs = 2000;
+const responseTimeoutMs = 2000;
 /** Consecutive timeouts that add up to a minute. An edge that is merely busy has responded by then. */
 const missedAfter = 12;
 /** A refused connection counts as this many timeouts, which gives 15 s. A restarted edge is back by then. */
@@ -26,9 +26,9 @@ export function withGateObservation(
   let sessionWork = "";
   let unanswered = 0;
   let nextAt = 0;
-  const look = async () => {
+  const poll = async () => {
     try {
-      const sessions = await gate?.sessions(member, clock.timeout(answerWithinMs));
+      const sessions = await gate?.sessions(member, clock.timeout(responseTimeoutMs));
       count = (sessions ?? []).filter(({ isEarly }) => isEarly).length;
       sessionWork = describeRisks(sessions?.filter(hasWork) ?? []);
       unanswered = 0;
@@ -52,7 +52,7 @@ export function withGateObservation(
     if (nextAt <= clock.now()) {
       // At the same instants for all members, so that they share one request.
       nextAt = Math.round(clock.now() / everyMs + 1) * everyMs;
-      void look();
+      void poll();
     }
     if (isMissed) {
       const text =
@@ -62,7 +62,7 @@ export function withGateObservation(
     }
     if (count === 0 || seen.state !== "primary") return seen;
     const who = count === 1 ? "1 session" : `${count} sessions`;
-    const mend = 'remove "synchronous_commit" from the service and its connection strings';
-    return { ...seen, early: [...(seen.early ?? []), { who, mend }] };
+    const fix = 'remove "synchronous_commit" from the service and its connection strings';
+    return { ...seen, early: [...(seen.early ?? []), { who, mend: fix }] };
   };
 }

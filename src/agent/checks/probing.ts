@@ -2,7 +2,7 @@
  * Probes the health of all services from one vantage point, and passes changes to the machine.
  *
  * - Targets with the same address, path and timeout count as one place, which is probed once for all of them.
- * - Up to a hundred places are probed every `calmEveryMs`. With more, unchanged places are probed less often, so that thousands of services cost
+ * - Up to a hundred places are probed every `idleEveryMs`. With more, unchanged places are probed less often, so that thousands of services cost
  *   no more than a hundred. A place that has just changed keeps the short interval.
  * - Changes seldom come alone. After one, other places of the region are probed at once, and more of them after each further change. So the
  *   loss of a region is visible after a few rounds, with any number of services.
@@ -20,11 +20,11 @@ import type { Prober } from "../../ports/prober.ts";
 export interface ProbingOptions {
   readonly services: readonly Service[];
   /**
-   * The probe interval of a `Place` whose health is changing. `calmEveryMs` applies to the others if there
+   * The probe interval of a `Place` whose health is changing. `idleEveryMs` applies to the others if there
    * are few, and defaults to this.
    */
   readonly everyMs: SpanMs;
-  readonly calmEveryMs?: SpanMs;
+  readonly idleEveryMs?: SpanMs;
   /** Whether the lease profile is `cautious`. */
   readonly isCautious?: boolean;
   /** Whether edges report a slow request at a target (`service/region`). A check that waits behind one has not failed. */
@@ -38,7 +38,7 @@ export interface ProbingOptions {
 }
 
 /** Most probes per second in normal operation: each takes some 0.2 ms of CPU time, so a fiftieth of a core. */
-const looksPerSecond = 100;
+const probesPerSecond = 100;
 /**
  * Most first probes, and probes after a change, per second: a twentieth of a core. More would disturb a
  * failover, and a busy host would respond too late, which looks like a change and leads to even more probes.
@@ -47,11 +47,11 @@ const burstPerSecond = 200;
 /** If a timeout fires later than this, the agent itself had no CPU time, so the probe says nothing about the place. */
 const lateMs = 100;
 /** Sockets in use at once. */
-const underWayMax = 200;
+const inFlightMax = 200;
 /** Places of the same region that are probed after a change. */
 const neighbours = 32;
 /** Places are probed in groups of this size, and the agent sleeps in between. */
-const togetherMax = 8;
+const batchMax = 8;
 const stepMs = 100;
 /** A probe through an edge takes up to five round trips instead of two. */
 const relayedFactor = 3;
@@ -73,21 +73,21 @@ interface Place {
   readonly phase: number;
   window: Window;
   dueAt: InstantMs;
-  isUnderWay: boolean;
+  isInFlight: boolean;
 }
 
 /** Resolves when the signal has aborted and all probes have ended. */
 export async function startProbing(options: ProbingOptions): Promise<void> {
-  const { everyMs, calmEveryMs = everyMs, prober, clock, tell, problems, signal } = options;
+  const { everyMs, idleEveryMs = everyMs, prober, clock, tell, problems, signal } = options;
   const startedAt = clock.now();
   const places = placesOf(options);
-  const settledMs = Math.max(calmEveryMs, (places.length / looksPerSecond) * 1000);
+  const settledMs = Math.max(idleEveryMs, (places.length / probesPerSecond) * 1000);
   const firstTourMs = (places.length / burstPerSecond) * 1000;
-  const scanEveryMs = places.length <= togetherMax ? 0 : stepMs;
-  const underWay = new Set<Promise<void>>();
+  const scanEveryMs = places.length <= batchMax ? 0 : stepMs;
+  const inFlight = new Set<Promise<void>>();
   let unseenLeft = places.length;
-  let news: Record<string, Observation> = {};
-  let isNews = false;
+  let changes: Record<string, Observation> = {};
+  let hasChanges = false;
   let scannedAt = Number.NEGATIVE_INFINITY;
   let cancel = () => {};
   let timerAt = Number.POSITIVE_INFINITY;
@@ -105,31 +105,31 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
     const burst = scanEveryMs === 0 ? places.length : Math.ceil((burstPerSecond * scanEveryMs) / 1000);
     scannedAt = now;
     timerAt = Number.POSITIVE_INFINITY;
-    if (isNews) tellNews();
-    let begun = 0;
+    if (hasChanges) emitChanges();
+    let started = 0;
     let nextAt = Number.POSITIVE_INFINITY;
     for (const place of places) {
-      if (place.isUnderWay) continue;
-      if (now < place.dueAt || burst <= begun || underWayMax <= underWay.size) {
+      if (place.isInFlight) continue;
+      if (now < place.dueAt || burst <= started || inFlightMax <= inFlight.size) {
         nextAt = Math.min(nextAt, place.dueAt);
         continue;
       }
-      begun++;
-      const looking = look(place, now);
-      underWay.add(looking);
-      void looking.finally(() => underWay.delete(looking));
+      started++;
+      const pending = runProbe(place, now);
+      inFlight.add(pending);
+      void pending.finally(() => inFlight.delete(pending));
     }
     if (nextAt < Number.POSITIVE_INFINITY) scanAt(nextAt);
   };
 
-  const look = async (place: Place, beganAt: InstantMs): Promise<void> => {
+  const runProbe = async (place: Place, beganAt: InstantMs): Promise<void> => {
     const before = place.window;
-    place.isUnderWay = true;
+    place.isInFlight = true;
     const usualMs = place.timeoutMs * (place.group?.relays ? relayedFactor : 1);
     const timeoutMs = place.isBusy ? Math.max(usualMs, busyTimeoutMs) : usualMs;
     const sample = await prober.http(place.url, timeoutMs, place.group, place.path);
     const { tookMs, problem, wasAccepted = sample.ok } = sample;
-    place.isUnderWay = false;
+    place.isInFlight = false;
     place.isBusy = !place.isTimeoutDeclared && wasAccepted && usualMs - lateMs < tookMs;
     if (signal.aborted) return;
     const isWaiting = place.isBusy && timeoutMs - lateMs < tookMs && before.sight !== "down";
@@ -139,17 +139,17 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
       return scanAt(place.dueAt);
     }
     if (!ok) for (const target of place.targets) problems.set(target, problem);
-    else if (isTurn(before, ok)) for (const target of place.targets) problems.delete(target);
+    else if (isTransition(before, ok)) for (const target of place.targets) problems.delete(target);
     place.window = observe(before, ok);
     const { sight } = place.window;
     const isSettled = sight === (ok ? "up" : "down");
     place.dueAt = isSettled ? turnAfter(place, beganAt + everyMs / 2) : beganAt + everyMs;
     if (before === emptyWindow) unseenLeft--;
-    else if (settledMs > everyMs && isTurn(before, ok)) lookAround(place);
-    if (sight !== before.sight) for (const target of place.targets) news[target] = sight;
-    isNews ||= sight !== before.sight || (before === emptyWindow && unseenLeft === 0);
-    if (isNews && scanEveryMs === 0) tellNews();
-    scanAt(isNews ? scannedAt : place.dueAt);
+    else if (settledMs > everyMs && isTransition(before, ok)) probeNeighbours(place);
+    if (sight !== before.sight) for (const target of place.targets) changes[target] = sight;
+    hasChanges ||= sight !== before.sight || (before === emptyWindow && unseenLeft === 0);
+    if (hasChanges && scanEveryMs === 0) emitChanges();
+    scanAt(hasChanges ? scannedAt : place.dueAt);
   };
 
   const turnAfter = ({ phase }: Place, at: InstantMs): InstantMs => {
@@ -157,22 +157,22 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
     return first + Math.max(0, Math.ceil((at - first) / settledMs)) * settledMs;
   };
 
-  const lookAround = ({ region, window }: Place) => {
+  const probeNeighbours = ({ region, window }: Place) => {
     const now = clock.now();
     const others = places.filter(
       (place) =>
         place.region === region &&
-        !place.isUnderWay &&
+        !place.isInFlight &&
         now + everyMs < place.dueAt &&
         (place.window.failures === 0) !== (window.failures === 0),
     );
     for (const place of others.slice(0, neighbours)) place.dueAt = now;
   };
 
-  const tellNews = () => {
-    const sees = news;
-    news = {};
-    isNews = false;
+  const emitChanges = () => {
+    const sees = changes;
+    changes = {};
+    hasChanges = false;
     tell({ kind: "sighted", sees, ...(unseenLeft === 0 && { unlisted: "up" }) });
   };
 
@@ -184,11 +184,11 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
     signal.addEventListener("abort", () => resolve(), { once: true });
   });
   cancel();
-  await Promise.allSettled(underWay);
+  await Promise.allSettled(inFlight);
 }
 
 /** Whether this is the first failure after successes, or the first success after failures. */
-function isTurn({ failures }: Window, ok: boolean): boolean {
+function isTransition({ failures }: Window, ok: boolean): boolean {
   return ok ? 0 < failures : failures === 0;
 }
 
@@ -222,12 +222,12 @@ function placesOf({ services, isCautious = false }: ProbingOptions): Place[] {
           targets: [`${name}/${region}`],
         });
     }
-  const groups = Math.ceil(found.size / togetherMax);
+  const groups = Math.ceil(found.size / batchMax);
   return [...found.values()].map((place, index) => ({
     ...place,
-    phase: (Math.floor(index / togetherMax) + 1) / groups,
+    phase: (Math.floor(index / batchMax) + 1) / groups,
     window: emptyWindow,
     dueAt: 0,
-    isUnderWay: false,
+    isInFlight: false,
   }));
 }

@@ -19,45 +19,45 @@ export interface InspectionSchedule {
    * Pause while the member has not changed for `calmAfterMs`. Longer: an idle agent needs less CPU time, but notices a hung member, or a
    * standby that stops streaming, later. The end of PostgreSQL closes a connection, which the agent notices at once.
    */
-  readonly calmEveryMs: number;
+  readonly idleEveryMs: number;
 }
 
-const calmAfterMs = 5000;
+const idleAfterMs = 5000;
 
 export function inspectRound(
   parts: AgentParts,
   name: MemberName,
   unit: MemberParts,
-  { everyMs, calmEveryMs }: InspectionSchedule,
-  tell: (event: AgentEventBody) => void,
+  { everyMs, idleEveryMs }: InspectionSchedule,
+  emit: (event: AgentEventBody) => void,
   runtime: Runtime,
 ): Loop {
   const complete = withGateObservation(name, unit.gate, parts.clock);
   let firedSeen = 0;
   let lastShape = "";
-  let stirredAt = parts.clock.now();
-  const isCalm = () => calmAfterMs < parts.clock.now() - stirredAt;
+  let changedAt = parts.clock.now();
+  const isIdle = () => idleAfterMs < parts.clock.now() - changedAt;
   const loop = runtime.every(
     `the inspection of ${name}`,
-    () => (isCalm() ? calmEveryMs : everyMs),
+    () => (isIdle() ? idleEveryMs : everyMs),
     async () => {
       const startedAt = parts.clock.now();
       const seen = complete(await unit.database.inspect(Math.max(250, everyMs * 2)));
       const shape = shapeOf(seen);
-      if (shape !== lastShape) stirredAt = parts.clock.now();
+      if (shape !== lastShape) changedAt = parts.clock.now();
       lastShape = shape;
-      tell({ kind: "member-inspected", member: name, startedAt, seen });
+      emit({ kind: "member-inspected", member: name, startedAt, seen });
       if (seen.state === "primary" || seen.state === "standby") return;
       // The state of the fencer shows whether the member crashed or was fenced.
       const fencer = await unit.fencer.state(250).catch(() => null);
       if (!fencer || fencer.firedEpoch === firedSeen) return;
       firedSeen = fencer.firedEpoch;
-      tell({ kind: "fencer-fired", member: name, epoch: fencer.firedEpoch });
+      emit({ kind: "fencer-fired", member: name, epoch: fencer.firedEpoch });
     },
   );
   return {
     wake() {
-      stirredAt = parts.clock.now();
+      changedAt = parts.clock.now();
       loop.wake();
     },
   };
@@ -127,12 +127,12 @@ export function rolesRound(
 export function neighboursRound(
   { planes, members, certificates, awaiting }: AgentParts,
   everyMs: number,
-  tell: (event: AgentEventBody) => void,
+  emit: (event: AgentEventBody) => void,
   runtime: Runtime,
   roundTrips: () => Readonly<Record<string, number>> | undefined = () => undefined,
 ): Loop {
   const fencers: Record<string, VersionInfo> = {};
-  let told = JSON.stringify([{}, [], undefined]);
+  let lastEmitted = JSON.stringify([{}, [], undefined]);
   let awaits: Readonly<Record<string, readonly string[]>> = {};
   let isReading = false;
   /** This is not awaited, because the disk of the host may hang, or have lost the file. */
@@ -146,26 +146,26 @@ export function neighboursRound(
     void readAwaits();
     await planes.check(runtime.signal);
     // A plane of a region without an agent responds after the others, for which the machine waits.
-    if (planes.ahead() > 0) tell({ kind: "table-applied", generation: planes.ahead() });
+    if (planes.ahead() > 0) emit({ kind: "table-applied", generation: planes.ahead() });
     for (const [name, { fencer }] of members) {
       const state = await fencer.state(250).catch(() => null);
       if (state) fencers[`fencer ${name}`] = { version: state.version, reads: state.reads };
     }
-    const spoken = Object.entries(planes.spoken()).map(([name, speaks]) => {
+    const versions = Object.entries(planes.spoken()).map(([name, versionInfo]) => {
       const fields = awaits[name.replace(/^edge /, "")];
-      return [name, fields ? { ...speaks, awaits: fields } : speaks] as const;
+      return [name, fields ? { ...versionInfo, awaits: fields } : versionInfo] as const;
     });
     const neighbours = {
-      ...Object.fromEntries(spoken),
+      ...Object.fromEntries(versions),
       ...fencers,
       ...(certificates?.sights().length && { [ownCertificates]: { version, reads: ["encrypted"] } }),
     };
     const silent = planes.silent();
     const roundTripMs = roundTrips();
     const text = JSON.stringify([neighbours, silent, roundTripMs]);
-    if (text === told || runtime.signal.aborted) return;
-    told = text;
-    tell({
+    if (text === lastEmitted || runtime.signal.aborted) return;
+    lastEmitted = text;
+    emit({
       kind: "neighbours-heard",
       neighbours,
       ...(silent.length > 0 && { silent }),

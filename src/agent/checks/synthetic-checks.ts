@@ -23,19 +23,21 @@ export function startSyntheticChecks(
   region: RegionName,
   prober: Prober,
 ) {
-  const entrance = httpEndpointOf(topology, region);
+  const endpoint = httpEndpointOf(topology, region);
   const planned = topology.services.flatMap((service) =>
-    service.journeys.filter(isScheduled).map((journey) => ({ ...journey, service: service.name })),
+    service.journeys
+      .filter(isScheduled)
+      .map((syntheticCheck) => ({ ...syntheticCheck, service: service.name })),
   );
-  if (entrance === null || planned.length === 0) return { view: () => [], history: () => [] };
+  if (endpoint === null || planned.length === 0) return { view: () => [], history: () => [] };
 
   return onSchedule(runtime, "journey", planned, async ({ steps, timeoutMs }) => ({
-    ...(await prober.journey(entrance.url, steps, timeoutMs)),
+    ...(await prober.journey(endpoint.url, steps, timeoutMs)),
     details: {},
   }));
 }
 
 /** JOURNEY-1. */
-function isScheduled(journey: SyntheticCheck): boolean {
-  return journey.everyMs !== everyDefaultMs || isReadOnlyCheck(journey);
+function isScheduled(syntheticCheck: SyntheticCheck): boolean {
+  return syntheticCheck.everyMs !== everyDefaultMs || isReadOnlyCheck(syntheticCheck);
 }

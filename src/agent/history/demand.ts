@@ -15,9 +15,9 @@ import {
   type EdgeCounts,
   growthOf,
   isWorthRecording,
-  loadOfCopies,
   ratesBetween,
   recorded,
+  replicationLoad,
   steady,
   steadyCounts,
 } from "../../core/review/demand.ts";
@@ -29,7 +29,7 @@ export interface Demand {
   /** Of all regions. */
   all(): Promise<readonly DemandRecord[]>;
   /** What copies in a region have to receive and to hold; null: not measured yet. */
-  ofCopies(region: RegionName): Promise<ReturnType<typeof loadOfCopies>>;
+  ofCopies(region: RegionName): Promise<ReturnType<typeof replicationLoad>>;
   /** Counts once more. */
   look(): Promise<void>;
 }
@@ -122,7 +122,7 @@ export function createDemand(
       const held = topology.dataStores.filter((one) =>
         one.members.some((member) => hostOf(member) === joining),
       );
-      return loadOfCopies(
+      return replicationLoad(
         await all(),
         held.map(({ name }) => name),
       );

@@ -263,7 +263,7 @@ export function createPerformer(options: PerformerOptions): Performer {
             revision: command.revision,
           };
           go(
-            parts.peers.ask(region, question, within(command.timeoutMs)).then(
+            parts.peers.requestPromise(region, question, within(command.timeoutMs)).then(
               (answer) =>
                 tell({
                   kind: "peer-answered",
@@ -281,7 +281,7 @@ export function createPerformer(options: PerformerOptions): Performer {
         const notice = { member: command.member, ...command.told };
         // An agent that misses the message reads the same in the store.
         for (const region of command.regions)
-          go(parts.peers.tell(region, notice, within(command.timeoutMs)).catch(() => undefined));
+          go(parts.peers.sendSeal(region, notice, within(command.timeoutMs)).catch(() => undefined));
         return;
       }
       case "answer-peer":

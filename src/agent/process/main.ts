@@ -191,7 +191,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     const former = life;
     life = await start(next, former);
     inForce = next;
-    listening.answerBy(life.api);
+    listening.delegateTo(life.api);
     await former
       .close()
       .catch((error: Error) =>

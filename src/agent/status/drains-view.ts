@@ -17,7 +17,7 @@ function viewDrain({ routing }: AgentState, { region, service, order }: DrainRec
   const { regions = {}, services = {} } = routing.signed?.table ?? {};
   const isServed = (name: string) =>
     regions[region] !== "drained" && services[name]?.targets.some((target) => target.region === region);
-  const meant = service === null ? Object.keys(services) : [service];
+  const affected = service === null ? Object.keys(services) : [service];
   const isPaused =
     order.version !== undefined &&
     order.percent < 100 &&
@@ -27,7 +27,7 @@ function viewDrain({ routing }: AgentState, { region, service, order }: DrainRec
     ...(isHostScope(region) && { isOfHost: true }),
     ...(isPaused && { isPaused }),
     service,
-    staying: order.percent < 100 || order.version !== undefined ? [] : meant.filter(isServed),
+    staying: order.percent < 100 || order.version !== undefined ? [] : affected.filter(isServed),
   };
 }
 

@@ -4,8 +4,8 @@ import type { Clock } from "../../ports/clock.ts";
 import { sleep } from "../../runtime/waiting.ts";
 
 /** From an event of the machine to the screen: this, and the network. */
-const lookEveryMs = 100;
-const tellEveryMs = 1000;
+const pollEveryMs = 100;
+const publishEveryMs = 1000;
 
 /** These fields change constantly, so they do not count as a change. */
 const ages = new Set([
@@ -26,31 +26,31 @@ const ages = new Set([
 /** `complete` adds the derived fields, and is called only for a status that is sent. */
 export function createLiveView(
   clock: Clock,
-  look: () => StatusView,
+  readStatus: () => StatusView,
   complete: (view: StatusView) => StatusView,
 ) {
   let round: Promise<StatusView | null> | null = null;
   let last = "";
-  let toldAt = 0;
+  let publishedAt = 0;
 
   /** Resolves with null if there is nothing new. */
-  const lookSoon = async () => {
-    await sleep(clock, lookEveryMs);
+  const schedulePoll = async () => {
+    await sleep(clock, pollEveryMs);
     round = null;
-    const view = look();
+    const view = readStatus();
     const shown = JSON.stringify(view, (name, value: unknown) => (ages.has(name) ? undefined : value));
-    if (shown === last && clock.now() - toldAt < tellEveryMs) return null;
+    if (shown === last && clock.now() - publishedAt < publishEveryMs) return null;
     last = shown;
-    toldAt = clock.now();
+    publishedAt = clock.now();
     return complete(view);
   };
 
   return {
     /** Yields the first status immediately. Ends when the signal aborts. */
     async *watch(signal: AbortSignal): AsyncIterable<StatusView> {
-      if (!signal.aborted) yield complete(look());
+      if (!signal.aborted) yield complete(readStatus());
       while (!signal.aborted) {
-        round ??= lookSoon();
+        round ??= schedulePoll();
         const view = await round;
         if (view) yield view;
       }

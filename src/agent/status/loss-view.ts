@@ -31,8 +31,8 @@ export function lossesOf(
       name !== lease?.holder &&
       !(reports.get(name)?.state === "standby" && wasSeenAlive(state, hostOf(place))),
   );
-  const isBegun = lease?.lossAt !== undefined && (lease.phase !== "claimed" || lease.lossAt < lease.epoch);
-  const away = isBegun ? lossesAway(dataStore, gone, reports, lease) : [];
+  const hasStarted = lease?.lossAt !== undefined && (lease.phase !== "claimed" || lease.lossAt < lease.epoch);
+  const away = hasStarted ? lossesAway(dataStore, gone, reports, lease) : [];
   return losses.length + away.length === 0 ? {} : { losses: [...losses, ...away] };
 }
 
@@ -67,9 +67,9 @@ export function asyncCommitsText({
   early = [],
 }: Pick<MemberReport, "early"> = {}): Pick<DataStoreView, "early"> {
   if (early.length === 0) return {};
-  const mends = early.map(({ mend }) => mend).join("; ");
+  const fixes = early.map(({ mend }) => mend).join("; ");
   const causes = [...new Set(early.map(({ cause = "synchronous_commit" }) => cause))].join("; ");
   return {
-    early: `commits of ${describeNames(early.map(({ who }) => who))} wait for no standby (${causes}), and a failover loses the latest of them; to fix that: ${mends}`,
+    early: `commits of ${describeNames(early.map(({ who }) => who))} wait for no standby (${causes}), and a failover loses the latest of them; to fix that: ${fixes}`,
   };
 }

@@ -21,7 +21,7 @@ export interface MemberFacts {
   /** Undefined if the member's agent has not reported on it. */
   readonly report: MemberReport | undefined;
   /** Whether its agent has ever reported. */
-  readonly isHeard: boolean;
+  readonly isReporting: boolean;
   /** Whether its agent has stopped reporting, so that `report` may be outdated. */
   readonly isSilent: boolean;
   readonly reports: ReadonlyMap<MemberName, MemberReport | undefined>;
@@ -101,8 +101,8 @@ function pendingText({ dataStore: { name }, report }: MemberFacts): string {
 }
 
 /** Without a report, the agent could not open the member: only its log knows why. */
-function becauseText({ member, report, isHeard }: MemberFacts): string {
-  if (report || !isHeard) return report?.because ?? "";
+function becauseText({ member, report, isReporting }: MemberFacts): string {
+  if (report || !isReporting) return report?.because ?? "";
   return `the agent of ${hostOf(member)} runs without this member, and logs the reason: on its host run "journalctl -u holdfast-agent -n 50"`;
 }
 

@@ -112,10 +112,10 @@ function ofStore(
   }
   if (primary === null) {
     const isCopy = members.some(({ region, role }) => lost.includes(region) && role === "standby");
-    const isLed = store.phase !== "none" && store.phase !== "released";
-    if (isLed && ofVotes(topology, view, lost).length > 0)
+    const isManaged = store.phase !== "none" && store.phase !== "released";
+    if (isManaged && ofVotes(topology, view, lost).length > 0)
       return [{ severity: "down", text: `writes to ${name} stay stopped until a region is back` }];
-    return isLed && isCopy
+    return isManaged && isCopy
       ? [{ severity: "worse", text: `${name} would lose a standby that may take over` }]
       : [];
   }

@@ -19,8 +19,8 @@ function besideOf({ localProcesses = {} }: AgentState): Readonly<Record<string, 
 }
 
 /** Returns null if the agent never wrote its record. */
-function versionOf(said: { readonly version?: string | undefined } | undefined): string | null {
-  return said ? (said.version ?? firstVersion) : null;
+function versionOf(reported: { readonly version?: string | undefined } | undefined): string | null {
+  return reported ? (reported.version ?? firstVersion) : null;
 }
 
 /** A takeover that waited for this agent has begun by then. */

@@ -45,14 +45,14 @@ export function storeLostFor({ lastStoreWriteAt, timing }: AgentState, now: Inst
   return timing.storeLostMs < unseenMs ? unseenMs : null;
 }
 
-const askAnother = "ask another agent (holdfast status --agent REGION)";
+const otherAgentHint = "ask another agent (holdfast status --agent REGION)";
 
 function unserved(state: AgentState, store: DataStoreView, now: InstantMs): string {
   const { lease, dataStore } = state.dataStores[store.name] as DataStoreState;
   if (dataStore.shared && state.storeLoaded && store.phase !== "none")
     return `${store.members[0]?.region} accepts no writes to ${dataStore.shared.of}, and its clients write in another region${store.holding && `: ${store.holding}`}`;
   if (!state.storeLoaded)
-    return `this agent does not know whether writes to ${store.name} are served: it has not read the control store since it started; ${askAnother}`;
+    return `this agent does not know whether writes to ${store.name} are served: it has not read the control store since it started; ${otherAgentHint}`;
   if (store.isPausePlanned)
     return `writes to ${store.name} wait for a planned change of its PostgreSQL version`;
   // ADOPT-5
@@ -60,10 +60,10 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
     const report = reportOf(state, dataStore, name);
     return report?.follows ? [{ name, adoptable: report.adoptable, address: report.follows.address }] : [];
   });
-  const heir = copies.find(({ adoptable }) => adoptable);
+  const successor = copies.find(({ adoptable }) => adoptable);
   const [copy] = copies;
-  if (heir && store.phase !== "committed")
-    return `writes to ${store.name} are being handed over from ${heir.address} to ${heir.name}${store.holding && `: ${store.holding}`}`;
+  if (successor && store.phase !== "committed")
+    return `writes to ${store.name} are being handed over from ${successor.address} to ${successor.name}${store.holding && `: ${store.holding}`}`;
   if (copy && store.phase !== "committed")
     return `writes to ${store.name} are served by ${copy.address}, which Holdfast does not run; "holdfast adopt ${store.name} --finish" hands them over`;
   // ADOPT-2
@@ -76,9 +76,9 @@ function unserved(state: AgentState, store: DataStoreView, now: InstantMs): stri
     const why = store.holding || "there is no primary";
     return `writes to ${store.name} are NOT served: ${why}`;
   }
-  const unheardMs = storeLostFor(state, now);
-  if (unheardMs !== null)
-    return `this agent does not know whether writes to ${store.name} are served: it has had no response from the control store for ${describeSpan(unheardMs)}; ${askAnother}`;
+  const silentMs = storeLostFor(state, now);
+  if (silentMs !== null)
+    return `this agent does not know whether writes to ${store.name} are served: it has had no response from the control store for ${describeSpan(silentMs)}; ${otherAgentHint}`;
   const leader = state.agents[hostOfMember(dataStore, lease.record.holder) ?? ""];
   const silent = `${store.holder} (epoch ${store.epoch}) has been silent for ${atLeast(leader)}${describeSpan(now - lease.seenAt)}`;
   return `writes to ${store.name} are NOT served: ${silent}; ${store.holding || "its lease has expired, and another member may take over"}`;
@@ -117,21 +117,21 @@ function standbyTakeoverOf(
   gone: readonly HostName[],
   lost: readonly HostName[],
 ): TakeoverView {
-  const unheardMs = storeLostFor(state, now);
-  if (unheardMs !== null)
+  const silentMs = storeLostFor(state, now);
+  if (silentMs !== null)
     return none(
-      `no member can take over until the control store answers: ${state.self} has had no response from it for ${describeSpan(unheardMs)}`,
+      `no member can take over until the control store answers: ${state.self} has had no response from it for ${describeSpan(silentMs)}`,
     );
   const { mode, regions } = state.topology;
   const { dataStore, lease } = state.dataStores[store.name] as DataStoreState;
   const voters = votersOn(lease?.record ?? {}, state.topology);
-  const isHeard = (name: HostName) =>
+  const isReporting = (name: HostName) =>
     name === state.self || (wasSeenAlive(state, name) && !gone.includes(name));
-  const votes = countVotes(voters, (name) => !lost.includes(name) && isHeard(name));
+  const votes = countVotes(voters, (name) => !lost.includes(name) && isReporting(name));
   const quorum = majorityOf(voters);
   const awaited = voters
     .flat()
-    .filter((name) => !isHeard(name) && !gone.includes(name) && isAwaited(state, name, now));
+    .filter((name) => !isReporting(name) && !gone.includes(name) && isAwaited(state, name, now));
   if (awaited.length > 0)
     return none(
       `it is not known yet which member takes over: the agent of ${state.self} has just started, and has no report from ${describeNames(awaited)}`,
@@ -143,7 +143,7 @@ function standbyTakeoverOf(
     (one) =>
       one.streaming &&
       isLeft(one.name) &&
-      isHeard(hostOf(one)) &&
+      isReporting(hostOf(one)) &&
       followers.some(({ member }) => member === one.name),
   );
   const isProvable =
@@ -174,30 +174,30 @@ function standbyTakeoverOf(
           reportOf(state, dataStore, one.name)?.streaming === false)),
   );
   // A standby keeps streaming while its agent is stopped, but is neither sealed nor promoted.
-  const tended = streaming.filter((one) => isHeard(hostOf(one)));
+  const withLiveAgent = streaming.filter((one) => isReporting(hostOf(one)));
   const needed = isAsynchronous ? 1 : sealsNeeded(store.durable);
   const isFull = ({ name }: MemberView) => reportOf(state, dataStore, name)?.full === true;
-  const whole = [...tended, ...following].filter(
+  const whole = [...withLiveAgent, ...following].filter(
     (one) => !one.damaged && !isFull(one) && !hasUnresponsiveGate(one),
   );
   // An operator cannot order a failover without enough votes, or to the WAL copy.
   const isAlone =
     walCopy !== undefined &&
-    store.members.every((one) => !isLeft(one.name) || !isHeard(hostOf(one)) || one.state === "stopped");
-  const nobody =
+    store.members.every((one) => !isLeft(one.name) || !isReporting(hostOf(one)) || one.state === "stopped");
+  const noSuccessorText =
     votes < quorum || isAlone ? "no member can take over" : "no member can take over without an operator";
   if (standbys.length === 0 && isAsynchronous)
-    return none(`${nobody}: no standby of the new primary streams yet`);
+    return none(`${noSuccessorText}: no standby of the new primary streams yet`);
   if (acknowledgements === 0 && !isAsynchronous)
-    return none(`${nobody}: no standby provably holds every acknowledged write`);
+    return none(`${noSuccessorText}: no standby provably holds every acknowledged write`);
   if (streaming.length < needed)
     return none(
-      `${nobody}: ${streaming.length} of ${standbys.length} ${walCopy ? "copies" : "standbys"} that commits may wait for are streaming, but ${needed} must stream to prove that no write is lost`,
+      `${noSuccessorText}: ${streaming.length} of ${standbys.length} ${walCopy ? "copies" : "standbys"} that commits may wait for are streaming, but ${needed} must stream to prove that no write is lost`,
     );
-  if (tended.length < needed) {
-    const silent = streaming.filter((one) => !tended.includes(one)).map(hostOf);
+  if (withLiveAgent.length < needed) {
+    const silent = streaming.filter((one) => !withLiveAgent.includes(one)).map(hostOf);
     return none(
-      `${nobody}: ${describeNames(silent)} ${silent.length === 1 ? "has a standby, but its agent is silent" : "have standbys, but their agents are silent"}`,
+      `${noSuccessorText}: ${describeNames(silent)} ${silent.length === 1 ? "has a standby, but its agent is silent" : "have standbys, but their agents are silent"}`,
     );
   }
   const reports = whole.flatMap(({ name }) => {
@@ -206,36 +206,37 @@ function standbyTakeoverOf(
   });
   const refused = whole.map(({ name }) => whyNotPermitted(dataStore, regions, name));
   const permitted = whole.filter((_, at) => refused[at] === "");
-  const [heir] = rankSuccessors(rankingFacts(state, dataStore, store, new Map(reports)), permitted);
-  const shutOff = tended.find(hasUnresponsiveGate);
-  if (!heir && shutOff) return none(`no member can serve clients: ${unresponsiveGateText(shutOff.name)}`);
+  const [successor] = rankSuccessors(rankingFacts(state, dataStore, store, new Map(reports)), permitted);
+  const shutOff = withLiveAgent.find(hasUnresponsiveGate);
+  if (!successor && shutOff)
+    return none(`no member can serve clients: ${unresponsiveGateText(shutOff.name)}`);
   const away = store.members.filter(({ name }) => isLeft(name) && !standbys.includes(name));
-  if (!heir && away.length > 0 && whole.some(({ name }) => name === walCopy?.name)) {
+  if (!successor && away.length > 0 && whole.some(({ name }) => name === walCopy?.name)) {
     const returns = away.map((one) =>
-      isHeard(hostOf(one)) ? `${one.name} has caught up` : `${hostOf(one)} is back`,
+      isReporting(hostOf(one)) ? `${one.name} has caught up` : `${hostOf(one)} is back`,
     );
     return none(
       `no member can take over until ${returns.join(" or ")}; ${walCopy?.name} in ${walCopy?.region} gets each commit before it is acknowledged`,
     );
   }
-  if (!heir)
+  if (!successor)
     return none(
-      `${nobody}: ${refused[0] ?? "the standbys with every acknowledged write are damaged, or their disks are full"}`,
+      `${noSuccessorText}: ${refused[0] ?? "the standbys with every acknowledged write are damaged, or their disks are full"}`,
     );
-  const { region } = heir;
+  const { region } = successor;
   if (votes < quorum)
     return none(`no member can take over: only ${votes} of the other regions can vote, ${quorum} are needed`);
   // The decision compares positions, so a published standby competes whether or not it was last reported as streaming.
   const rivals = store.members
     .filter(({ name, damaged }) => standbys.includes(name) && !damaged)
     .filter(({ name }) => whyNotPermitted(dataStore, regions, name) === "")
-    .filter((one) => one.region !== region && isLeft(one.name) && isHeard(hostOf(one)));
+    .filter((one) => one.region !== region && isLeft(one.name) && isReporting(hostOf(one)));
   const alternatives = [...new Set(rivals.map((one) => one.region))];
-  const who = region === store.primary?.region ? heir.name : region;
+  const who = region === store.primary?.region ? successor.name : region;
   const outcome = {
     region,
     alternatives,
-    ...(hasMultiHostRegion(dataStore) && { member: heir.name }),
+    ...(hasMultiHostRegion(dataStore) && { member: successor.name }),
   };
   const rival = alternatives.length === 1 ? alternatives[0] : "another region";
   const other = alternatives.length === 0 ? "" : `; ${rival} instead, if it is ahead`;
@@ -250,7 +251,7 @@ function standbyTakeoverOf(
     : early.length > 0
       ? `, and loses the latest commits of ${describeNames(early.map(({ who }) => who))}, which wait for no standby`
       : ` (${streaming.map(({ name }) => name).join(" and ")} ${streaming.length === 1 ? "holds" : "together hold"} every acknowledged write${since}${remarks.some(({ key }) => key === unloggedKey) ? " except those to unlogged tables" : ""})`;
-  const text = `${who} takes over${loss}${replayText(heir)}${other}`;
+  const text = `${who} takes over${loss}${replayText(successor)}${other}`;
   const isKnown = outcome.member && early.length === 0 && !remarks.some(({ key }) => key === unloggedKey);
   return {
     ...outcome,
@@ -261,11 +262,11 @@ function standbyTakeoverOf(
 }
 
 /** What delays the promotion; empty if that takes only milliseconds. */
-function replayText(heir: MemberView): string {
-  const left = hasLargeReplayBacklog(heir.replayLagBytes)
-    ? ` after it has replayed ${describeSize(heir.replayLagBytes ?? 0)} of WAL`
+function replayText(successor: MemberView): string {
+  const left = hasLargeReplayBacklog(successor.replayLagBytes)
+    ? ` after it has replayed ${describeSize(successor.replayLagBytes ?? 0)} of WAL`
     : "";
-  return heir.replayHeldBy === undefined
+  return successor.replayHeldBy === undefined
     ? left
     : `${left}; only then does Holdfast terminate what blocks its replay`;
 }
@@ -283,10 +284,10 @@ export function lastSeen(
   now: InstantMs,
   isFollowed = true,
 ): string {
-  const unheardMs = host === self ? 0 : now - (agents[host]?.seenAt ?? now);
-  if (unheardMs <= (isFollowed ? Math.max(lateMinMs, 2 * heartbeatMs) : 1.5 * heartbeatMs)) return "";
+  const silentMs = host === self ? 0 : now - (agents[host]?.seenAt ?? now);
+  if (silentMs <= (isFollowed ? Math.max(lateMinMs, 2 * heartbeatMs) : 1.5 * heartbeatMs)) return "";
   // Whole seconds: the status is sent again whenever a sentence changes.
-  return `last heard ${atLeast(agents[host])}${describeSpan(Math.ceil(unheardMs / 1000) * 1000)} ago`;
+  return `last heard ${atLeast(agents[host])}${describeSpan(Math.ceil(silentMs / 1000) * 1000)} ago`;
 }
 
 /** A newly started agent does not know the age of another agent's last report. */

@@ -16,12 +16,12 @@ export function withStoreLeft(
 ): TakeoverView {
   if (takeover.region === null || store.kind !== "etcd" || silent.length === 0) return takeover;
   const addresses = new Set(lost.map((name) => hostNamed({ regions }, name)?.agent.host));
-  const answering = store.endpoints.filter((url) => !silent.includes(url));
+  const responding = store.endpoints.filter((url) => !silent.includes(url));
   const left =
-    answering.length -
-    [...addresses].filter((host) => answering.some((url) => hostIn(url).replace(/^\[|\]$/g, "") === host))
+    responding.length -
+    [...addresses].filter((host) => responding.some((url) => hostIn(url).replace(/^\[|\]$/g, "") === host))
       .length;
-  if (store.endpoints.length < 2 * left || left === answering.length) return takeover;
+  if (store.endpoints.length < 2 * left || left === responding.length) return takeover;
   const text = `no member can take over: the control store would keep ${left} of its ${store.endpoints.length} members`;
   return { region: null, needs: "repair", text };
 }

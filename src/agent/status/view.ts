@@ -54,17 +54,17 @@ export function shownStatus(
   const seen = links?.() ?? [];
   const now = clock.now();
   const goneMs = goneAfterMs(state);
-  const isUnheard = (name: HostName) =>
+  const isSilentHost = (name: HostName) =>
     name !== state.self &&
     storeLostFor(state, now) === null &&
     goneMs < now - (state.agents[name]?.seenAt ?? now) &&
     goneMs < (silence?.(name) ?? Number.POSITIVE_INFINITY);
-  const unheard = votersOf(state.topology).filter(isUnheard);
+  const silentVoters = votersOf(state.topology).filter(isSilentHost);
   // An agent that stops cleanly may be back soon, so it triggers no page yet. But no predicted takeover
   // relies on it.
-  const gone = unheard.filter((name) => typeof silence?.(name) === "number");
+  const gone = silentVoters.filter((name) => typeof silence?.(name) === "number");
   const silentStoreMembers = store.silentMembers?.() ?? [];
-  const view = viewStatus(state, now, unheard, silentStoreMembers, isSettled, gone);
+  const view = viewStatus(state, now, silentVoters, silentStoreMembers, isSettled, gone);
   const clientCertificates = Object.entries(state.localProcesses ?? {}).flatMap(
     ([name, { certificates = {} }]) =>
       Object.entries(certificates).map(([file, endsAt]) => ({
@@ -199,29 +199,29 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
   const [leader] = [...reports.values()]
     .filter((report) => report?.state === "primary")
     .sort((a, b) => (b?.epoch ?? 0) - (a?.epoch ?? 0));
-  const leads = record?.phase === "committed" && isHeld(state, known, now) ? record.holder : null;
+  const leaseHolder = record?.phase === "committed" && isHeld(state, known, now) ? record.holder : null;
   return {
     name: dataStore.name,
     ...(dataStore.shared && { partOf: dataStore.shared.of }),
     epoch: record?.epoch ?? 0,
     phase: record?.phase ?? "none",
     primary:
-      leads === null
+      leaseHolder === null
         ? null
         : {
-            member: leads,
-            ...hostLocationOf(dataStore.members.find(({ name }) => name === leads) ?? { region: "" }),
+            member: leaseHolder,
+            ...hostLocationOf(dataStore.members.find(({ name }) => name === leaseHolder) ?? { region: "" }),
           },
     holder: record && record.phase !== "vacant" ? record.holder : null,
     leaseLeftMs:
       lease && lease.record.phase !== "vacant"
         ? Math.max(0, expiresAt(lease, state.topology.profile) - now)
         : null,
-    ...(record && leads !== null && fittedText(state, record, hostOfMember(dataStore, leads))),
-    ...(lease && leads === null && { unledMs: now - lease.seenAt }),
+    ...(record && leaseHolder !== null && fittedText(state, record, hostOfMember(dataStore, leaseHolder))),
+    ...(lease && leaseHolder === null && { unledMs: now - lease.seenAt }),
     ...(storeLostFor(state, now) === null && isInPlannedPause(known, now) && { isPausePlanned: true }),
     frozen: holderState !== null && holderState.frozen !== "",
-    ...(record && leads !== null && stalledText(state, dataStore, record, reports, now)),
+    ...(record && leaseHolder !== null && stalledText(state, dataStore, record, reports, now)),
     ...(dataStore.replication === "synchronous" && dataStore.rpoMs === 0 && { isRpoZero: true }),
     ...(dataStore.strict && { isStrict: true }),
     durable: {
@@ -231,11 +231,21 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     members: dataStore.members.map((member): MemberView => {
       const report = reports.get(member.name);
       const agent = state.agents[hostOf(member)]?.record;
-      const isHeard = agent !== undefined && !agent.isExcluded;
+      const isReporting = agent !== undefined && !agent.isExcluded;
       const isSilent = hostOf(member) !== state.self && !wasSeenAlive(state, hostOf(member));
-      const facts = { dataStore, member, report, isHeard, isSilent, reports, leader, head, lease: record };
+      const facts = {
+        dataStore,
+        member,
+        report,
+        isReporting,
+        isSilent,
+        reports,
+        leader,
+        head,
+        lease: record,
+      };
       const remarks = [
-        ...unheardRemark(state, hostOf(member), now),
+        ...silentAgentRemark(state, hostOf(member), now),
         ...storageDiagnostics(member.name, reports, record),
         ...diagnoseMember(facts),
       ];
@@ -274,12 +284,12 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     ...lossesOf(state, dataStore, reports, record),
     ...(dataStore.replication === "synchronous" && asyncCommitsText(leader)),
     ...passwordsText(state, dataStore, reports),
-    ...heldBy(state, known, leads !== null, now),
-    ...(leads !== null && storageHolding(state, dataStore, leads, reports)),
+    ...heldBy(state, known, leaseHolder !== null, now),
+    ...(leaseHolder !== null && storageHolding(state, dataStore, leaseHolder, reports)),
   };
 }
 
-function unheardRemark(state: AgentState, host: HostName, now: InstantMs): readonly MemberDiagnostic[] {
+function silentAgentRemark(state: AgentState, host: HostName, now: InstantMs): readonly MemberDiagnostic[] {
   const text = lastSeen(state, host, now);
   return text === "" ? [] : [{ key: "unheard", urgency: null, text }];
 }
@@ -300,7 +310,7 @@ function viewWalCopy(
     {};
   return {
     ...{ name, ...hostLocationOf(place), state: report?.state ?? "unknown", role: "none" },
-    remarks: unheardRemark(state, host, now),
+    remarks: silentAgentRemark(state, host, now),
     ...{ position: report?.position ?? 0, epoch: report?.epoch ?? 0, sealed: report?.seal != null },
     lagBytes: report ? Math.max(0, head - Math.max(report.position, flushed)) : null,
     streaming: isStreaming(state, dataStore, holder, name) && wasSeenAlive(state, host),
@@ -338,8 +348,8 @@ function stalledText(
   const isFollowed = members.some(
     (member) => member !== leader && reportOf(state, dataStore, member.name)?.streaming,
   );
-  const heard = leader && !isStoreLost ? lastSeen(state, hostOf(leader), now, isFollowed) : "";
-  if (heard) return { stalled: `${holder} was ${heard}` };
+  const lastSeenText = leader && !isStoreLost ? lastSeen(state, hostOf(leader), now, isFollowed) : "";
+  if (lastSeenText) return { stalled: `${holder} was ${lastSeenText}` };
   // Without the store the last report of another region may be long outdated.
   const measured =
     isStoreLost && hostOfMember(dataStore, holder) !== state.self ? null : waitingCommits(lease, reports);
@@ -365,7 +375,7 @@ function stalledText(
 function heldBy(
   state: AgentState,
   { dataStore, lease, waitReason, local, pendingDecision, member }: DataStoreState,
-  isLed: boolean,
+  hasPrimary: boolean,
   now: InstantMs,
 ): Pick<DataStoreView, "holding" | "asks"> {
   const { record } = lease ?? {};
@@ -381,7 +391,8 @@ function heldBy(
     holding: own,
     ...(pendingDecision && pendingDecision.because === own && { asks: pendingDecision.decision }),
   };
-  if (isLed || claim !== "" || mine.asks || (hasMember && local.inspection?.state === "standby")) return mine;
+  if (hasPrimary || claim !== "" || mine.asks || (hasMember && local.inspection?.state === "standby"))
+    return mine;
   const others = dataStore.members.map(hostOf).flatMap((host) => {
     const record = host !== state.self && wasSeenAlive(state, host) ? state.agents[host]?.record : undefined;
     const why = record?.holding[dataStore.name];

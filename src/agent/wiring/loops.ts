@@ -34,13 +34,13 @@ export function startInspections(
 ) {
   // Not derived from the renewal interval, because a fitted lease renews as often as its host requires.
   const paceMs = topology.profile.leaseMs / 5;
-  const calmEveryMs = Math.max(inspectEveryMs, Math.min(500, paceMs / 2));
+  const idleEveryMs = Math.max(inspectEveryMs, Math.min(500, paceMs / 2));
   const addMember = (name: MemberName, unit: MemberParts) => {
     const loop = inspectRound(
       parts,
       name,
       unit,
-      { everyMs: inspectEveryMs, calmEveryMs: isSynchronous(topology, name) ? calmEveryMs : inspectEveryMs },
+      { everyMs: inspectEveryMs, idleEveryMs: isSynchronous(topology, name) ? idleEveryMs : inspectEveryMs },
       (event) =>
         controller.tell(
           withRemarks(event, [
@@ -68,7 +68,7 @@ export function startHealthChecks(
   return startProbing({
     services: topology.services,
     everyMs: 500,
-    calmEveryMs: 1000,
+    idleEveryMs: 1000,
     isCautious: topology.profile.name === "cautious",
     hasSlowRequest: trafficFailover.hasSlowRequest,
     prober: parts.prober,

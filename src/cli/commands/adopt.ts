@@ -181,13 +181,13 @@ async function findObstacles(topology: Topology, store: DataStore, { tokenFile }
   return found;
 }
 
-const lookEveryMs = 200;
-const sayEveryMs = 5000;
+const pollEveryMs = 200;
+const reportEveryMs = 5000;
 
 async function follow(topology: Topology, store: DataStore, member: Member, options: Options): Promise<void> {
   const until = performance.now() + options.within;
-  const tell = progress();
-  let sayAt = performance.now() + 1000;
+  const showProgress = progress();
+  let reportAt = performance.now() + 1000;
   for (;;) {
     const adoption = adoptionOf(member);
     if (adoption === null || adoption.phase === "released")
@@ -204,14 +204,14 @@ async function follow(topology: Topology, store: DataStore, member: Member, opti
         `no agent has taken over ${member.name} yet, and the cluster runs as before; its agent takes it over as soon as the agents of all regions run: "holdfast status" shows what they wait for, "holdfast release ${store.name}" cancels the adoption`,
         exit.unreachable,
       );
-    if (sayAt < performance.now()) {
-      sayAt = performance.now() + sayEveryMs;
+    if (reportAt < performance.now()) {
+      reportAt = performance.now() + reportEveryMs;
       const view = await statusOf(topology, options.tokenFile);
       const holding = view?.dataStores.find((one) => one.name === store.name)?.holding;
       const text =
         view === null ? "waiting for an agent: start the agents of all regions" : `waiting: ${holding}`;
-      if (holding !== "" && !options.json) tell(text);
+      if (holding !== "" && !options.json) showProgress(text);
     }
-    await sleep(lookEveryMs);
+    await sleep(pollEveryMs);
   }
 }

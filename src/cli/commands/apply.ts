@@ -67,13 +67,13 @@ export function register(program: Command): void {
       if (options.confirm && options.takeBack)
         return reportError("give either --confirm or --take-back", exit.usage);
       if (options.print) return await print(options);
-      const isAnswer = options.confirm || options.takeBack;
-      if (isAnswer && file !== undefined)
+      const isDecision = options.confirm || options.takeBack;
+      if (isDecision && file !== undefined)
         return reportError(
           "--confirm and --take-back apply to the topology that is being rolled out: omit the file",
           exit.usage,
         );
-      await (isAnswer ? answer(options) : apply(file ?? defaultFile, options));
+      await (isDecision ? confirmOrRollBack(options) : apply(file ?? defaultFile, options));
     });
 }
 
@@ -83,7 +83,7 @@ async function print(options: Options): Promise<void> {
   process.stdout.write(text);
 }
 
-async function answer(options: Options): Promise<void> {
+async function confirmOrRollBack(options: Options): Promise<void> {
   const connection = connect(options);
   const { rollout } = await connection.ask((client) => client.topology());
   if (rollout === null || rollout.ended !== null)
@@ -101,8 +101,8 @@ async function apply(file: string, options: Options): Promise<void> {
   const loaded = requireTopology(file, { ...options, isStrict: true });
   if (!options.json) printWarnings(loaded);
   const connection = connectBy(file, options);
-  const asked = await connection.askEach((client) => client.topology());
-  const told = asked.flatMap(({ answer }) => answer ?? []);
+  const responses = await connection.askEach((client) => client.topology());
+  const views = responses.flatMap(({ answer }) => answer ?? []);
   const running = await connection.ask((client) => client.topology());
   const status = await connection.ask((client) => client.status());
   const before = compileFor(file, running.text);
@@ -111,16 +111,16 @@ async function apply(file: string, options: Options): Promise<void> {
       `the topology that ${running.region} runs cannot be read on this host: ${before}`,
       exit.invalid,
     );
-  const tried = await connection.askEach((client) => lacksOf(client, dataIn(loaded.text)));
-  const lacks = tried.flatMap(({ answer }) => answer ?? []);
-  const plan = planOf(before, loaded.topology, status, lacks);
-  const others = told.filter(({ digest }) => digest !== running.digest && digest !== loaded.topology.digest);
-  const say = (text: string) => {
+  const tried = await connection.askEach((client) => fetchUnmetRequirements(client, dataIn(loaded.text)));
+  const unmet = tried.flatMap(({ answer }) => answer ?? []);
+  const plan = planOf(before, loaded.topology, status, unmet);
+  const others = views.filter(({ digest }) => digest !== running.digest && digest !== loaded.topology.digest);
+  const report = (text: string) => {
     if (!options.json) process.stdout.write(`${text}\n`);
   };
   if (options.json && options.dryRun) process.stdout.write(`${JSON.stringify(plan, null, 2)}\n`);
   const keepsProfile = before.profile.name === loaded.topology.profile.name;
-  if (keepsProfile && [running, ...told].every(({ digest }) => digest === loaded.topology.digest)) {
+  if (keepsProfile && [running, ...views].every(({ digest }) => digest === loaded.topology.digest)) {
     // Until its rollout has ended, the topology can still be rolled back.
     const { rollout } = running;
     if (
@@ -130,46 +130,46 @@ async function apply(file: string, options: Options): Promise<void> {
       !options.dryRun
     )
       return await follow(connection, rollout.number, options, false);
-    const silent = asked
+    const silent = responses
       .filter(({ answer, region }) => answer === null && region !== running.region)
       .map(({ region }) => region);
     if (options.json && !options.dryRun) printJson(running.rollout);
-    return say(
+    return report(
       silent.length === 0
         ? "Every region runs this topology already."
         : `Every region that answers runs this topology already, and ${silent.join(", ")} applies it when it is back.`,
     );
   }
-  say(describePlan(plan, paintFor(process.stdout), loaded.text));
+  report(describePlan(plan, paintFor(process.stdout), loaded.text));
   for (const { region } of others)
-    say(
+    report(
       `\n${region} runs a different topology than ${running.region}: see "holdfast config diff ${file} --running"`,
     );
   if (plan.refused.length > 0) return reportError("\nnothing was changed", exit.refused);
   if (options.dryRun) return;
   // Prompt even if the plan is written to a file or a pager.
-  const hasPerson = canAsk() && file !== "-" && !options.json;
-  if (hasPerson && !options.yes) {
-    const answer = await promptUser("\nApply it? [y/N] ");
-    if (!isYes(answer))
-      return reportError("nothing was changed", answer === null ? exit.interrupted : exit.refused);
+  const isInteractive = canAsk() && file !== "-" && !options.json;
+  if (isInteractive && !options.yes) {
+    const input = await promptUser("\nApply it? [y/N] ");
+    if (!isYes(input))
+      return reportError("nothing was changed", input === null ? exit.interrupted : exit.refused);
   }
-  const isAsked = hasPerson && options.wait;
+  const shouldPrompt = isInteractive && options.wait;
   const view = await connection.ask((client) =>
     client.changeTopology({
       act: "apply",
       text: loaded.text,
       after: running.digest,
-      confirmWithinMs: options.confirmWithin ?? (isAsked ? confirmWithinMs : 0),
+      confirmWithinMs: options.confirmWithin ?? (shouldPrompt ? confirmWithinMs : 0),
       by: userName(),
       why: options.reason ?? "",
     }),
   );
   const number = view.rollout?.number ?? 0;
-  say(
+  report(
     `\nTopology ${number} is being rolled out; Ctrl-C does not stop it, "holdfast config apply --take-back" does`,
   );
-  if (options.wait) await follow(connection, number, options, false, isAsked);
+  if (options.wait) await follow(connection, number, options, false, shouldPrompt);
   else if (options.json) printJson(view.rollout);
 }
 
@@ -189,58 +189,58 @@ function dataIn(text: string): string {
  * Returns null if the agent is too old, the user lacks permission, or there is no response. The plan does not
  * depend on the result.
  */
-async function lacksOf(client: AgentClient, text: string): Promise<UnmetRequirements | null> {
+async function fetchUnmetRequirements(client: AgentClient, text: string): Promise<UnmetRequirements | null> {
   const view = await orNotYet(client.changeTopology({ act: "try", text }));
   return view?.lacks ?? null;
 }
 
-/** Prints each step until the rollout finishes. With `wantsBack`, a rollback counts as success. */
+/** Prints each step until the rollout finishes. With `wantsRollback`, a rollback counts as success. */
 async function follow(
   connection: Connection,
   number: number,
   options: Options,
-  wantsBack: boolean,
-  isAsked = false,
+  wantsRollback: boolean,
+  shouldPrompt = false,
 ): Promise<void> {
-  const say = (text: string) => {
+  const report = (text: string) => {
     if (!options.json) process.stdout.write(`${text}\n`);
   };
   // An operator who confirms or rolls back needs only the result.
-  let reached = options.confirm || wantsBack ? Number.POSITIVE_INFINITY : 0;
-  let heardAt = Date.now();
+  let reached = options.confirm || wantsRollback ? Number.POSITIVE_INFINITY : 0;
+  let lastSeenAt = Date.now();
   for (;;) {
     const view: TopologyView | null = await orNotYet(connection.ask((client) => client.topology()));
     const rollout = view?.rollout?.number === number ? view.rollout : null;
-    if (rollout !== null) heardAt = Date.now();
-    else if (silentMaxMs < Date.now() - heardAt)
+    if (rollout !== null) lastSeenAt = Date.now();
+    else if (silentMaxMs < Date.now() - lastSeenAt)
       return reportError(
         `no agent reports the outcome of topology ${number}: see "holdfast status"`,
         exit.unknown,
       );
     if (rollout !== null && rollout.ended === null && reached < rollout.reached) {
       reached = rollout.reached;
-      say(`${rollout.regions[reached - 1]} is applying it (${reached} of ${rollout.regions.length})`);
+      report(`${rollout.regions[reached - 1]} is applying it (${reached} of ${rollout.regions.length})`);
     }
     if (rollout?.ended) {
       if (options.json) printJson(rollout);
-      const isDone = (rollout.ended.how === "taken-back") === wantsBack;
-      if (isDone && wantsBack && !(await poll(200, silentMaxMs, () => isRolledBack(connection, number))))
+      const isDone = (rollout.ended.how === "taken-back") === wantsRollback;
+      if (isDone && wantsRollback && !(await poll(200, silentMaxMs, () => isRolledBack(connection, number))))
         return reportError(
           `the rollback is recorded, but an agent may still run topology ${number}: see "holdfast status"`,
           exit.unknown,
         );
-      if (rollout.ended.how === "kept" && rollout.confirmWithinMs === 0) await tellRefused(connection);
-      return isDone ? say(lastSentence(rollout)) : reportError(lastSentence(rollout), exit.failed);
+      if (rollout.ended.how === "kept" && rollout.confirmWithinMs === 0) await printRefusals(connection);
+      return isDone ? report(lastSentence(rollout)) : reportError(lastSentence(rollout), exit.failed);
     }
-    if (rollout && awaitsPerson(rollout) && options.confirm !== true) {
+    if (rollout && awaitsOperator(rollout) && options.confirm !== true) {
       const left = describeSpan(rollout.confirmWithinMs);
-      await tellRefused(connection);
+      await printRefusals(connection);
       if (options.json) return printJson(rollout);
-      if (!isAsked)
-        return say(
+      if (!shouldPrompt)
+        return report(
           `Every region that answers has topology ${number}. Confirm it within ${left}, or it is rolled back: holdfast config apply --confirm`,
         );
-      const keeps = await asksToKeep(left);
+      const keeps = await promptToKeep(left);
       if (keeps === null)
         return reportError(
           `Topology ${number} is rolled back within ${left}, unless you run: holdfast config apply --confirm`,
@@ -263,14 +263,14 @@ async function isRolledBack(connection: Connection, number: number): Promise<boo
 }
 
 /** Prints what a member could not apply and runs without, such as an extension that its host lacks. */
-async function tellRefused(connection: Connection): Promise<void> {
+async function printRefusals(connection: Connection): Promise<void> {
   const status = await orNotYet(connection.ask((client) => client.status()));
   for (const { refused } of status?.dataStores.flatMap(({ members }) => members) ?? [])
     if (refused) process.stderr.write(`warning: ${refused}\n`);
 }
 
 /** Whether every region has run the topology for long enough, and an operator must now confirm it. */
-function awaitsPerson({ reached, regions, confirmWithinMs, confirmedBy, isWell }: RolloutView): boolean {
+function awaitsOperator({ reached, regions, confirmWithinMs, confirmedBy, isWell }: RolloutView): boolean {
   return reached === regions.length && isWell && 0 < confirmWithinMs && confirmedBy === "";
 }
 
@@ -283,19 +283,19 @@ function lastSentence({ number, ended }: RolloutView): string {
   return `Topology ${number} ${how}: ${ended?.because}${more}`;
 }
 
-const isYes = (answer: string | null) => /^y(es)?$/i.test(answer ?? "");
+const isYes = (input: string | null) => /^y(es)?$/i.test(input ?? "");
 
 /**
  * Asks again after invalid input, so that a typo cannot roll back a topology. Returns null if the operator
  * quits the prompt.
  */
-async function asksToKeep(left: string): Promise<boolean | null> {
+async function promptToKeep(left: string): Promise<boolean | null> {
   for (;;) {
-    const answer = await promptUser(
+    const input = await promptUser(
       `Agents, members and endpoints work as before. Keep it? Without an answer it is rolled back in ${left}. [y/n] `,
     );
-    if (answer === null) return null;
-    if (isYes(answer)) return true;
-    if (/^no?$/i.test(answer)) return false;
+    if (input === null) return null;
+    if (isYes(input)) return true;
+    if (/^no?$/i.test(input)) return false;
   }
 }

@@ -35,7 +35,7 @@ export function register(program: Command): void {
       const paint = paintFor(process.stdout);
       const found = await newest(connection, options);
       for (const { line, entry } of found)
-        process.stdout.write(`${options.json ? line : tell(entry, paint)}\n`);
+        process.stdout.write(`${options.json ? line : formatEntry(entry, paint)}\n`);
       if (found.length === 0) process.stderr.write("no such entries\n");
     });
 
@@ -89,10 +89,13 @@ const orders = new Set([
   "restore",
 ]);
 
-function tell({ at, who, how, act, on, outcome, why, epoch, evidence }: AuditEntry, paint: Paint): string {
+function formatEntry(
+  { at, who, how, act, on, outcome, why, epoch, evidence }: AuditEntry,
+  paint: Paint,
+): string {
   const { says, confirmedBy, because, incident, request } = evidence;
   const name = says === undefined ? who : `${says} (${who})`;
-  const ink = outcome === "done" ? "green" : outcome === "refused" ? "red" : "yellow";
+  const colour = outcome === "done" ? "green" : outcome === "refused" ? "red" : "yellow";
   // The primary's agent may still refuse such an order. What it does is an entry of its own.
   const word =
     outcome === "done" && how !== "rule" && orders.has(act.split(" ")[0] ?? "") ? "ordered" : outcome;
@@ -102,20 +105,20 @@ function tell({ at, who, how, act, on, outcome, why, epoch, evidence }: AuditEnt
     ...(incident === undefined ? [] : [`incident ${incident}`]),
     ...(request === undefined ? [] : [`request ${request}`]),
   ];
-  const told = [why, because].filter((one) => one).join("; ");
-  const what = `${act}${on ? ` (${on})` : ""}${more.length > 0 ? `, ${more.join(", ")}` : ""}${told ? `: ${told}` : ""}`;
+  const reasons = [why, because].filter((one) => one).join("; ");
+  const what = `${act}${on ? ` (${on})` : ""}${more.length > 0 ? `, ${more.join(", ")}` : ""}${reasons ? `: ${reasons}` : ""}`;
   // A reason is user input, and must not be able to look like a separate entry.
-  return `${new Date(at).toISOString()}  ${paint(ink, word.padEnd(7))} ${paint("bold", visible(name))}: ${visible(what)}`;
+  return `${new Date(at).toISOString()}  ${paint(colour, word.padEnd(7))} ${paint("bold", visible(name))}: ${visible(what)}`;
 }
 
 /** Regions write at different moments: what is missing in one may be on its way there. */
-const looksMax = 5;
+const attemptsMax = 5;
 const againAfterMs = 1000;
 
 async function verify(options: ConnectOptions): Promise<void> {
   const connection = connect(options);
   let found = await compare(connection);
-  for (let look = 1; look < looksMax && found.isUneven; look++) {
+  for (let attempt = 1; attempt < attemptsMax && found.isUneven; attempt++) {
     await sleep(againAfterMs);
     found = await compare(connection);
   }
@@ -125,13 +128,13 @@ async function verify(options: ConnectOptions): Promise<void> {
   else {
     const paint = paintFor(process.stdout);
     for (const { region, entries } of counts) {
-      const own = flaws.filter((flaw) => flaw.region === region);
-      const lacks = late.find((one) => one.region === region);
+      const own = flaws.filter((defect) => defect.region === region);
+      const lagging = late.find((one) => one.region === region);
       process.stdout.write(
         own.length > 0
           ? own.map(({ because }) => `${paint("red", "✗")} ${region}: ${because}\n`).join("")
-          : lacks
-            ? `${paint("yellow", "?")} ${region}: ${entries} entries, unchanged, but it ${lacks.because}: is its agent cut off?\n`
+          : lagging
+            ? `${paint("yellow", "?")} ${region}: ${entries} entries, unchanged, but it ${lagging.because}: is its agent cut off?\n`
             : `${paint("green", "✓")} ${region}: ${entries} entries, intact\n`,
       );
     }
@@ -143,7 +146,7 @@ async function verify(options: ConnectOptions): Promise<void> {
 }
 
 async function compare(connection: Connection) {
-  const answers = await connection.askEach(async (client) => {
+  const responses = await connection.askEach(async (client) => {
     const lines: string[] = [];
     let written: number | undefined;
     for (let after = 0; ; ) {
@@ -155,9 +158,15 @@ async function compare(connection: Connection) {
       after = parseAuditEntry(last)?.n ?? after;
     }
   });
-  const copies = answers.flatMap(({ region, answer }): Copy[] => (answer ? [{ region, ...answer }] : []));
-  const flaws = verifyAuditCopies(copies, digest);
+  const copies = responses.flatMap(({ region, answer }): Copy[] => (answer ? [{ region, ...answer }] : []));
+  const defects = verifyAuditCopies(copies, digest);
   const late = findLaggingCopies(copies);
-  const isUneven = late.length > 0 || flaws.some(({ kind }) => kind === "cut");
-  return { copies, silent: answers.filter(({ answer }) => answer === null), flaws, late, isUneven };
+  const isUneven = late.length > 0 || defects.some(({ kind }) => kind === "cut");
+  return {
+    copies,
+    silent: responses.filter(({ answer }) => answer === null),
+    flaws: defects,
+    late,
+    isUneven,
+  };
 }

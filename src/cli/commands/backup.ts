@@ -74,7 +74,7 @@ export function register(program: Command): void {
     )
     .addOption(timeLimit())
     .option("--json", "print the backup as JSON")
-    .action(take);
+    .action(runBackup);
   agentCommand(backup, "now")
     .description("have the agents take a base backup into the archive now")
     .option("--data-store <name>", "data store; default: each one with an archive")
@@ -140,7 +140,7 @@ function withPlace(command: Command): Command {
   );
 }
 
-async function take(options: TakeOptions): Promise<void> {
+async function runBackup(options: TakeOptions): Promise<void> {
   const { topology, store, folder, policy } = onlyBackupsOf(options);
   await withTimeLimit(
     options.within,
@@ -180,9 +180,9 @@ async function take(options: TakeOptions): Promise<void> {
 }
 
 /** After root has written there: the next backup is taken by the timer, which runs as the owner of the secrets. */
-function giveToOwnerOf(owned: string, folder: string): void {
+function giveToOwnerOf(owned: string, directory: string): void {
   const owner = statSync(owned, { throwIfNoEntry: false });
-  if (owner !== undefined && isRoot()) chownTree(folder, owner);
+  if (owner !== undefined && isRoot()) chownTree(directory, owner);
 }
 
 async function test(wanted: string, options: TestOptions): Promise<void> {
@@ -314,12 +314,12 @@ function keptElsewhere(policy: BackupPolicy): Verdict {
 }
 
 /** Appends one line to the journal beside the backups, which outlives the backups themselves. */
-async function note(folder: string, line: object): Promise<void> {
-  const journal = new FileJournal({ path: `${folder}/journal.jsonl` });
+async function note(directory: string, line: object): Promise<void> {
+  const journal = new FileJournal({ path: `${directory}/journal.jsonl` });
   await journal.append(JSON.stringify({ at: new Date().toISOString(), ...line }));
   await journal.close();
   if (journal.dropped > 0)
-    printProgress(`cannot write the journal ${folder}/journal.jsonl: ${journal.problem}`);
+    printProgress(`cannot write the journal ${directory}/journal.jsonl: ${journal.problem}`);
 }
 
 function describeTest(backup: StoredBackup, result: BackupTest, paint: Paint): string {

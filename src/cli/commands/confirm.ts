@@ -12,9 +12,11 @@ export function register(program: Command): void {
     .option("--json", "print the agent's response as JSON")
     .action(async (id: string, options: RequestOptions) => {
       const connection = connect(options);
-      const answer = await connection.ask((client) => client.confirm(id));
-      if (isRequest(answer)) return await reportOutcome(connection, answer, options);
-      process.stdout.write(options.json ? `${JSON.stringify(answer, null, 2)}\n` : tell(id, answer));
+      const response = await connection.ask((client) => client.confirm(id));
+      if (isRequest(response)) return await reportOutcome(connection, response, options);
+      process.stdout.write(
+        options.json ? `${JSON.stringify(response, null, 2)}\n` : describeResult(id, response),
+      );
     });
 }
 
@@ -23,7 +25,7 @@ function isRequest(response: unknown): response is RequestRecord {
 }
 
 /** `response`: that of the confirmed action. */
-function tell(id: string, response: unknown): string {
+function describeResult(id: string, response: unknown): string {
   const { token } = (response ?? {}) as { readonly token?: string };
   if (typeof token === "string")
     return `confirmed. The new token is shown once; give it to its owner:\n${token}\n`;

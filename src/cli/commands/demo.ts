@@ -173,15 +173,15 @@ async function run(options: Options, command: Command): Promise<void> {
   if (noDistance !== null) return reportError(noDistance, exit.refused);
   const other = runningDemoOf(options.state);
   // A rehearsal that ends by itself needs no address file.
-  const isAsked = !options.once || options.state !== demoStateFile;
-  if (other !== null && isAsked)
+  const needsStateFile = !options.once || options.state !== demoStateFile;
+  if (other !== null && needsStateFile)
     return reportError(
       `a demo runs here already (process ${other}), and keeps its addresses in ${options.state}: stop it, or name another file with --state`,
       exit.refused,
     );
 
   let view: LiveView | null = null;
-  const say = (text: string) => {
+  const log = (text: string) => {
     if (view) view.say(text);
     else process.stderr.write(`${elapsed()}  ${text}\n`);
   };
@@ -191,12 +191,12 @@ async function run(options: Options, command: Command): Promise<void> {
     if (options.eventual) {
       const print = (text: string) => void process.stdout.write(text);
       const stateFile = options.load || options.once ? null : options.state;
-      await showEventual({ say, print, signal: stop.signal, stateFile });
+      await showEventual({ say: log, print, signal: stop.signal, stateFile });
       isShown = true;
       return;
     }
     if (options.profile === "fast")
-      say(
+      log(
         "the demo uses the lease profile fast; an installation uses fitted, which takes longer to fail over",
       );
     demo = await startDemo({
@@ -217,14 +217,14 @@ async function run(options: Options, command: Command): Promise<void> {
       ...(options.once && options.fault === "drop-table" && { archive: archiveIn }),
       rates: ratesOf(options, command),
       version,
-      say,
+      say: log,
       signal: stop.signal,
     });
-    if (options.once) await rehearseOnce(demo, options, say);
+    if (options.once) await runDrillOnce(demo, options, log);
     else {
       if (process.stdout.isTTY && options.load) view = openView(demo, stop);
       else
-        say(
+        log(
           `ready: "holdfast status --state ${options.state}", "holdfast test drill run region-kill --state ${options.state}"; Ctrl-C stops and removes everything`,
         );
       await untilAborted(stop.signal);
@@ -234,7 +234,7 @@ async function run(options: Options, command: Command): Promise<void> {
   } finally {
     view?.close();
     view = null;
-    if (!options.eventual) say("stopping all processes");
+    if (!options.eventual) log("stopping all processes");
     await demo?.close();
     if (options.state === demoStateFile) removeIfEmpty(dirname(demoStateFile));
     if (stop.signal.aborted && (options.once || !(demo || isShown))) exitWith(exit.interrupted);
@@ -257,9 +257,9 @@ function whyOccupied({ folder, state }: Options): string | null {
   return `${state} already exists and was not written by a demo; choose another file with --state`;
 }
 
-function removeIfEmpty(folder: string): void {
+function removeIfEmpty(directory: string): void {
   try {
-    rmdirSync(folder);
+    rmdirSync(directory);
   } catch {
     // A user or another demo keeps files there.
   }
@@ -274,7 +274,7 @@ function listIfAny(path: string): readonly string[] | null {
   }
 }
 
-async function rehearseOnce(demo: Demo, options: Options, say: (text: string) => void): Promise<void> {
+async function runDrillOnce(demo: Demo, options: Options, log: (text: string) => void): Promise<void> {
   const report = await demo.rehearse({
     fault: options.fault,
     region: options.region ?? null,
@@ -287,9 +287,9 @@ async function rehearseOnce(demo: Demo, options: Options, say: (text: string) =>
     process.stdout.write(
       `    a client that knows only the DNS name waited for a region at most ${Math.round(demo.nameClient.longestMs)} ms; resolvers cache the record for 1000 ms\n`,
     );
-  for (const file of [options.json, options.html]) if (file) say(`written: ${file}`);
+  for (const file of [options.json, options.html]) if (file) log(`written: ${file}`);
   if (brokeSafety(report))
-    say(`the report, every request and all logs are kept in ${saveEvidence(demo.world.layout.root, report)}`);
+    log(`the report, every request and all logs are kept in ${saveEvidence(demo.world.layout.root, report)}`);
   exitWith(report.objectivesMet ? exit.ok : exit.objectivesNotMet);
 }
 
@@ -331,8 +331,8 @@ function openView(demo: Demo, stop: AbortController): LiveView {
       }
       const fault = keys[key];
       if (!fault || !isFault(fault)) return;
-      const begun = demo.control.begin(fault, null, null);
-      if (typeof begun === "string") view.say(begun);
+      const started = demo.control.begin(fault, null, null);
+      if (typeof started === "string") view.say(started);
     });
   }
   return view;

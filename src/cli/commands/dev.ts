@@ -134,9 +134,9 @@ async function run(command: readonly string[], options: Options): Promise<void> 
   const { stop, elapsed } = beginSession();
   const endsByItself = options.once === true || options.check === true;
   const paint = paintFor(process.stderr);
-  const say = (text: string) => void process.stderr.write(`${paint("bold", elapsed())}  ${text}\n`);
+  const report = (text: string) => void process.stderr.write(`${paint("bold", elapsed())}  ${text}\n`);
   const width = 12;
-  const inks: Colour[] = ["blue", "green", "yellow"];
+  const colours: Colour[] = ["blue", "green", "yellow"];
   const regions: string[] = [];
   let dev: Dev | null = null;
   let code: ExitCode = exit.ok;
@@ -153,17 +153,17 @@ async function run(command: readonly string[], options: Options): Promise<void> 
       perSecond: options.rate,
       withDisks,
       roundTripMs: options.distance,
-      say,
+      report,
       show: (region, line) => {
         if (!regions.includes(region)) regions.push(region);
-        const ink = inks[regions.indexOf(region) % inks.length] ?? "blue";
-        process.stderr.write(`${paint(ink, `${region.padEnd(width)} |`)} ${line}\n`);
+        const colour = colours[regions.indexOf(region) % colours.length] ?? "blue";
+        process.stderr.write(`${paint(colour, `${region.padEnd(width)} |`)} ${line}\n`);
       },
       signal: stop.signal,
     });
-    say(`ready: your service is at ${paint("bold", `http://localhost:${port}`)}`);
-    say(`its database is at ${dev.databaseUrl}`);
-    await tellRoutes(dev, say);
+    report(`ready: your service is at ${paint("bold", `http://localhost:${port}`)}`);
+    report(`its database is at ${dev.databaseUrl}`);
+    await printRoutes(dev, report);
     const { distance } = options;
     if (distance) process.stdout.write(describeRouteTimes(await measureRoutes(dev, distance), distance));
     if (endsByItself) {
@@ -171,7 +171,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
       process.stdout.write(describe(verdict));
       if (options.json) writeReport(resolve(options.json), `${JSON.stringify(verdict, null, 2)}\n`);
       code = verdict.survived ? exit.ok : exit.objectivesNotMet;
-    } else await live(dev, say, stop);
+    } else await live(dev, report, stop);
   } catch (error) {
     if (!stop.signal.aborted) {
       reportError(
@@ -181,7 +181,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
       code = exit.failed;
     }
   } finally {
-    say("stopping everything");
+    report("stopping everything");
     await dev?.close();
     exitWith(stop.signal.aborted && (endsByItself || !dev) ? exit.interrupted : code);
     quitSoon();
@@ -189,10 +189,10 @@ async function run(command: readonly string[], options: Options): Promise<void> 
 }
 
 /** Until `q` or Ctrl-C. */
-async function live(dev: Dev, say: (text: string) => void, stop: AbortController): Promise<void> {
+async function live(dev: Dev, report: (text: string) => void, stop: AbortController): Promise<void> {
   const { signal } = stop;
   const hint = () =>
-    say(
+    report(
       `press k to kill ${dev.primaryRegion}, f to freeze it, l for a slow link to its database, e for errors there, s for slow responses, w for a switchover, ${dev.options.withDisks ? "d to hang its disk, " : ""}q to quit`,
     );
   let isBusy = false;
@@ -200,12 +200,12 @@ async function live(dev: Dev, say: (text: string) => void, stop: AbortController
     if (key === "q" || key === "\u0003") return stop.abort(new Error("interrupted"));
     const fault = keys[key];
     if (fault === undefined) return;
-    if (isBusy) return say("a fault is already running: wait for its verdict");
+    if (isBusy) return report("a fault is already running: wait for its verdict");
     isBusy = true;
     try {
       process.stdout.write(describe(await drill(dev, fault)));
     } catch (error) {
-      if (!signal.aborted) say(`no verdict: ${(error as Error).message}`);
+      if (!signal.aborted) report(`no verdict: ${(error as Error).message}`);
     } finally {
       isBusy = false;
     }
@@ -221,13 +221,13 @@ async function live(dev: Dev, say: (text: string) => void, stop: AbortController
   process.stdin.pause();
 }
 
-async function tellRoutes(dev: Dev, say: (text: string) => void): Promise<void> {
+async function printRoutes(dev: Dev, report: (text: string) => void): Promise<void> {
   const { routes, refused } = await dev.routes();
-  if (routes.length > 0) say(`requests for a drill: ${routes.map(({ name }) => name).join(", ")}`);
+  if (routes.length > 0) report(`requests for a drill: ${routes.map(({ name }) => name).join(", ")}`);
   if (refused.length > 0)
-    say(`these requests are skipped, because your service refused them: ${refused.join(", ")}`);
+    report(`these requests are skipped, because your service refused them: ${refused.join(", ")}`);
   if (!routes.some(({ template }) => template.method !== "GET"))
-    say(`note: no request that writes was found. Name one: --request 'POST /todos {"title":"tea"}'`);
+    report(`note: no request that writes was found. Name one: --request 'POST /todos {"title":"tea"}'`);
 }
 
 function describe({ survived, headline, findings }: Verdict): string {

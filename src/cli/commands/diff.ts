@@ -66,8 +66,8 @@ interface Drift {
 async function compareRunning(file: string, options: Options): Promise<void> {
   const wanted = requireTopology(file, options);
   const connection = connectBy(file, options);
-  const told = await connection.askEach((client) => client.topology());
-  const drifts = told.map(({ region, answer, because }): Drift => {
+  const responses = await connection.askEach((client) => client.topology());
+  const drifts = responses.map(({ region, answer, because }): Drift => {
     if (answer === null) return { region, source: null, number: 0, because, changes: [] };
     const running = compileFor(file, answer.text);
     const { source, number } = answer;

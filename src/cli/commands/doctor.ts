@@ -101,7 +101,7 @@ async function runDns(file: string, own: DnsOptions, command: Command): Promise<
   const { topology } = loaded;
   if (!topology.dnsZones) return reportError(`${loaded.file} has no DnsZone`, exit.invalid);
   const lines = await dnsLines({ topology, resolvers: options.resolver, parent: options.parent ?? null });
-  tell(loaded.file, topology, lines, options.json ?? false);
+  printReport(loaded.file, topology, lines, options.json ?? false);
 }
 
 function parseServer(text: string): Address {
@@ -151,10 +151,10 @@ async function run(file: string, options: Options): Promise<void> {
     ...(await backupLines(topology, here, Date.now())),
     ...(await featureLines(topology, here)),
   ];
-  tell(loaded.file, topology, lines, options.json ?? false);
+  printReport(loaded.file, topology, lines, options.json ?? false);
 }
 
-function tell(file: string, topology: Topology, lines: readonly Diagnostic[], isJson: boolean): void {
+function printReport(file: string, topology: Topology, lines: readonly Diagnostic[], isJson: boolean): void {
   const { fit } = severityNames[worstOf(lines)];
   if (isJson) printJson({ file, profile: topology.profile.name, fit, lines: lines.map(doctorJson) });
   else process.stdout.write(`${measurementTable(lines, paintFor(process.stdout))}\n`);

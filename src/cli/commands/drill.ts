@@ -165,25 +165,25 @@ async function run(fault: string, options: Options): Promise<void> {
     path: string,
     body?: object,
   ): Promise<{ status: number; body: DrillView & { detail: string } }> => {
-    const answer = await fetch(`${state.control}${path}`, {
+    const response = await fetch(`${state.control}${path}`, {
       headers,
       signal: AbortSignal.timeout(5000),
       ...(body ? { method: "POST", body: JSON.stringify(body) } : {}),
     });
-    return { status: answer.status, body: (await answer.json()) as DrillView };
+    return { status: response.status, body: (await response.json()) as DrillView };
   };
   try {
-    const begun = await call("/v1/drills", {
+    const started = await call("/v1/drills", {
       fault,
       region: options.region ?? null,
       forMs: options.for ?? null,
     });
-    if (begun.status !== 202)
+    if (started.status !== 202)
       return reportError(
-        `the drill did not start: ${begun.body.detail}`,
-        begun.status === 409 ? exit.refused : exit.failed,
+        `the drill did not start: ${started.body.detail}`,
+        started.status === 409 ? exit.refused : exit.failed,
       );
-    let drill: DrillView = begun.body;
+    let drill: DrillView = started.body;
     if (!options.json)
       process.stdout.write(`drill ${drill.id}: ${fault} in ${drill.region}: ${drill.detail}\n`);
     while (options.wait && drill.status === "running") {

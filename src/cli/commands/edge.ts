@@ -107,14 +107,14 @@ function ownIn(topology: Topology, { region, edge }: Options) {
  */
 function certificateFiles(topology: Topology, options: Options): TrustTexts | undefined {
   const own = ownIn(topology, options);
-  const folder = trustDirectoryOf(options.secretsDir);
-  if (own === undefined || readTrust(folder).authorities === null || readAuthority(folder) !== null)
+  const directory = trustDirectoryOf(options.secretsDir);
+  if (own === undefined || readTrust(directory).authorities === null || readAuthority(directory) !== null)
     return undefined;
-  if (requestsCertificates(folder)) return undefined;
+  if (requestsCertificates(directory)) return undefined;
   const [authorities, revoked] = [trustFiles.authorities, trustFiles.revoked].map((name) =>
-    join(folder, name),
+    join(directory, name),
   );
-  const leaf = join(folder, leafFileOf({ role: "edge", name: own.name }));
+  const leaf = join(directory, leafFileOf({ role: "edge", name: own.name }));
   return { leaf, authorities: authorities as string, revoked: revoked as string };
 }
 
@@ -123,21 +123,21 @@ async function firstCertificate(topology: Topology, options: Options) {
   const { secretsDir } = options;
   const own = ownIn(topology, options);
   if (own === undefined) return undefined;
-  const [wish, folder] = [edgeCertificate(topology, own), trustDirectoryOf(secretsDir)];
+  const [certificateRequest, directory] = [edgeCertificate(topology, own), trustDirectoryOf(secretsDir)];
   // Agents renew the certificate of a running edge, but cannot reach one whose certificate has expired.
   const deliveredAt = await stat(join(own.stateDir, "certificate.json")).then(
     ({ mtimeMs }) => mtimeMs,
     () => 0,
   );
   if (
-    requestsCertificates(folder) &&
+    requestsCertificates(directory) &&
     deliveredAt + (leafValidityMs * 2) / 3 < Date.now() &&
-    needsRenewal(folder, wish)
+    needsRenewal(directory, certificateRequest)
   )
-    await renewByRequest(topology, secretsDir, wish).catch((error: Error) =>
+    await renewByRequest(topology, secretsDir, certificateRequest).catch((error: Error) =>
       process.stderr.write(`warning: cannot renew the certificate of ${own.name}: ${error.message}\n`),
     );
-  return (await openCredentials(folder, wish))?.texts;
+  return (await openCredentials(directory, certificateRequest))?.texts;
 }
 
 /** Reads a JSON object; the edge itself validates the fields. */

@@ -33,19 +33,19 @@ export function register(program: Command): void {
     .action(run);
 }
 
-async function run(folder: string, options: Options): Promise<void> {
-  if (options.check) return check(folder);
+async function run(directory: string, options: Options): Promise<void> {
+  if (options.check) return check(directory);
   const today = new Date().toISOString().slice(0, 10);
   const { to = today, from = new Date(Date.now() - 396 * dayMs).toISOString().slice(0, 10) } = options;
   const wrong = [from, to].find((day) => new Date(Date.parse(day) || 0).toISOString().slice(0, 10) !== day);
   if (wrong !== undefined) return reportError(`${wrong} is not a date such as 2026-12-31`, exit.usage);
   if (to < from) return reportError(`--to ${to} is before --from ${from}`, exit.usage);
   try {
-    mkdirSync(folder, { recursive: true });
-    if (readdirSync(folder).length > 0)
-      return reportError(`${folder} is not empty: name a new directory`, exit.invalid);
+    mkdirSync(directory, { recursive: true });
+    if (readdirSync(directory).length > 0)
+      return reportError(`${directory} is not empty: name a new directory`, exit.invalid);
   } catch (error) {
-    return reportError(`cannot use ${folder}: ${(error as Error).message}`, exit.invalid);
+    return reportError(`cannot use ${directory}: ${(error as Error).message}`, exit.invalid);
   }
   const connection = connect(options);
   const period = { from: Date.parse(from), until: Date.parse(to) + dayMs };
@@ -68,12 +68,12 @@ async function run(folder: string, options: Options): Promise<void> {
   const signed = await connection.ask((client) =>
     client.signEvidence({ sums: text, n: end.n, hash: end.hash, by: userName() }),
   );
-  for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content);
-  writeFileSync(join(folder, sums), text);
-  writeFileSync(join(folder, signature), Buffer.from(signed.signature, "base64"));
-  writeFileSync(join(folder, "key.pem"), signed.publicKey);
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(directory, name), content);
+  writeFileSync(join(directory, sums), text);
+  writeFileSync(join(directory, signature), Buffer.from(signed.signature, "base64"));
+  writeFileSync(join(directory, "key.pem"), signed.publicKey);
   process.stdout.write(
-    `${items.length} records from ${from} to ${to}: open ${join(folder, "index.html")}, check with "holdfast security evidence --check ${folder}"\n`,
+    `${items.length} records from ${from} to ${to}: open ${join(directory, "index.html")}, check with "holdfast security evidence --check ${directory}"\n`,
   );
 }
 
@@ -94,39 +94,39 @@ async function auditSince(connection: Connection, from: number) {
   }
 }
 
-function check(folder: string): void {
-  const file = (name: string) => readFileSync(join(folder, name));
+function check(directory: string): void {
+  const file = (name: string) => readFileSync(join(directory, name));
   let text: Buffer;
   try {
     text = file(sums);
   } catch (error) {
-    return reportError(`${folder} has no evidence: ${(error as Error).message}`, exit.invalid);
+    return reportError(`${directory} has no evidence: ${(error as Error).message}`, exit.invalid);
   }
-  const flaws: string[] = [];
+  const defects: string[] = [];
   try {
     const key = createPublicKey(file("key.pem"));
     // The key parser ignores some modifications.
     if (key.export({ type: "spki", format: "pem" }) !== file("key.pem").toString())
-      flaws.push("key.pem was changed");
-    if (!verify(null, text, key, file(signature))) flaws.push(`${sums} does not match its signature`);
+      defects.push("key.pem was changed");
+    if (!verify(null, text, key, file(signature))) defects.push(`${sums} does not match its signature`);
     for (const line of text.toString().split("\n").filter(Boolean)) {
       const [sum, name = ""] = line.split("  ");
-      if (digest(file(name)) !== sum) flaws.push(`${name} was changed`);
+      if (digest(file(name)) !== sum) defects.push(`${name} was changed`);
     }
     const lines = file("audit.jsonl").toString().split("\n").filter(Boolean);
-    flaws.push(
+    defects.push(
       ...verifyAuditCopies([{ region: "audit.jsonl", lines }], digest).map(
         ({ because }) => `audit.jsonl: ${because}`,
       ),
     );
     const id = digest(key.export({ type: "spki", format: "der" })).slice(0, 16);
-    if (flaws.length === 0)
+    if (defects.length === 0)
       return void process.stdout.write(
-        `${folder} is unchanged since it was signed by key ${id}. The key is yours if key.pem is the same as holdfast.pub of your hosts\n`,
+        `${directory} is unchanged since it was signed by key ${id}. The key is yours if key.pem is the same as holdfast.pub of your hosts\n`,
       );
   } catch (error) {
     const { path, message } = error as NodeJS.ErrnoException;
-    flaws.push(path === undefined ? `key.pem has no key: ${message}` : message);
+    defects.push(path === undefined ? `key.pem has no key: ${message}` : message);
   }
-  reportError(`${folder} is damaged: ${flaws.join("; ")}`, exit.damaged);
+  reportError(`${directory} is damaged: ${defects.join("; ")}`, exit.damaged);
 }

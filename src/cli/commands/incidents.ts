@@ -31,14 +31,14 @@ export function register(program: Command): void {
       // All that is known about an alert is in its review.
       if (id !== undefined && /^alarm-\d{10}$/.test(id))
         return await printReview(connection, id, options.json === true);
-      const answer = await connection.ask((client) =>
+      const response = await connection.ask((client) =>
         id === undefined ? client.incidents() : client.incident(id),
       );
-      if (options.json) return void process.stdout.write(`${JSON.stringify(answer, null, 2)}\n`);
+      if (options.json) return void process.stdout.write(`${JSON.stringify(response, null, 2)}\n`);
       process.stdout.write(
         id === undefined
-          ? list(answer as readonly Summary[])
-          : tell(answer as IncidentRecord | Degradation | RunView),
+          ? list(response as readonly Summary[])
+          : formatIncident(response as IncidentRecord | Degradation | RunView),
       );
     });
 }
@@ -59,10 +59,10 @@ const firstSpans: Partial<Record<IncidentRecord["kind"], string>> = {
   failover: "detected",
 };
 
-function tell(incident: IncidentRecord | Degradation | RunView): string {
+function formatIncident(incident: IncidentRecord | Degradation | RunView): string {
   const paint = paintFor(process.stdout);
   if (incident.kind === "run") return runText(incident, iso);
-  if (incident.kind === "degradation") return tellDegradation(incident, paint);
+  if (incident.kind === "degradation") return formatDegradation(incident, paint);
   const spans = measured(incident.chronicle);
   const ms = (span: number | null) => (span === null ? "not reached" : `${Math.round(span)} ms`);
   const lines = [
@@ -81,7 +81,7 @@ function tell(incident: IncidentRecord | Degradation | RunView): string {
   return `${lines.join("\n")}\n`;
 }
 
-function tellDegradation({ service, level, by, why, at, forMs, ended }: Degradation, paint: Paint): string {
+function formatDegradation({ service, level, by, why, at, forMs, ended }: Degradation, paint: Paint): string {
   const planned = forMs === 0 ? "with no end set" : `for ${describeSpan(forMs)}`;
   const end = ended === null ? "still in force" : `${new Date(ended.at).toISOString()}: ${ended.because}`;
   return `${[

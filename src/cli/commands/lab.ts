@@ -146,7 +146,7 @@ async function up(options: UpOptions): Promise<void> {
   const disks = options.disks ? ({ of: "members", canBeSlow: true } as const) : null;
   const because = await inLab({ topology, links, faults: [], disks }, async (lab, signal) => {
     const own = currentUserNamespace();
-    const way = own ? enterCommand(own.pid) : [];
+    const commandPrefix = own ? enterCommand(own.pid) : [];
     process.stdout.write(
       [
         ...lab.world.layout.regions.map(
@@ -154,8 +154,8 @@ async function up(options: UpOptions): Promise<void> {
             `${name.padEnd(12)} ${host.padEnd(12)} edge http://${host}:${ports.edge}  agent http://${host}:${ports.agent}`,
         ),
         `status:         holdfast status --state ${lab.stateFile}`,
-        ...(own ? [`enter the lab:  ${[...way, "sh"].join(" ")}`] : []),
-        `enter a region: ${[...way, ...(lab.network.regions[0]?.prefix ?? []), "sh"].join(" ")}`,
+        ...(own ? [`enter the lab:  ${[...commandPrefix, "sh"].join(" ")}`] : []),
+        `enter a region: ${[...commandPrefix, ...(lab.network.regions[0]?.prefix ?? []), "sh"].join(" ")}`,
         "Ctrl-C stops and removes everything",
         "",
       ].join("\n"),
@@ -167,9 +167,9 @@ async function up(options: UpOptions): Promise<void> {
 }
 
 function list(options: { readonly scenarios?: string }): void {
-  const folder = resolve(options.scenarios ?? defaultDirectory);
-  const lines = namesIn(folder).map((name) => {
-    const read = readScenario(readTextFile(join(folder, `${name}.yaml`)), name);
+  const directory = resolve(options.scenarios ?? defaultDirectory);
+  const lines = namesIn(directory).map((name) => {
+    const read = readScenario(readTextFile(join(directory, `${name}.yaml`)), name);
     const about =
       read.kind === "valid"
         ? read.scenario.about.trim().replaceAll(/\s+/g, " ")

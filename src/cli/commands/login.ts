@@ -60,9 +60,9 @@ async function atProvider(connection: Connection, options: Options): Promise<str
     );
   // Loaded only here: other commands must start quickly.
   const { logInAtProvider } = await import("../login/provider-login.ts");
-  const say = (line: string) => void process.stderr.write(`${line}\n`);
+  const report = (line: string) => void process.stderr.write(`${line}\n`);
   try {
-    const tokens = await logInAtProvider({ ...provider, how: options.by ?? null, say });
+    const tokens = await logInAtProvider({ ...provider, how: options.by ?? null, report });
     return (await connection.ask((client) => client.login(tokens))).token;
   } catch (error) {
     if ((error as { code?: string }).code?.startsWith("HOLDFAST_")) throw error;

@@ -29,12 +29,12 @@ export function register(program: Command): void {
       if (options.bringBack !== undefined && options.leave !== undefined)
         return reportError("--bring-back and --leave cannot be combined", exit.invalid);
       if (id !== undefined) return decide(connection, id, options.bringBack !== undefined);
-      const answers = await connection.askEach(versionsIn);
-      const shown = together(answers.flatMap(({ answer }) => answer?.versions ?? [])).filter(
+      const responses = await connection.askEach(versionsIn);
+      const shown = together(responses.flatMap(({ answer }) => answer?.versions ?? [])).filter(
         ({ settled }) => !options.open || settled === "",
       );
       process.stdout.write(options.json ? `${JSON.stringify(shown, null, 2)}\n` : render(shown));
-      for (const { region, answer, because } of answers) {
+      for (const { region, answer, because } of responses) {
         const why = answer ? answer.because : because;
         if (why !== "")
           reportError(`the row versions of ${region} could not be listed: ${why}`, exit.unreachable);
@@ -59,19 +59,19 @@ async function versionsIn(client: AgentClient) {
 export async function decide(
   connection: Pick<Connection, "askEach">,
   id: string,
-  bringsBack: boolean,
+  restores: boolean,
 ): Promise<void> {
   const by = userName();
   let isTaken = false;
-  const answers = await connection.askEach(async (client) => {
+  const responses = await connection.askEach(async (client) => {
     if (!(await versionsIn(client)).versions.some((one) => one.id === id)) return false;
-    if (bringsBack && isTaken) return false;
+    if (restores && isTaken) return false;
     isTaken = true;
-    await client.settleVersion(id, { act: bringsBack ? "bring-back" : "leave", by });
+    await client.settleVersion(id, { act: restores ? "bring-back" : "leave", by });
     return true;
   });
-  if (!answers.some(({ answer }) => answer === true)) {
-    const silent = answers.filter(({ answer }) => answer === null);
+  if (!responses.some(({ answer }) => answer === true)) {
+    const silent = responses.filter(({ answer }) => answer === null);
     return silent.length === 0
       ? reportError(`no region has a row version ${id}: "holdfast conflicts" lists them`, exit.invalid)
       : reportError(
@@ -79,12 +79,12 @@ export async function decide(
           exit.unreachable,
         );
   }
-  if (bringsBack)
+  if (restores)
     await connection.askEach(async (client) => {
       const isOpen = (await versionsIn(client)).versions.some((one) => one.id === id && one.settled === "");
       if (isOpen) await client.settleVersion(id, { act: "leave", by });
     });
-  process.stdout.write(`${id} is ${bringsBack ? "written again" : "settled: the row stays as it is"}\n`);
+  process.stdout.write(`${id} is ${restores ? "written again" : "settled: the row stays as it is"}\n`);
 }
 
 /** Merges the regions' lists. A decision counts wherever it was made. */

@@ -64,9 +64,9 @@ export function register(program: Command): void {
       const view = await connection.ask((client) => client.status());
       const region = scopeView(view, name) ? name : hostScope(view, name);
       const storeNeeds = () => checkStoreQuorum(region, connection, options);
-      const asked = { connection, region, why: reason, alone, timeoutMs, graceMs, storeNeeds };
-      if (begin) return await beginMaintenance(asked);
-      await endMaintenance(asked, options.keepPrimaries === true);
-      await awaitProtection(asked);
+      const request = { connection, region, why: reason, alone, timeoutMs, graceMs, storeNeeds };
+      if (begin) return await beginMaintenance(request);
+      await endMaintenance(request, options.keepPrimaries === true);
+      await awaitProtection(request);
     });
 }

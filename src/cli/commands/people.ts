@@ -23,9 +23,9 @@ const validFor = (text: string) =>
 const collect = (value: string, before: readonly string[] = []) => [...before, value];
 
 export function register(program: Command): void {
-  const people = program.command("people").description("manage users, service accounts, tokens");
+  const users = program.command("people").description("manage users, service accounts, tokens");
   const add = (name: string, description: string) =>
-    agentCommand(people, name).description(description).option("--json", "print as JSON");
+    agentCommand(users, name).description(description).option("--json", "print as JSON");
 
   add("list", "list accounts with their roles and tokens").action(async (options: ConnectOptions) => {
     const connection = connect(options);
@@ -151,14 +151,14 @@ function collectGroup(
 
 async function send(options: ConnectOptions, change: UsersChange): Promise<void> {
   const connection = connect(options);
-  const answer = await connection.ask((client) => client.changePeople({ ...change, by: userName() }));
+  const response = await connection.ask((client) => client.changePeople({ ...change, by: userName() }));
   if (change.act === "add") await warnOfUnknown(connection, change);
-  if (options.json) return void process.stdout.write(`${JSON.stringify(answer, null, 2)}\n`);
-  if (answer.token === null) return void process.stdout.write("done\n");
+  if (options.json) return void process.stdout.write(`${JSON.stringify(response, null, 2)}\n`);
+  if (response.token === null) return void process.stdout.write("done\n");
   process.stderr.write(
     'the token is shown once. Its owner saves it with "holdfast auth login --with-token":\n',
   );
-  process.stdout.write(`${answer.token}\n`);
+  process.stdout.write(`${response.token}\n`);
   if (change.act === "add") await warnOfFormerTokens(connection, change.name);
 }
 

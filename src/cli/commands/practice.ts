@@ -40,12 +40,12 @@ async function run(number: string | undefined, options: { readonly json?: string
     );
   const { stop } = beginSession();
   const lines = createInterface({ input: process.stdin });
-  const say = (text: string) =>
+  const report = (text: string) =>
     void process.stdout.write(`${new Date().toISOString().slice(11, 19)}  ${text}\n`);
   let demo: Demo | null = null;
   let names: PracticeDns | null = null;
   try {
-    say("three regions of a shop are being started; this takes half a minute");
+    report("three regions of a shop are being started; this takes half a minute");
     demo = await startDemo({
       ...{ profile: "balanced", mode: "approve", witness: false, store: "embedded", rtoMs: 10_000, rpoMs: 0 },
       ...{ folder: null, stateFile: resolve(demoStateFile), withLoad: false, version, signal: stop.signal },
@@ -74,7 +74,7 @@ async function run(number: string | undefined, options: { readonly json?: string
       ].join("\n"),
     );
     const done = await practise({
-      ...{ demo, names, outage, say, signal: stop.signal },
+      ...{ demo, names, outage, say: report, signal: stop.signal },
       onCall: (call) =>
         void lines.on("line", (line) => {
           const who = Number(line.trim()) - 1;

@@ -37,17 +37,17 @@ interface Options {
 type Sample = Awaited<ReturnType<typeof probeListener>>;
 
 /** An entry point, and its probe. */
-interface Entrance {
+interface ProbeTarget {
   readonly region: string;
   readonly what: string;
   /** Clients outside the network of the topology cannot reach it, and are not meant to. */
   readonly isPrivate: boolean;
-  readonly look: () => Promise<Sample>;
+  readonly sample: () => Promise<Sample>;
 }
 
-type Told = Observation | "private";
+type TargetState = Observation | "private";
 
-interface Seen extends Entrance {
+interface Seen extends ProbeTarget {
   window: Window;
   last: Sample | null;
 }
@@ -75,10 +75,12 @@ async function run(file: string, options: Options): Promise<void> {
   const loaded = runningTopology(file, options);
   if (options.near !== undefined) return showDistances(loaded.topology, options.near, options);
   const prober = new HttpProber();
-  const surroundings = new NetworkLocation();
-  const entrances: Seen[] = entrancesOf(loaded.topology, prober, surroundings, options.timeout).map(
-    (entrance) => ({ ...entrance, window: emptyWindow, last: null }),
-  );
+  const location = new NetworkLocation();
+  const endpoints: Seen[] = targetsOf(loaded.topology, prober, location, options.timeout).map((endpoint) => ({
+    ...endpoint,
+    window: emptyWindow,
+    last: null,
+  }));
   const paint = paintFor(process.stdout);
   const stop = new AbortController();
   process.once("SIGINT", () => stop.abort()).once("SIGTERM", () => stop.abort());
@@ -86,21 +88,21 @@ async function run(file: string, options: Options): Promise<void> {
   const silence = `no entry point responds: ${isHere ? "the whole topology is on this machine, and is not running" : "this host may be cut off, so the state of the regions is unknown"}`;
   let shown = "";
   do {
-    await Promise.all(entrances.map(lookAt));
-    const isInside = await surroundings.isInside();
-    const sightOf = (seen: Seen): Told => {
+    await Promise.all(endpoints.map(sampleTarget));
+    const isInside = await location.isInside();
+    const stateOf = (seen: Seen): TargetState => {
       if (seen.isPrivate && !isInside && !seen.last?.ok) return "private";
       // Without --watch, there is only one sample.
       return options.watch ? seen.window.sight : seen.last?.ok ? "up" : "down";
     };
     const isCutOff =
-      entrances.length > 1 && entrances.every((one) => ["down", "private"].includes(sightOf(one)));
-    const sights = entrances.map(sightOf).join();
-    if (options.json) process.stdout.write(`${JSON.stringify(toldOf(entrances, sightOf, isCutOff))}\n`);
-    else if (sights !== shown)
-      process.stdout.write(`${render(entrances, sightOf, isCutOff ? silence : "", paint)}\n`);
-    shown = sights;
-    exitWith(isCutOff ? exit.unreachable : sights.includes("down") ? exit.failed : exit.ok);
+      endpoints.length > 1 && endpoints.every((one) => ["down", "private"].includes(stateOf(one)));
+    const observations = endpoints.map(stateOf).join();
+    if (options.json) process.stdout.write(`${JSON.stringify(toJson(endpoints, stateOf, isCutOff))}\n`);
+    else if (observations !== shown)
+      process.stdout.write(`${render(endpoints, stateOf, isCutOff ? silence : "", paint)}\n`);
+    shown = observations;
+    exitWith(isCutOff ? exit.unreachable : observations.includes("down") ? exit.failed : exit.ok);
     if (options.watch) await pause(options.every, undefined, { signal: stop.signal }).catch(() => undefined);
   } while (options.watch && !stop.signal.aborted);
   await prober.close();
@@ -126,31 +128,31 @@ async function showDistances(topology: Topology, network: string, { timeout, jso
   exitWith(silent === distances.length ? exit.unreachable : 0 < silent ? exit.failed : exit.ok);
 }
 
-async function lookAt(seen: Seen): Promise<void> {
-  seen.last = await seen.look();
+async function sampleTarget(seen: Seen): Promise<void> {
+  seen.last = await seen.sample();
   seen.window = observe(seen.window, seen.last.ok);
 }
 
-function entrancesOf(
+function targetsOf(
   topology: Topology,
   prober: HttpProber,
-  surroundings: NetworkLocation,
+  location: NetworkLocation,
   timeoutMs: number,
-): readonly Entrance[] {
+): readonly ProbeTarget[] {
   const { edges, routers = [], dnsZones = [] } = topology;
-  const entrance = (
+  const endpoint = (
     host: ListeningHost,
     what: string,
     at: Address,
-    look: (at: Address) => Promise<Sample>,
+    sample: (at: Address) => Promise<Sample>,
     isForServices = false,
-  ): Entrance => ({
+  ): ProbeTarget => ({
     region: host.region,
     what,
     isPrivate: isForServices && isPrivate((reachableAddress(topology, host, at) ?? at).host),
-    look: () => probeAddresses(listenerAddresses(topology, host, at), surroundings.listen(look)),
+    sample: () => probeAddresses(listenerAddresses(topology, host, at), location.listen(sample)),
   });
-  const knocking = (how: ProbeKind) => (at: Address) => probeListener(at, how, timeoutMs);
+  const listenerProbe = (how: ProbeKind) => (at: Address) => probeListener(at, how, timeoutMs);
   const ready = (at: Address) => prober.http(`${urlOf(at)}/.holdfast/readyz`, timeoutMs);
   const names = dnsZones.flatMap((zone) =>
     Object.keys(zone.names)
@@ -164,39 +166,39 @@ function entrancesOf(
       : firstGood(names.map((name) => probeListener(at, "tls", timeoutMs, name)));
   return [
     ...edges.flatMap((edge) => [
-      ...(edge.http ? [entrance(edge, `${edge.name} http`, edge.http, ready)] : []),
-      ...(edge.tls ? [entrance(edge, `${edge.name} https`, edge.tls.listen, handshake)] : []),
+      ...(edge.http ? [endpoint(edge, `${edge.name} http`, edge.http, ready)] : []),
+      ...(edge.tls ? [endpoint(edge, `${edge.name} https`, edge.tls.listen, handshake)] : []),
       ...Object.entries(edge.tcp).map(([store, at]) =>
-        entrance(edge, `${edge.name} ${store}`, at, knocking("postgres"), true),
+        endpoint(edge, `${edge.name} ${store}`, at, listenerProbe("postgres"), true),
       ),
       ...dnsZones.flatMap(({ domain, servers }) => {
         const server = servers.find((each) => each.edge === edge.name);
         if (!server || !edge.dns) return [];
         const places = dnsServerAddresses(topology, edge, server, edge.dns.listen);
-        const look = () => probeAddresses(places, (at) => lookUp(domain, at));
-        return [{ region: edge.region, what: `${edge.name} ${domain}`, isPrivate: false, look }];
+        const sample = () => probeAddresses(places, (at) => lookUp(domain, at));
+        return [{ region: edge.region, what: `${edge.name} ${domain}`, isPrivate: false, sample }];
       }),
     ]),
-    ...routers.map((router) => entrance(router, `${router.name} http`, router.http, knocking("tcp"))),
+    ...routers.map((router) => endpoint(router, `${router.name} http`, router.http, listenerProbe("tcp"))),
   ];
 }
 
 async function lookUp(name: string, server: Address): Promise<Sample> {
   const beganAt = performance.now();
-  const told = await queryDnsServer({ server, name, type: "SOA" });
-  const isRight = told.kind === "answer" && told.code === 0 && told.isAuthoritative;
-  const problem = isRight ? "" : told.kind === "silent" ? told.because : `code ${told.code}`;
+  const response = await queryDnsServer({ server, name, type: "SOA" });
+  const isRight = response.kind === "answer" && response.code === 0 && response.isAuthoritative;
+  const problem = isRight ? "" : response.kind === "silent" ? response.because : `code ${response.code}`;
   return { ok: isRight, tookMs: performance.now() - beganAt, problem };
 }
 
-function toldOf(entrances: readonly Seen[], sightOf: (seen: Seen) => Told, isCutOff: boolean): object {
+function toJson(endpoints: readonly Seen[], stateOf: (seen: Seen) => TargetState, isCutOff: boolean): object {
   return {
     at: new Date().toISOString(),
     isCutOff,
-    entrances: entrances.map((seen) => ({
+    entrances: endpoints.map((seen) => ({
       region: seen.region,
       what: seen.what,
-      sight: sightOf(seen),
+      sight: stateOf(seen),
       tookMs: Math.round(seen.last?.tookMs ?? 0),
       problem: seen.last?.problem ?? "",
     })),
@@ -204,26 +206,26 @@ function toldOf(entrances: readonly Seen[], sightOf: (seen: Seen) => Told, isCut
 }
 
 function render(
-  entrances: readonly Seen[],
-  sightOf: (seen: Seen) => Told,
+  endpoints: readonly Seen[],
+  stateOf: (seen: Seen) => TargetState,
   verdict: string,
   paint: Paint,
 ): string {
-  const width = Math.max(...entrances.map(({ what }) => what.length));
+  const width = Math.max(...endpoints.map(({ what }) => what.length));
   const marks = {
     ...{ up: paint("green", "●"), suspected: paint("yellow", "●"), down: paint("red", "×") },
     private: paint("dim", "○"),
   };
-  const lines = entrances.map((seen) => {
+  const lines = endpoints.map((seen) => {
     const { region, what, last } = seen;
-    const sight = sightOf(seen);
+    const observation = stateOf(seen);
     const text =
-      sight === "private"
+      observation === "private"
         ? "private: only its own network reaches it"
         : last?.ok
           ? `${Math.round(last.tookMs)} ms`
           : (last?.problem ?? "");
-    return `${marks[sight]} ${region.padEnd(14)} ${what.padEnd(width)}  ${text}`;
+    return `${marks[observation]} ${region.padEnd(14)} ${what.padEnd(width)}  ${text}`;
   });
   return [...lines, ...(verdict ? ["", paint("yellow", verdict)] : [])].join("\n");
 }

@@ -67,7 +67,7 @@ async function reviewIn(file: string): Promise<ReadinessView | string> {
 
 type Since = { readonly at: number; readonly changes: readonly string[] } | null;
 
-const inks: Readonly<Record<Grade, Colour>> = {
+const colours: Readonly<Record<Grade, Colour>> = {
   proven: "green",
   unproven: "yellow",
   weak: "red",
@@ -79,12 +79,12 @@ function readinessText(view: ReadinessView, since: Since, paint: Paint): string 
   const section = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : ["", paint("bold", title), ...lines];
   const lines = [
-    paint(inks[grade], gradeText(view)),
+    paint(colours[grade], gradeText(view)),
     "",
     ...forecasts.map(({ grade, text }) =>
       text.endsWith(alreadyLostSuffix)
         ? `${"".padEnd(9)} ${text}`
-        : `${paint(inks[grade], grade.padEnd(9))} ${text}`,
+        : `${paint(colours[grade], grade.padEnd(9))} ${text}`,
     ),
     ...section(
       "Not protected, and not checked",

@@ -94,23 +94,23 @@ async function letLive(member: Member, { stateDir }: Options): Promise<void> {
   try {
     // The fencer refuses while it is killing a server.
     for (let tries = 0; tries < disarmsMax; tries++) {
-      const { epoch } = await fencer.state(answersWithinMs);
+      const { epoch } = await fencer.state(responseTimeoutMs);
       if (await fencer.disarm({ epoch })) return;
       await sleep(disarmEveryMs);
     }
   } catch {
-    if (!isToldOfFencer)
+    if (!hasReportedFencer)
       process.stderr.write(
         `no fencer answers in ${stateDir}: if one guards ${member.name}, it will kill the released cluster: disable it (systemctl disable --now holdfast-fencer)\n`,
       );
-    isToldOfFencer = true;
+    hasReportedFencer = true;
   } finally {
     await fencer.close();
   }
 }
 
-let isToldOfFencer = false;
+let hasReportedFencer = false;
 
-const answersWithinMs = 500;
+const responseTimeoutMs = 500;
 const disarmEveryMs = 100;
 const disarmsMax = 50;

@@ -18,7 +18,7 @@ import { withTimeLimit } from "../time-limit.ts";
 import { topologyForCommand } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
 
-const ways = {
+const modes = {
   ...{ beside: "--beside", inPlace: "--in-place", asFirst: "--as-first", back: "--back" },
   ...{ table: "--table", schema: "--schema", database: "--database", end: "--end", verify: "--verify" },
 };
@@ -105,8 +105,8 @@ export function register(program: Command): void {
 }
 
 async function run(named: string | undefined, options: Options): Promise<void> {
-  const [one, other] = Object.entries(ways).filter(
-    ([name]) => options[name as keyof typeof ways] !== undefined,
+  const [one, other] = Object.entries(modes).filter(
+    ([name]) => options[name as keyof typeof modes] !== undefined,
   );
   if (one && other) return reportError(`${one[1]} and ${other[1]} cannot be combined`, exit.usage);
   const copied = options.table?.join(", ") ?? options.schema ?? options.database;
@@ -137,11 +137,11 @@ async function run(named: string | undefined, options: Options): Promise<void> {
       `there is no archive destination ${options.from}; the archive has ${places.join(", ")}`,
       exit.usage,
     );
-  const folder = join(resolve(options.folder), store.name);
-  if (options.end) return removeSideCopy(folder);
+  const directory = join(resolve(options.folder), store.name);
+  if (options.end) return removeSideCopy(directory);
   if (copied !== undefined)
     return withTimeLimit(options.within, `the copy of ${copied}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
-      copyToPrimary(topology, store, folder, options, signal),
+      copyToPrimary(topology, store, directory, options, signal),
     );
   if (options.verify)
     return withTimeLimit(
@@ -163,7 +163,7 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   const to = options.to === "latest" ? null : options.to;
   const restore = options.asFirst ? restoreAsFirstPrimary : options.inPlace ? planInPlace : restoreSideCopy;
   await withTimeLimit(options.within, `the restore of ${store.name}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
-    restore({ topology, store, to, options, signal }, folder),
+    restore({ topology, store, to, options, signal }, directory),
   );
   // From here on Ctrl-C ends the command, and nothing else.
   if (options.inPlace && !options.plan && !process.exitCode) await requestInPlace(store, to, options);

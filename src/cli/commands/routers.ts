@@ -20,7 +20,7 @@ interface ConfigOptions {
   readonly router?: string;
 }
 
-interface RegionAnswer {
+interface RegionResponse {
   readonly region: string;
   /** Null if the agent did not respond. See `because`. */
   readonly view: RoutersView | null;
@@ -56,17 +56,17 @@ export function register(program: Command): void {
 
 async function list(options: ListOptions): Promise<void> {
   const connection = connect(options);
-  const answers: RegionAnswer[] = (await connection.askEach((client) => client.routers())).map(
+  const responses: RegionResponse[] = (await connection.askEach((client) => client.routers())).map(
     ({ region, answer, because }) => ({ region, view: answer, because }),
   );
-  const newest = newestOf(answers);
-  const isWell = answers.every(
+  const newest = newestOf(responses);
+  const isHealthy = responses.every(
     ({ view }) => view?.planes.every((plane) => isCurrent(plane, newest)) ?? false,
   );
-  if (options.json) printJson({ newest, regions: answers });
-  else print(render(answers, newest, options.abilities ?? false, paintFor(process.stdout)));
-  if (answers.every(({ view }) => view === null)) exitWith(exit.unreachable);
-  else exitWith(isWell ? exit.ok : exit.failed);
+  if (options.json) printJson({ newest, regions: responses });
+  else print(render(responses, newest, options.abilities ?? false, paintFor(process.stdout)));
+  if (responses.every(({ view }) => view === null)) exitWith(exit.unreachable);
+  else exitWith(isHealthy ? exit.ok : exit.failed);
 }
 
 interface Newest {
@@ -75,8 +75,8 @@ interface Newest {
 }
 
 /** The newest table of all regions: a region that is cut off does not know that its own is outdated. */
-function newestOf(answers: readonly RegionAnswer[]): Newest | null {
-  const all = answers
+function newestOf(responses: readonly RegionResponse[]): Newest | null {
+  const all = responses
     .flatMap(({ view }) => [view?.wanted, ...(view?.planes ?? []).map(({ table }) => table)])
     .filter((mark) => mark !== null && mark !== undefined)
     .map(({ epoch, generation }) => ({ epoch, generation }));
@@ -89,7 +89,7 @@ function isCurrent({ state, table }: PlaneView, newest: Newest | null): boolean 
 }
 
 function render(
-  answers: readonly RegionAnswer[],
+  responses: readonly RegionResponse[],
   newest: Newest | null,
   withAbilities: boolean,
   paint: Paint,
@@ -97,7 +97,7 @@ function render(
   const lines = [
     newest ? `newest table ${newest.generation}, epoch ${newest.epoch}` : "no routing table yet",
   ];
-  for (const { region, view, because } of answers) {
+  for (const { region, view, because } of responses) {
     lines.push("", paint("bold", region));
     if (view === null) lines.push(`  ${paint("red", "?")} the agent does not answer: ${because}`);
     else if (view.planes.length === 0) lines.push(`  ${paint("dim", "no data plane")}`);
@@ -107,11 +107,11 @@ function render(
 }
 
 function linesOf(plane: PlaneView, newest: Newest | null, withAbilities: boolean, paint: Paint): string[] {
-  const isWell = isCurrent(plane, newest);
-  const mark = isWell ? paint("green", "●") : paint(plane.state === "drifted" ? "yellow" : "red", "×");
+  const isHealthy = isCurrent(plane, newest);
+  const mark = isHealthy ? paint("green", "●") : paint(plane.state === "drifted" ? "yellow" : "red", "×");
   const table = plane.table ? `table ${plane.table.generation}, epoch ${plane.table.epoch}` : "no table";
   const state =
-    plane.state === "current" && !isWell ? "outdated; its agent has no newer table either" : plane.state;
+    plane.state === "current" && !isHealthy ? "outdated; its agent has no newer table either" : plane.state;
   const lines = [`  ${mark} ${plane.name.padEnd(18)} ${plane.kind.padEnd(8)} ${table}, ${state}`];
   const also = (text: string) => lines.push(`    ${text}`);
   if (plane.because !== "") also(plane.because);

@@ -109,7 +109,7 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
         dataDirs: membersIn(loaded.topology, region).map(({ dataDir }) => dataDir),
         runner: serviceUserOf(stateDir),
         handover: { interrupt: interrupt.signal },
-        say: (text) => process.stderr.write(`${text}\n`),
+        report: (text) => process.stderr.write(`${text}\n`),
       },
       ending.signal,
     );

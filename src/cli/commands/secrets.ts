@@ -132,8 +132,8 @@ export async function change(
   if (refused !== "") return reportError(refused, exit.refused);
   const pendingIn = stagedNames.some((one) => one === name) ? describeLagging : describePendingPassword;
   // A repeated command continues an unfinished change, and starts no second one.
-  const goesOn = isRepeated && pendingIn(survey).length > 0;
-  if (!goesOn) await ask(connection, act, name, survey);
+  const isResuming = isRepeated && pendingIn(survey).length > 0;
+  if (!isResuming) await requestChange(connection, act, name, survey);
   // The request is sent regardless, so that the agent authorizes and audits it.
   const shown = roleOf(name) ?? name;
   if (act === "retire" && !hasOld && !isRepeated)
@@ -155,7 +155,7 @@ export async function change(
   let after = await awaitPropagation(allAgents, pendingIn);
   // Accepted everywhere: now it can be used.
   if (act === "rotate" && after.some(({ view }) => view?.staged.includes(name))) {
-    await ask(connection, act, name, after);
+    await requestChange(connection, act, name, after);
     after = await awaitPropagation(allAgents);
   }
   process.stdout.write(`${whatNow(act, name, after)}\n`);
@@ -174,7 +174,7 @@ function requireChangeable(act: SecretsBody["act"], name: SecretName, survey: Su
   if (!roles.includes(role)) fail(`there is no secret ${role}; known secrets: ${names}`, exit.invalid);
 }
 
-async function ask(
+async function requestChange(
   connection: Connection,
   act: SecretsBody["act"],
   name: SecretName,
@@ -182,7 +182,7 @@ async function ask(
 ): Promise<void> {
   const body = { act, name, after: numberOf(survey), by: userName() };
   const isPassword = !stagedNames.some((one) => one === name);
-  const hasPasswords = (view: SecretsView) => view.secrets.some((sight) => sight.name === "holdfast");
+  const hasPasswords = (view: SecretsView) => view.secrets.some((secret) => secret.name === "holdfast");
   const mayMeetWitness = isPassword && survey.some(({ view }) => view !== null && !hasPasswords(view));
   const { because } = await connection.ask(async (client) => {
     // With this code the next agent is asked.
@@ -215,7 +215,7 @@ function whyNotYet(name: SecretName, survey: Survey, { force }: ChangeOptions): 
 
 function whatNow(act: SecretsBody["act"], name: SecretName, survey: Survey): string {
   const view = survey.find((each) => each.view !== null)?.view;
-  const folder = view?.folder ?? "/etc/holdfast/secrets";
+  const directory = view?.folder ?? "/etc/holdfast/secrets";
   if (name === "authority") {
     if (act === "retire") return "certificates of the old CA are refused now";
     return view?.alsoBefore.includes(name)
@@ -226,14 +226,14 @@ function whatNow(act: SecretsBody["act"], name: SecretName, survey: Survey): str
     if (act === "retire") return `agents and edges now refuse the old ${name}`;
     const others =
       name === "token"
-        ? `Update scripts that call agents with the new token in ${join(folder, "token")}. On hosts without an agent run "holdfast security secrets fetch".`
+        ? `Update scripts that call agents with the new token in ${join(directory, "token")}. On hosts without an agent run "holdfast security secrets fetch".`
         : 'On hosts that have the secrets directory but no agent, run "holdfast security secrets fetch".';
     return `all agents and edges use the new ${name}, and still accept the old one.\n\n${others} Then:\n  holdfast security secrets retire ${name}`;
   }
   const role = roleOf(name);
   if (name !== "app" && role === null) return `${name} has a new password in all regions`;
   const { login, before } = loginsOf(name, survey);
-  const file = join(folder, role === null ? "postgres.json" : "roles.json");
+  const file = join(directory, role === null ? "postgres.json" : "roles.json");
   if (act === "rotate" && !view?.alsoBefore.includes(name))
     return `${login} has its first password: "${login}" in ${file}, on any host with a database`;
   if (act === "retire") return `PostgreSQL now refuses the old password of ${before}; services use ${login}`;
@@ -255,11 +255,11 @@ async function fetchSecrets(options: FetchOptions): Promise<void> {
       exit.invalid,
     );
   const newest = newestOf(await requireSurvey(connection));
-  const folder = new SecretsDirectory(secretsDir);
-  if (newest === null || newest.number <= folder.number) {
+  const directory = new SecretsDirectory(secretsDir);
+  if (newest === null || newest.number <= directory.number) {
     process.stdout.write(`${secretsDir} has the newest secrets\n`);
     return;
   }
-  await folder.apply({ schema: 1, ...newest });
+  await directory.apply({ schema: 1, ...newest });
   process.stdout.write(`${secretsDir} has the newest secrets now ("${newest.did}" by ${newest.by})\n`);
 }

@@ -22,7 +22,7 @@ export function register(program: Command): void {
 
 async function list(options: ConnectOptions): Promise<void> {
   const connection = connect(options);
-  const answers = await connection.askEach((client) =>
+  const responses = await connection.askEach((client) =>
     client.sessions().then(
       (members) => ({ members, because: "" }),
       (error: unknown) => {
@@ -33,14 +33,14 @@ async function list(options: ConnectOptions): Promise<void> {
       },
     ),
   );
-  const regions = answers.map(
+  const regions = responses.map(
     ({ region, answer, because }): RegionSessions =>
       answer ? { region, ...answer } : { region, members: null, because },
   );
   process.stdout.write(options.json ? `${JSON.stringify(regions, null, 2)}\n` : render(regions));
   for (const { region, because } of regions)
     if (because !== "") process.stderr.write(`the sessions in ${region} are unknown: ${because}\n`);
-  exitWith(answers.every(({ answer }) => answer === null) ? exit.unreachable : exit.ok);
+  exitWith(responses.every(({ answer }) => answer === null) ? exit.unreachable : exit.ok);
 }
 
 function render(regions: readonly RegionSessions[]): string {

@@ -56,9 +56,9 @@ export function register(program: Command): void {
     )
     .option("--keep <plan.json>", "save the smallest plan that reproduces the first failure to this file")
     .action((options: Options) => {
-      if (options.file !== undefined) return tellKept(options.file);
-      if (options.seed !== undefined) return tellOne(planOf(options.seed, options));
-      return tellHunt(options);
+      if (options.file !== undefined) return replaySaved(options.file);
+      if (options.seed !== undefined) return runOne(planOf(options.seed, options));
+      return searchSeeds(options);
     });
 }
 
@@ -72,7 +72,7 @@ function planOf(seed: number, { liveness, profile }: Options): Plan {
  */
 type KeptPlan = Plan & { readonly version?: string };
 
-function tellKept(file: string): void {
+function replaySaved(file: string): void {
   const kept = parseJson(readTextFile(file), file) as KeptPlan | null;
   if (typeof kept?.world?.seed !== "number")
     throw new HoldfastError(
@@ -80,12 +80,12 @@ function tellKept(file: string): void {
       `${file} is not a plan that "holdfast test sim --keep" wrote`,
     );
   const { version: keptBy = firstVersion, ...plan } = kept;
-  tellOne(plan);
+  runOne(plan);
   if (keptBy !== version)
     print(`version ${keptBy} saved this plan: the result of this version (${version}) may differ`);
 }
 
-function tellOne(plan: Plan): void {
+function runOne(plan: Plan): void {
   const again = run(plan);
   const result = run({ ...plan, world: { ...plan.world, tellStory: true } });
   print(storyText(result.story));
@@ -104,7 +104,7 @@ function tellOne(plan: Plan): void {
   );
 }
 
-function tellHunt(options: Options): void {
+function searchSeeds(options: Options): void {
   const startedAt = performance.now();
   const limit = options.scan ? scanSize : (options.seeds ?? Number.POSITIVE_INFINITY);
   const bounded = options.scan || options.seeds !== undefined;

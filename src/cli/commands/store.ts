@@ -107,10 +107,10 @@ async function run(fromFile: string, toFile: string, options: Options): Promise<
     wall: Date.now,
     say: (text) => void process.stderr.write(`${text}\n`),
   });
-  tell(outcome, source.name, place, toFile, options.json ?? false);
+  printOutcome(outcome, source.name, place, toFile, options.json ?? false);
 }
 
-function tell(
+function printOutcome(
   outcome: Awaited<ReturnType<typeof migrate>>,
   from: string,
   to: string,
@@ -131,20 +131,20 @@ function tell(
     ({ dataStore, epoch, phase, holder }) => `  ${dataStore}: epoch ${epoch}, ${phase}, ${holder}`,
   );
   const count = `${moving?.others.size ?? 0} records and ${leases.length} lease${leases.length === 1 ? "" : "s"}`;
-  const say = (...text: readonly string[]) => {
+  const report = (...text: readonly string[]) => {
     if (!json) process.stdout.write(`${text.join("\n")}\n`);
   };
   switch (outcome.kind) {
     case "moved":
-      return say(
+      return report(
         `${count} moved from ${from} to ${to}`,
         ...lines,
         `next: start the agents with ${toFile}; they refuse ${from} from now on`,
       );
     case "would-move":
-      return say(`${count} can be moved from ${from} to ${to}`, ...lines);
+      return report(`${count} can be moved from ${from} to ${to}`, ...lines);
     case "moved-before":
-      return say(`${because.join("")}; there is nothing left to do`);
+      return report(`${because.join("")}; there is nothing left to do`);
     case "refused":
       return reportError(
         [`nothing was moved from ${from} to ${to}:`, ...because.map((one) => `  - ${one}`)].join("\n"),

@@ -21,7 +21,7 @@ import {
 } from "../systemd-units.ts";
 import { loadTopology } from "../topology/topology-file.ts";
 
-interface Told extends Omit<Options, "user" | "topology" | "stateDir"> {
+interface GivenOptions extends Omit<Options, "user" | "topology" | "stateDir"> {
   readonly user?: string;
   readonly topology?: string;
   readonly stateDir?: string;
@@ -71,14 +71,14 @@ export function register(program: Command): void {
     )
     .option("--folder <dir>", "directory for the units", "/etc/systemd/system")
     .option("--force", "replace units that were edited by hand; the old files are kept as *.old")
-    .action((names: readonly UnitName[], told: Told) => {
-      const before = installedPaths(told.folder);
-      const region = told.region ?? before.region;
+    .action((names: readonly UnitName[], given: GivenOptions) => {
+      const before = installedPaths(given.folder);
+      const region = given.region ?? before.region;
       const options: Options = {
-        ...told,
-        user: told.user ?? before.user ?? "holdfast",
-        topology: told.topology ?? before.topology ?? "/etc/holdfast/holdfast.yaml",
-        stateDir: told.stateDir ?? before.stateDir ?? "/var/lib/holdfast",
+        ...given,
+        user: given.user ?? before.user ?? "holdfast",
+        topology: given.topology ?? before.topology ?? "/etc/holdfast/holdfast.yaml",
+        stateDir: given.stateDir ?? before.stateDir ?? "/var/lib/holdfast",
         ...(region != null && { region }),
       };
       for (const name of [options.region, options.user])

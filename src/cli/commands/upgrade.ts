@@ -26,12 +26,12 @@ export function register(program: Command): void {
     .option("--json", "print the plan as JSON")
     .action(async (options: Options) => {
       const connection = connect(options);
-      let plan = await look(connection, options);
-      const tell = progress();
+      let plan = await fetchPlan(connection, options);
+      const showProgress = progress();
       while (options.wait && plan.waitsFor.length > 0) {
-        tell(`waiting: without ${plan.next} ${plan.waitsFor.join("; ")}`);
+        showProgress(`waiting: without ${plan.next} ${plan.waitsFor.join("; ")}`);
         await sleep(1000);
-        plan = await look(connection, options);
+        plan = await fetchPlan(connection, options);
       }
       process.stdout.write(options.json ? `${JSON.stringify(plan, null, 2)}\n` : `${render(plan)}\n`);
       if (plan.waitsFor.length > 0)
@@ -45,21 +45,21 @@ function parseVersion(text: string): string {
   throw new InvalidArgumentError(`must be a version, such as ${version}`);
 }
 
-async function look(connection: Connection, { to }: Options): Promise<UpgradePlan> {
-  const answers = await connection.askEach((client) => client.status());
+async function fetchPlan(connection: Connection, { to }: Options): Promise<UpgradePlan> {
+  const responses = await connection.askEach((client) => client.status());
   const view = await connection.ask((client) => client.status());
-  const known = answers.flatMap(({ answer }) => [
+  const known = responses.flatMap(({ answer }) => [
     answer?.version ?? firstVersion,
     ...hostViews(answer ?? { regions: [] }).flatMap((region) => [
       region.version ?? firstVersion,
       ...Object.values(region.beside ?? {}),
     ]),
   ]);
-  return planUpgrade(view, answers, to ?? newest([version, ...known]));
+  return planUpgrade(view, responses, to ?? newest([version, ...known]));
 }
 
 function render({ to, regions, next, lacks, waitsFor }: UpgradePlan): string {
-  const rows = regions.map((row) => `  ${row.region.padEnd(14)} ${tellRow(row, to)}`);
+  const rows = regions.map((row) => `  ${row.region.padEnd(14)} ${formatRow(row, to)}`);
   if (next === null) return [...rows, "", `every region is on ${to}`].join("\n");
   const row = regions.find(({ region }) => region === next);
   const steps = waitsFor.length > 0 || !row ? [] : stepsFor(row, regions, to);
@@ -73,7 +73,7 @@ function render({ to, regions, next, lacks, waitsFor }: UpgradePlan): string {
   ].join("\n");
 }
 
-function tellRow({ agent, beside, state, leads, isSilent }: UpgradeRow, to: string): string {
+function formatRow({ agent, beside, state, leads, isSilent }: UpgradeRow, to: string): string {
   const others = Object.entries(beside).filter(([, of]) => of !== agent);
   const which =
     agent === null

@@ -34,7 +34,7 @@ interface Options {
 function validate(file: string, options: Options): void {
   const loaded = requireTopology(file, { ...options, isStrict: true });
   const { topology } = loaded;
-  const told = {
+  const result = {
     valid: true,
     file: loaded.file,
     digest: topology.digest,
@@ -42,7 +42,7 @@ function validate(file: string, options: Options): void {
     warnings: loaded.doubts,
   };
   if (!options.json) printWarnings(loaded);
-  if (options.json) printJson(told);
+  if (options.json) printJson(result);
   else print(summary(loaded, paintFor(process.stdout)));
 }
 
@@ -97,7 +97,7 @@ function summary(
   return [`${paint("green", paint("bold", `${file} is valid`))}`, ...lines].join("\n");
 }
 
-function rowsOf(label: string, things: readonly { readonly name: string; readonly text: string }[]) {
-  const rows = gathered(things.map((thing) => ({ mark: "", ...thing })));
+function rowsOf(label: string, items: readonly { readonly name: string; readonly text: string }[]) {
+  const rows = gathered(items.map((item) => ({ mark: "", ...item })));
   return rows.map(({ name, text }) => [label, `${name}${text}`] as const);
 }

@@ -136,7 +136,7 @@ async function serve(container: Container, topology: Topology, signal: AbortSign
   const sidecars = all.filter(({ name }) => isSidecar(name));
   const processes = all.filter(({ name }) => !isSidecar(name));
   const supervised = Promise.all([
-    supervise({ processes, dataDirs, runner: null, say: log }, ending.signal),
+    supervise({ processes, dataDirs, runner: null, report: log }, ending.signal),
     serveSidecars(sidecars, container, ending.signal),
   ]);
   void followMounts(container, topology, signal);

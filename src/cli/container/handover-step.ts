@@ -35,8 +35,8 @@ export function nextHandoverStep(view: StatusView, scope: Scope, isUrgent: boole
     if (view.requests.some(({ why }) => why === restartMarker)) return wait("a primary is moving");
     if (!need && !isInMaintenance) return { kind: "begin" };
   }
-  const led = primariesIn(view, scope).find(({ members }) => members.length > 1);
-  if (led && (isUrgent || !need)) return { kind: "switchover", dataStore: led.name };
+  const localPrimary = primariesIn(view, scope).find(({ members }) => members.length > 1);
+  if (localPrimary && (isUrgent || !need)) return { kind: "switchover", dataStore: localPrimary.name };
   if (need) return wait(`without this host, ${need.because}`);
   // Commits keep waiting for the only standby, also in maintenance.
   const [awaited] = isInMaintenance && needs.length === 0 ? quorumStandbysIn(view, scope) : [];

@@ -125,18 +125,18 @@ export async function diskLines(
   ];
   const users = new Map<string, string[]>();
   for (const [name, path] of paths) {
-    const folder = nearestDirectory(path);
-    if (folder !== null) users.set(folder, [...(users.get(folder) ?? []), name]);
+    const directory = nearestDirectory(path);
+    if (directory !== null) users.set(directory, [...(users.get(directory) ?? []), name]);
   }
   const lines: Diagnostic[] = [];
   // In turn: parallel measurements would disturb each other.
-  for (const [folder, names] of users) {
+  for (const [directory, names] of users) {
     const what = `disk: ${names.join(", ")}`;
-    const { ms, because } = await timeFsync(folder, id, 500);
+    const { ms, because } = await timeFsync(directory, id, 500);
     const found = summarize(ms);
     if (!found || because)
       lines.push(
-        measurement("disk-sync", what, `not measured in ${folder}: ${because}`, {
+        measurement("disk-sync", what, `not measured in ${directory}: ${because}`, {
           fit: "warning",
           fits: "a directory that this user can write to",
           advice: "run doctor as the user that runs the agent",
@@ -147,7 +147,7 @@ export async function diskLines(
         measurement(
           "disk-sync",
           what,
-          `fsync in ${folder}: ${found.text}`,
+          `fsync in ${directory}: ${found.text}`,
           rateFsync(found.p99Ms),
           found.numbers,
         ),
@@ -200,7 +200,7 @@ export async function featureLines(
       }),
     );
   for (const major of majors) {
-    const { found, searched, advice, unsupported } = await discover({ account: nobody, major });
+    const { found, searched, advice, unsupported } = await discover({ account: placeholderAccount, major });
     lines.push(
       measurement(
         "postgres-programs",
@@ -251,7 +251,7 @@ export async function featureLines(
 }
 
 /** Placeholder account: doctor only looks for programs and starts none. */
-const nobody = { name: "", uid: -1, gid: -1, switches: false };
+const placeholderAccount = { name: "", uid: -1, gid: -1, switches: false };
 
 function worse(a: Verdict, b: Verdict): Verdict {
   const order = { ok: 0, warning: 1, problem: 2 } as const;

@@ -66,8 +66,8 @@ export async function generate(directory: string, options: GenerateOptions): Pro
   requireValid(text, files.topology);
   // Relative paths as the pods resolve them.
   const topology = requireValid(text, filesIn(defaultConfigDir).topology);
-  const stranger = regions.find(({ name }) => !hostNamed(topology, name));
-  if (stranger) return reportError(`the kit has no host or region "${stranger.name}"`, exit.usage);
+  const unknownRegion = regions.find(({ name }) => !hostNamed(topology, name));
+  if (unknownRegion) return reportError(`the kit has no host or region "${unknownRegion.name}"`, exit.usage);
 
   const names = topology.regions.map(({ name }) => name);
   const unknown = options.only?.find((name) => !names.includes(name));

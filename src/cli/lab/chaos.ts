@@ -45,7 +45,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
     ...(installed && { witness: true, archive: true }),
   };
   const links = linksWithRoundTrip(options.distance ?? 0);
-  const played: Played[] = [];
+  const results: Played[] = [];
   const faults: string[] = [];
   let report: SoakReport | undefined;
   let isLastRoundOver = false;
@@ -54,13 +54,13 @@ export async function chaos(options: ChaosOptions): Promise<void> {
     const onOrders: PlayOptions["onOrders"] = (histories, stored) => soak?.orders.add(histories, stored);
     const save = () => {
       report = soak?.report();
-      if (options.json) writeJson(resolve(options.json), played, report);
+      if (options.json) writeJson(resolve(options.json), results, report);
     };
     let hasPassed = false;
     try {
       await soak?.betweenRounds();
       for (const until = Date.now() + forMs; Date.now() < until; ) {
-        const drawn = drawRound(chance, played.length + 1, topology, links, options.installed);
+        const drawn = drawRound(chance, results.length + 1, topology, links, options.installed);
         const scenario = withRewindTime(drawn, largestWalBytes(lab));
         say(`--- ${scenario.name}: ${scenario.about}`);
         const verdict = await runAndSaveLogs(options.logs, {
@@ -72,7 +72,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
           isRandom: true,
         });
         faults.push(...scenario.faults.map(({ fault }) => fault));
-        played.push({ name: `${scenario.name} ${scenario.about}`, verdict, because: null });
+        results.push({ name: `${scenario.name} ${scenario.about}`, verdict, because: null });
         await soak?.betweenRounds();
         save();
       }
@@ -85,15 +85,15 @@ export async function chaos(options: ChaosOptions): Promise<void> {
     }
   });
   if (because !== null && because !== interrupted) {
-    const step = isLastRoundOver ? "final checks" : `round ${played.length + 1}`;
-    played.push({ name: step.replace(" ", "-"), verdict: null, because });
-    if (options.json) writeJson(resolve(options.json), played, report);
+    const step = isLastRoundOver ? "final checks" : `round ${results.length + 1}`;
+    results.push({ name: step.replace(" ", "-"), verdict: null, because });
+    if (options.json) writeJson(resolve(options.json), results, report);
     reportError(`${step} of seed ${seed} could not run: ${because}`, exit.failed);
   }
-  process.stdout.write(tableOf(played));
+  process.stdout.write(tableOf(results));
   if (report) process.stdout.write(describeSoak(report));
-  process.stdout.write(`${describeChaos(played, faults)}\n`);
-  const code = because === interrupted ? exit.interrupted : codeOf(played);
+  process.stdout.write(`${describeChaos(results, faults)}\n`);
+  const code = because === interrupted ? exit.interrupted : codeOf(results);
   exitWith(code === exit.ok && hasFailedCheck(report) ? exit.objectivesNotMet : code);
   quitSoon();
 }
@@ -118,8 +118,8 @@ function describeSoak({ resources, drivers, checks }: SoakReport): string {
   ].join("\n");
 }
 
-function describeChaos(played: readonly Played[], faults: readonly string[]): string {
-  const verdicts = played.flatMap(({ verdict }) => verdict ?? []);
+function describeChaos(results: readonly Played[], faults: readonly string[]): string {
+  const verdicts = results.flatMap(({ verdict }) => verdict ?? []);
   const sum = (of: (verdict: Verdict) => number) => verdicts.reduce((all, verdict) => all + of(verdict), 0);
   const kinds = [...groupBy(faults, (kind) => kind)].map(([kind, some]) => `${some.length} ${kind}`);
   return [

@@ -19,15 +19,15 @@ export const plain: Scenario["topology"] = {
   rpo: 1000,
 };
 
-type Say = (text: string) => void;
+type Reporter = (text: string) => void;
 
 /** Runs `act` in a new lab and always removes the lab. Returns null, or the reason of a failure. */
 export async function inLab(
   wanted: Pick<Scenario, "topology" | "links" | "faults"> & Partial<Pick<LabOptions, "disks" | "installed">>,
-  act: (lab: Lab, signal: AbortSignal, say: Say) => Promise<void>,
+  act: (lab: Lab, signal: AbortSignal, report: Reporter) => Promise<void>,
 ): Promise<string | null> {
   const { stop, elapsed, release } = beginSession();
-  const say = (text: string) => void process.stderr.write(`${elapsed()}  ${text}\n`);
+  const report = (text: string) => void process.stderr.write(`${elapsed()}  ${text}\n`);
   let lab: Lab | null = null;
   let because: string | null = null;
   try {
@@ -38,12 +38,12 @@ export async function inLab(
     const withBackups = faults.some((one) => one.fault === "backup");
     const { signal } = stop;
     const parts = { disks, withClocks, withNames, withBackups, installed };
-    lab = await startLab({ topology, links, ...parts, rtoMs: 60_000, say, signal });
-    await act(lab, stop.signal, say);
+    lab = await startLab({ topology, links, ...parts, rtoMs: 60_000, say: report, signal });
+    await act(lab, stop.signal, report);
   } catch (error) {
     because = (error as Error).message;
   } finally {
-    say("stopping all processes, removing all networks");
+    report("stopping all processes, removing all networks");
     await lab?.close();
     release();
   }

@@ -50,8 +50,8 @@ export function injectManualFault(name: FaultByHand, options: FaultOptions): voi
   try {
     if (isDiskFault(name)) {
       const disk = diskIn(lab, region);
-      const asked = name === "disk-slow" ? { kind: name, upTo: options.upTo ?? 2000 } : { kind: name };
-      const { text } = breakDisk(disk, asked, forMs);
+      const requested = name === "disk-slow" ? { kind: name, upTo: options.upTo ?? 2000 } : { kind: name };
+      const { text } = breakDisk(disk, requested, forMs);
       return void process.stdout.write(`the disk of ${region} ${text}, for ${forMs / 1000} s\n`);
     }
     const text =

@@ -12,7 +12,7 @@ import { paintFor } from "../output/paint.ts";
 import { interrupted } from "./session.ts";
 
 /** Prints a failed verdict, and keeps the logs if the scenario failed or could not run; the lab's other files are removed. */
-export async function runAndSaveLogs(folder: string | undefined, options: PlayOptions): Promise<Verdict> {
+export async function runAndSaveLogs(directory: string | undefined, options: PlayOptions): Promise<Verdict> {
   const { lab, scenario, signal } = options;
   let verdict: Verdict | null = null;
   try {
@@ -20,16 +20,16 @@ export async function runAndSaveLogs(folder: string | undefined, options: PlayOp
     return verdict;
   } finally {
     if (verdict?.met === false) process.stdout.write(describeVerdict(verdict, paintFor(process.stdout)));
-    if (!verdict?.met && !signal.aborted) keepLogs(lab, scenario.name, folder);
+    if (!verdict?.met && !signal.aborted) keepLogs(lab, scenario.name, directory);
   }
 }
 
-export function keepLogs(lab: Lab, name: string, folder: string | undefined): void {
-  if (folder === undefined)
+export function keepLogs(lab: Lab, name: string, directory: string | undefined): void {
+  if (directory === undefined)
     return void process.stderr.write(
       "to find the cause, run it again with --logs FOLDER, which keeps logs and recordings\n",
     );
-  const to = resolve(folder, name);
+  const to = resolve(directory, name);
   try {
     saveLogs(lab.world.layout, to);
     process.stderr.write(`logs and recordings are in ${to}\n`);
@@ -40,14 +40,14 @@ export function keepLogs(lab: Lab, name: string, folder: string | undefined): vo
   }
 }
 
-export function codeOf(played: readonly Played[]): ExitCode {
-  if (played.some(({ because }) => because === interrupted)) return exit.interrupted;
-  if (played.some(({ verdict, isLeftOut }) => verdict === null && !isLeftOut)) return exit.failed;
-  if (played.some(({ verdict }) => verdict?.met === false)) return exit.objectivesNotMet;
-  return played.some(({ isLeftOut }) => isLeftOut) ? exit.unreachable : exit.ok;
+export function codeOf(results: readonly Played[]): ExitCode {
+  if (results.some(({ because }) => because === interrupted)) return exit.interrupted;
+  if (results.some(({ verdict, isLeftOut }) => verdict === null && !isLeftOut)) return exit.failed;
+  if (results.some(({ verdict }) => verdict?.met === false)) return exit.objectivesNotMet;
+  return results.some(({ isLeftOut }) => isLeftOut) ? exit.unreachable : exit.ok;
 }
 
-export function writeJson(file: string, played: readonly Played[], more: object = {}): void {
+export function writeJson(file: string, results: readonly Played[], more: object = {}): void {
   mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, `${JSON.stringify({ schema: 1, played, ...more }, null, 2)}\n`);
+  writeFileSync(file, `${JSON.stringify({ schema: 1, played: results, ...more }, null, 2)}\n`);
 }

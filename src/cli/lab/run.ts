@@ -23,8 +23,8 @@ interface RunOptions {
 }
 
 export async function run(names: readonly string[], options: RunOptions): Promise<void> {
-  const folder = resolve(options.scenarios ?? defaultDirectory);
-  const known = namesIn(folder);
+  const directory = resolve(options.scenarios ?? defaultDirectory);
+  const known = namesIn(directory);
   if (options.all ? names.length > 0 : names.length === 0)
     return reportError(
       `name scenarios, or use --all without names; known scenarios: ${known.join(", ")}`,
@@ -32,10 +32,10 @@ export async function run(names: readonly string[], options: RunOptions): Promis
     );
   const scenarios: Scenario[] = [];
   for (const name of options.all ? known : names) {
-    const file = join(folder, `${name}.yaml`);
+    const file = join(directory, `${name}.yaml`);
     if (!existsSync(file))
       return reportError(
-        `no scenario ${name} in ${folder}; known scenarios: ${known.join(", ")}`,
+        `no scenario ${name} in ${directory}; known scenarios: ${known.join(", ")}`,
         exit.invalid,
       );
     const read = readScenario(readTextFile(file), name);
@@ -52,24 +52,24 @@ export async function run(names: readonly string[], options: RunOptions): Promis
   if (missing.every((text) => text !== ""))
     return reportError(`this machine cannot run it: ${[...new Set(missing)].join("; ")}`, exit.unreachable);
   enterOwnNamespaces();
-  const played: Played[] = [];
+  const results: Played[] = [];
   // After each scenario, so that a crash of this machine loses one at most.
   const keep = (one: Played) => {
-    played.push(one);
-    if (options.json) writeJson(resolve(options.json), played);
+    results.push(one);
+    if (options.json) writeJson(resolve(options.json), results);
   };
   for (const [index, scenario] of scenarios.entries()) {
     process.stderr.write(`--- ${scenario.name}: ${scenario.about.trim().replaceAll(/\s+/g, " ")}\n`);
-    const lacks = missing[index];
-    if (lacks) {
-      process.stderr.write(`skipped: ${lacks}\n`);
-      keep({ name: scenario.name, verdict: null, because: lacks, isLeftOut: true });
+    const unmet = missing[index];
+    if (unmet) {
+      process.stderr.write(`skipped: ${unmet}\n`);
+      keep({ name: scenario.name, verdict: null, because: unmet, isLeftOut: true });
       continue;
     }
     const at = Date.now();
     const kept: { verdict: Verdict | null } = { verdict: null };
-    const because = await inLab(scenario, async (lab, signal, say) => {
-      kept.verdict = await runAndSaveLogs(options.logs, { lab, scenario, say, signal });
+    const because = await inLab(scenario, async (lab, signal, report) => {
+      kept.verdict = await runAndSaveLogs(options.logs, { lab, scenario, say: report, signal });
       if (kept.verdict.met) process.stdout.write(describeVerdict(kept.verdict, paintFor(process.stdout)));
     });
     const about = scenario.about.trim().replaceAll(/\s+/g, " ");
@@ -77,7 +77,7 @@ export async function run(names: readonly string[], options: RunOptions): Promis
     if (because === interrupted) break;
     if (because !== null) reportError(`${scenario.name} could not run: ${because}`, exit.failed);
   }
-  if (played.length > 1) process.stdout.write(tableOf(played));
-  exitWith(codeOf(played));
+  if (results.length > 1) process.stdout.write(tableOf(results));
+  exitWith(codeOf(results));
   quitSoon();
 }

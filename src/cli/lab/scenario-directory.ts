@@ -5,9 +5,9 @@ import { packageDirectory } from "../../host/program-file.ts";
 
 export const defaultDirectory = join(packageDirectory, "scenarios");
 
-export function namesIn(folder: string): string[] {
-  if (!existsSync(folder)) return [];
-  return readdirSync(folder)
+export function namesIn(directory: string): string[] {
+  if (!existsSync(directory)) return [];
+  return readdirSync(directory)
     .filter((file) => file.endsWith(".yaml"))
     .map((file) => basename(file, ".yaml"))
     .sort();

@@ -11,7 +11,7 @@ export interface ProviderLogin extends PublicProvider {
    * picks the first that the provider supports.
    */
   readonly how: "code" | "browser" | null;
-  readonly say: (text: string) => void;
+  readonly report: (text: string) => void;
 }
 
 /** The credentials that an agent exchanges for a session. */
@@ -24,13 +24,13 @@ const browserMs = 300_000;
 
 /** Rejects with the provider's reason. */
 export async function logInAtProvider(login: ProviderLogin): Promise<ProviderTokens> {
-  const { issuer, clientId, say } = login;
+  const { issuer, clientId, report } = login;
   const { config, scope } = await discoverProvider({ issuer, clientId });
   const { device_authorization_endpoint } = config.serverMetadata();
   const supportsDeviceFlow = device_authorization_endpoint !== undefined && !login.hasSecret;
   const how = login.how ?? (supportsDeviceFlow ? "code" : "browser");
-  if (how === "code") return tokensIn(await deviceFlow(config, scope, say), login);
-  const { back, ...secrets } = await browserFlow(config, scope, say);
+  if (how === "code") return tokensIn(await deviceFlow(config, scope, report), login);
+  const { back, ...secrets } = await browserFlow(config, scope, report);
   if (login.hasSecret) return { ...secrets, answer: back.search, back: `${back.origin}${back.pathname}` };
   const { state, nonce, verifier } = secrets;
   const expected = { expectedState: state, expectedNonce: nonce, pkceCodeVerifier: verifier };
@@ -42,15 +42,15 @@ function tokensIn(response: oidc.TokenEndpointResponse, { issuer, clientId }: Pr
   return { idToken: response.id_token, accessToken: response.access_token };
 }
 
-async function deviceFlow(config: oidc.Configuration, scope: string, say: ProviderLogin["say"]) {
+async function deviceFlow(config: oidc.Configuration, scope: string, report: ProviderLogin["report"]) {
   const authorization = await oidc.initiateDeviceAuthorization(config, { scope });
   const { verification_uri, verification_uri_complete, user_code } = authorization;
   const direct = verification_uri_complete ? `, or open ${verification_uri_complete}` : "";
-  say(`Open ${verification_uri} and enter ${user_code}${direct}`);
+  report(`Open ${verification_uri} and enter ${user_code}${direct}`);
   return await oidc.pollDeviceAuthorizationGrant(config, authorization);
 }
 
-async function browserFlow(config: oidc.Configuration, scope: string, say: ProviderLogin["say"]) {
+async function browserFlow(config: oidc.Configuration, scope: string, report: ProviderLogin["report"]) {
   const verifier = oidc.randomPKCECodeVerifier();
   const state = oidc.randomState();
   const nonce = oidc.randomNonce();
@@ -68,7 +68,7 @@ async function browserFlow(config: oidc.Configuration, scope: string, say: Provi
     code_challenge: await oidc.calculatePKCECodeChallenge(verifier),
     code_challenge_method: "S256",
   });
-  say(`Open ${url.href}`);
+  report(`Open ${url.href}`);
   try {
     const back = await new Promise<URL>((resolve, reject) => {
       const timer = setTimeout(() => reject(new Error("no login completed within 5 minutes")), browserMs);

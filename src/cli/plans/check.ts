@@ -17,21 +17,21 @@ export async function checkPlans(name: string | undefined, options: ConnectOptio
     name === undefined || plan === name || plan.startsWith(`${name} `);
   const all = checks.flatMap(({ steps }) => steps.filter(isSelected).map(({ plan }) => plan));
   if (name !== undefined && all.length === 0) return reportError(`there is no plan "${name}"`, exit.invalid);
-  const troubles = problemsIn(checks).filter(isSelected);
+  const problems = problemsIn(checks).filter(isSelected);
   const silent = responses.flatMap(({ region, answer }) => (answer === null ? [region] : []));
-  if (options.json) process.stdout.write(`${JSON.stringify({ troubles, silent }, null, 2)}\n`);
+  if (options.json) process.stdout.write(`${JSON.stringify({ troubles: problems, silent }, null, 2)}\n`);
   else {
     for (const plan of new Set(all)) {
-      const own = troubles.filter((one) => one.plan === plan);
+      const own = problems.filter((one) => one.plan === plan);
       process.stdout.write(`${own.length === 0 ? "✓" : "×"} ${plan}\n`);
       for (const { step, because } of own) process.stdout.write(`    ${step}: ${because}\n`);
     }
     if (silent.length > 0)
       process.stdout.write(`not checked, because their agents do not respond: ${silent.join(", ")}\n`);
   }
-  if (troubles.length > 0)
+  if (problems.length > 0)
     reportError(
-      `${troubles.length} ${troubles.length === 1 ? "step" : "steps"} would fail now`,
+      `${problems.length} ${problems.length === 1 ? "step" : "steps"} would fail now`,
       exit.objectivesNotMet,
     );
 }

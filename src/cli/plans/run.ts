@@ -108,8 +108,8 @@ export async function listRuns(id: string | undefined, options: ConnectOptions):
   if (options.json) return void process.stdout.write(`${JSON.stringify(all, null, 2)}\n`);
   if (all.length === 0) return void process.stdout.write("no plan was started yet\n");
   for (const { id: name, plan, at, by, ended, steps } of all) {
-    const asks = steps.filter(({ answers }) => answers.length > 0).length;
-    const state = ended?.how ?? (asks > 0 ? "waits for an operator" : "under way");
+    const waitingCount = steps.filter(({ answers }) => answers.length > 0).length;
+    const state = ended?.how ?? (waitingCount > 0 ? "waits for an operator" : "under way");
     process.stdout.write(`${iso(at)}  ${name.padEnd(28)} ${plan}, begun by ${by} (${state})\n`);
   }
 }

@@ -93,19 +93,21 @@ const archivedWithinMs = 30_000;
 async function provenPlan({ topology, store, to, options, signal }: RestoreJob, from: ArchiveDestination) {
   const place = openLocally(from, store, options);
   const giveUpAt = performance.now() + archivedWithinMs;
-  for (let isTold = false; ; isTold = true) {
+  for (let isReported = false; ; isReported = true) {
     const status = await statusOf(topology, join(options.secretsDir, "token"));
-    const sight = status?.archives?.find((one) => one.dataStore === store.name && one.place === from.name);
-    const completeAt = sight?.completeAt ?? null;
+    const archiveStatus = status?.archives?.find(
+      (one) => one.dataStore === store.name && one.place === from.name,
+    );
+    const completeAt = archiveStatus?.completeAt ?? null;
     const plan = await planRestore(place, to, signal);
     if (plan.isProven || plan.isLeft || to === null || (completeAt !== null && to <= completeAt))
-      return { place, plan, rates: sight?.rates ?? defaultRates };
+      return { place, plan, rates: archiveStatus?.rates ?? defaultRates };
     if (giveUpAt < performance.now())
       throw new HoldfastError(
         "HOLDFAST_RESTORE_IMPOSSIBLE",
         `${place.title} ends before ${new Date(to).toISOString()}: its last commit is from ${plan.stop.lastCommitAt ?? "before its base backup"}, and ${completeAt === null ? "no agent confirms that nothing was written since" : `it is complete up to ${new Date(completeAt).toISOString()}`}. "--to latest" restores all that it has`,
       );
-    if (!isTold) printProgress(`waiting until ${place.title} has all WAL up to the target time`);
+    if (!isReported) printProgress(`waiting until ${place.title} has all WAL up to the target time`);
     await sleep(1000, undefined, { signal });
   }
 }
@@ -132,11 +134,11 @@ export function printPlan(store: DataStore, { place, plan, rates }: Chosen, into
 
 export async function executeRestore(
   chosen: Chosen,
-  folder: string,
+  directory: string,
   { pgBin, pgUser }: Options,
   signal: AbortSignal,
 ) {
-  const request = { ...chosen, folder, binDir: pgBin, runAs: pgUser, clock: systemClock };
+  const request = { ...chosen, folder: directory, binDir: pgBin, runAs: pgUser, clock: systemClock };
   const restored = await restoreFromArchive(
     { ...request, onProgress: (progress) => printProgress(describeProgress(progress)) },
     signal,

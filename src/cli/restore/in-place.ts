@@ -123,9 +123,9 @@ export async function restoreAsFirstPrimary(job: RestoreJob): Promise<void> {
     `${store.name} starts from the restored data on ${member.name}, and the other members clone it. Writes made after the target time will be missing`,
   );
   if (options.plan) return;
-  const folder = await prepareDirectory(member, options.pgUser);
-  const restored = await executeRestore(chosen, folder, options, signal);
-  await bootstrapFromRestored({ ...restored, folder, member, runAs: options.pgUser }, signal);
+  const directory = await prepareDirectory(member, options.pgUser);
+  const restored = await executeRestore(chosen, directory, options, signal);
+  await bootstrapFromRestored({ ...restored, folder: directory, member, runAs: options.pgUser }, signal);
   process.stdout.write(
     `${member.name} has ${store.name} as it was at ${until}. Start the agents of all regions, or let the other hosts join: ${member.name} becomes the first primary then, and the other members clone it\n`,
   );

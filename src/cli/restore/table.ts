@@ -23,7 +23,7 @@ import { sideCopyIn } from "./side-copy.ts";
 export async function copyToPrimary(
   topology: Topology,
   store: DataStore,
-  folder: string,
+  directory: string,
   options: Options,
   signal: AbortSignal,
 ): Promise<void> {
@@ -35,14 +35,14 @@ export async function copyToPrimary(
     );
   if (as !== undefined && (names.length > 1 || schema !== undefined))
     return reportError("--as renames a single --table or a --database: nothing was done", exit.usage);
-  const server = sideCopyIn(folder);
+  const server = sideCopyIn(directory);
   // A relative time means another moment at each call, and the copy has its own.
   if (options.to !== undefined)
     printProgress(`--to is not used: the restored copy has the data of ${server.to}`);
   const named = (into && decodeURIComponent(new URL(into).pathname.slice(1))) || null;
-  const waysTo = async (name: string, owners: Owners) => {
-    const ways = into ? [into] : await waysThroughEdges(topology, store, owners, secretsDir);
-    return ways.map((way) => Object.assign(new URL(way), { pathname: `/${encodeURIComponent(name)}` }).href);
+  const urlsFor = async (name: string, owners: Owners) => {
+    const urls = into ? [into] : await edgeUrls(topology, store, owners, secretsDir);
+    return urls.map((url) => Object.assign(new URL(url), { pathname: `/${encodeURIComponent(name)}` }).href);
   };
   const print = (summary: string, remarks: readonly string[]) =>
     void process.stdout.write(`${[summary, ...remarks].join("\n")}\n`);
@@ -55,9 +55,9 @@ export async function copyToPrimary(
     const target = (schema === undefined ? as : named) ?? scope.database;
     const { tables, remarks, isPartial } = await copyScope(
       {
-        ...{ server, scope, folder, binDir: options.pgBin, onProgress: printProgress },
-        into: await waysTo(target, scope),
-        createFrom: await waysTo(named !== null && named !== target ? named : "postgres", scope),
+        ...{ server, scope, folder: directory, binDir: options.pgBin, onProgress: printProgress },
+        into: await urlsFor(target, scope),
+        createFrom: await urlsFor(named !== null && named !== target ? named : "postgres", scope),
       },
       signal,
     );
@@ -79,7 +79,7 @@ export async function copyToPrimary(
       exit.usage,
     );
   const target = named ?? first.database;
-  const request = { server, tables, as: as ?? null, into: await waysTo(target, first) };
+  const request = { server, tables, as: as ?? null, into: await urlsFor(target, first) };
   const copied = await copyTables(request, signal);
   for (const { table, rows, remarks } of copied)
     print(`${table} is restored, with ${rows} rows as of ${server.to}, in the database ${target}`, remarks);
@@ -96,7 +96,7 @@ function reportPartial(): void {
 type Owners = Pick<FoundTable, "owner" | "databaseOwner">;
 
 /** As its owner where the secrets have that password, through the edge of this host first. */
-async function waysThroughEdges(
+async function edgeUrls(
   topology: Topology,
   store: DataStore,
   { owner, databaseOwner }: Owners,

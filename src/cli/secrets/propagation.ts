@@ -14,7 +14,7 @@ const refusals = {
 };
 
 export async function surveyOf(connection: Connection): Promise<Survey> {
-  const answers = await connection.askEach((client) =>
+  const responses = await connection.askEach((client) =>
     client.secrets().catch((error: unknown) => {
       if (!(error instanceof HoldfastError)) throw error;
       if (error.code === "HOLDFAST_REQUEST_UNKNOWN") return "outdated" as const;
@@ -22,7 +22,7 @@ export async function surveyOf(connection: Connection): Promise<Survey> {
       throw error;
     }),
   );
-  return answers.map(({ region, answer, because }) =>
+  return responses.map(({ region, answer, because }) =>
     answer === null || typeof answer === "string"
       ? {
           region,

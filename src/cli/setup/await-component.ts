@@ -4,27 +4,27 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import type { HostDirectories } from "./host.ts";
 import { describeLastLogError } from "./last-log-error.ts";
 
-const lookEveryMs = 200;
+const pollEveryMs = 200;
 /** Shorter waits are not reported. */
-const saysAfterMs = 1000;
+const reportAfterMs = 1000;
 
 export interface WaitOptions {
   /** For all parts together. */
   readonly withinMs: number;
   readonly host: HostDirectories;
-  readonly say: (text: string) => void;
+  readonly report: (text: string) => void;
 }
 
-export type AwaitComponent = <T>(part: string, look: () => Promise<T | null>) => Promise<T>;
+export type AwaitComponent = <T>(part: string, poll: () => Promise<T | null>) => Promise<T>;
 
 /** The time for all parts begins now. Each rejects with HOLDFAST_AGENT_UNREACHABLE if it has not come by then. */
-export function awaitComponents({ withinMs, host, say }: WaitOptions): AwaitComponent {
+export function awaitComponents({ withinMs, host, report }: WaitOptions): AwaitComponent {
   const until = performance.now() + withinMs;
-  return async (part, look) => {
+  return async (part, poll) => {
     const beganAt = performance.now();
-    let isTold = false;
+    let isReported = false;
     for (;;) {
-      const found = await look();
+      const found = await poll();
       if (found !== null) return found;
       const now = performance.now();
       if (until <= now)
@@ -32,11 +32,11 @@ export function awaitComponents({ withinMs, host, say }: WaitOptions): AwaitComp
           "HOLDFAST_AGENT_UNREACHABLE",
           `${part} has not answered within ${withinMs / 1000} s: ${describeLastLogError(host)}. Then run this command again`,
         );
-      if (!isTold && beganAt + saysAfterMs <= now) {
-        say(`${part} does not answer yet; waiting at most ${Math.ceil((until - now) / 1000)} s more`);
-        isTold = true;
+      if (!isReported && beganAt + reportAfterMs <= now) {
+        report(`${part} does not answer yet; waiting at most ${Math.ceil((until - now) / 1000)} s more`);
+        isReported = true;
       }
-      await sleep(lookEveryMs);
+      await sleep(pollEveryMs);
     }
   };
 }

@@ -119,7 +119,7 @@ async function mayBeMember(cluster: EtcdCluster, { peer }: LocalEtcdMember): Pro
   return members.length === 0 || members.some(({ peerUrls }) => peerUrls.includes(peer));
 }
 
-const lookEveryMs = 50;
+const pollEveryMs = 50;
 
 /** MEMBER-1. Rejects if etcd has no data by then, or not enough of it. */
 export async function promoteLearner(
@@ -135,7 +135,7 @@ export async function promoteLearner(
         "HOLDFAST_STORE_UNREACHABLE",
         `etcd of this host has not started within ${withinMs / 1000} s: ${describeLastLogError(host)}. Then run this command again`,
       );
-    await sleep(lookEveryMs);
+    await sleep(pollEveryMs);
   }
   const others = otherEndpoints(topology, own);
   if (others.length > 0)
@@ -149,7 +149,7 @@ export function isMemberRunning(
   withinMs: number,
 ): Promise<boolean> {
   return withCluster(configDir, [own.client], async (member) => {
-    return (await poll(5 * lookEveryMs, withinMs, () => member.members().catch(() => null))) !== null;
+    return (await poll(5 * pollEveryMs, withinMs, () => member.members().catch(() => null))) !== null;
   });
 }
 

@@ -6,7 +6,7 @@ import type { Topology } from "../../core/model/topology.ts";
 import { statusOf } from "../fetch-status.ts";
 import { progress } from "../output/print.ts";
 
-const lookEveryMs = 300;
+const pollEveryMs = 300;
 
 export interface Followed {
   readonly view: StatusView | null;
@@ -21,16 +21,16 @@ export async function follow(
   tokenFile: string,
   withinMs: number,
   enough: (view: StatusView) => boolean,
-  say: (text: string) => void,
+  report: (text: string) => void,
 ): Promise<Followed> {
   const until = performance.now() + withinMs;
-  const tell = progress(say);
+  const showProgress = progress(report);
   for (;;) {
     const view = await statusOf(topology, tokenFile);
     if (view !== null && enough(view)) return { view, isEnough: true };
     if (until < performance.now()) return { view, isEnough: false };
-    if (view !== null && !absentAgents(view).includes(own)) tell(view.servedBy);
-    await sleep(lookEveryMs);
+    if (view !== null && !absentAgents(view).includes(own)) showProgress(view.servedBy);
+    await sleep(pollEveryMs);
   }
 }
 

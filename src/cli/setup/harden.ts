@@ -148,16 +148,16 @@ function findObstacles(
   const asEdge = [`--reuid=${edgeUser}`, `--regid=${edgeUser}`, "--init-groups"];
   const can = (right: string, path: string) =>
     spawnSync(setpriv, [...asEdge, "test", right, path]).status === 0;
-  const folders = new Set([stateDir, nearestDirectory(dirname(edge.stateDir)) ?? "/"]);
+  const directories = new Set([stateDir, nearestDirectory(dirname(edge.stateDir)) ?? "/"]);
   const keys = ["token", "holdfast.key", "postgres.json", "passwords.key", "trust/authority.key"].map(
     (name) => join(secrets, name),
   );
   return [
-    ...[...folders]
-      .filter((folder) => !can("-x", folder))
+    ...[...directories]
+      .filter((directory) => !can("-x", directory))
       .map(
-        (folder) =>
-          `${edgeUser} cannot enter ${folder}: run "chmod o+x" on it and on the directories above it`,
+        (directory) =>
+          `${edgeUser} cannot enter ${directory}: run "chmod o+x" on it and on the directories above it`,
       ),
     ...filesReadBy(topology, edge)
       .filter((file) => existsSync(file) && !can("-r", file))
@@ -176,8 +176,8 @@ function findObstacles(
 }
 
 function overridesOfEdge(): readonly string[] {
-  const folder = join(unitDirectory, "holdfast-edge.service.d");
-  const files = existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : [];
+  const directory = join(unitDirectory, "holdfast-edge.service.d");
+  const files = existsSync(directory) ? readdirSync(directory).map((name) => join(directory, name)) : [];
   return files.filter(
     (file) => file.endsWith(".conf") && /^\s*(ExecStart|User)\s*=/m.test(readFileSync(file, "utf8")),
   );

@@ -90,15 +90,15 @@ export const isRoot = () => process.getuid?.() === 0;
 
 /** Why this user cannot set the host up, with advice. Empty if it can. */
 export function whyUnwritable({ configDir, stateDir }: HostDirectories): string {
-  const closed = isRoot() ? undefined : [configDir, stateDir].find((folder) => !canWrite(folder));
+  const closed = isRoot() ? undefined : [configDir, stateDir].find((directory) => !canWrite(directory));
   return closed === undefined
     ? ""
     : `you may not write to ${closed}: run this command with sudo, or name directories of yours with --config-dir and --state-dir`;
 }
 
-function canWrite(folder: string): boolean {
+function canWrite(directory: string): boolean {
   try {
-    accessSync(nearestDirectory(folder) ?? "/", constants.W_OK);
+    accessSync(nearestDirectory(directory) ?? "/", constants.W_OK);
     return true;
   } catch {
     return false;
@@ -138,8 +138,8 @@ export function chownToServiceUser({ configDir, stateDir }: HostDirectories): vo
   const owner = serviceUserOf(stateDir);
   if (owner === null) return;
   // Data directories belong to PostgreSQL's user already, and may be large.
-  for (const folder of [join(stateDir, "invitations"), configDir, `${filesIn(configDir).secrets}/.`])
-    chownTree(folder, owner);
+  for (const directory of [join(stateDir, "invitations"), configDir, `${filesIn(configDir).secrets}/.`])
+    chownTree(directory, owner);
 }
 
 /** With `former`, changes only that user's files. By default, changes all files. */

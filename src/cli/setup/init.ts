@@ -71,7 +71,7 @@ export interface InitArguments extends HostArguments {
 }
 
 /** For the agent, the control store, the edge and the port for invited hosts together. */
-const answeredWithinMs = 60_000;
+const startupTimeoutMs = 60_000;
 
 type InitOptions = InitArguments & HostOptions;
 
@@ -176,8 +176,8 @@ async function compose(options: InitArguments): Promise<string> {
       `${regions.length === 0 ? "name the regions" : "there are too few regions"}: --region NAME=ADDRESS for at least two, and a third with --region or --witness, so that two can agree when one is lost`,
       exit.usage,
     );
-  const apart = incompatibleRegionsReason(regions);
-  if (apart !== "") fail(apart, exit.usage);
+  const incompatibility = incompatibleRegionsReason(regions);
+  if (incompatibility !== "") fail(incompatibility, exit.usage);
   return starterText({
     ...answers,
     mode: options.mode,
@@ -218,8 +218,8 @@ async function inviteOthers(
 ): Promise<void> {
   const { token } = filesIn(options.configDir);
   const awaitPart = awaitComponents({
-    ...{ withinMs: answeredWithinMs, host: options },
-    say: (text) => printStep("waiting", text),
+    ...{ withinMs: startupTimeoutMs, host: options },
+    report: (text) => printStep("waiting", text),
   });
   const view = options.start ? await untilUp(topology, own, token, awaitPart) : null;
   const others = votersOf(topology).filter(
@@ -236,7 +236,7 @@ async function inviteOthers(
   const [first] = invitations;
   const untilEdgesUp = async () => {
     for (const edge of topology.edges)
-      if (options.start && hostOf(edge) === own) await untilAnswered(edge.name, edge.admin, awaitPart);
+      if (options.start && hostOf(edge) === own) await awaitListener(edge.name, edge.admin, awaitPart);
   };
   if (first === undefined) return untilEdgesUp();
   for (const { name, port, isEmpty } of clusters)
@@ -246,7 +246,7 @@ async function inviteOthers(
         ? `PostgreSQL ${name} on port ${port}: it is empty, and nothing needs it ("pg_dropcluster --stop ${name.replace("/", " ")}")`
         : `PostgreSQL ${name} on port ${port}, which stays as it is`,
     );
-  if (options.start) await untilAnswered("the port for invited hosts", first.listen, awaitPart);
+  if (options.start) await awaitListener("the port for invited hosts", first.listen, awaitPart);
   const store = emptyStore(
     topology.dataStores.map(({ name }) => name),
     view,
@@ -276,7 +276,7 @@ async function untilUp(
   awaitPart: AwaitComponent,
 ): Promise<StatusView> {
   const address = hostNamed(topology, own)?.agent;
-  if (address !== undefined) await untilAnswered("the agent of this host", address, awaitPart);
+  if (address !== undefined) await awaitListener("the agent of this host", address, awaitPart);
   return awaitPart("the control store", async () => {
     const view = await statusOf(topology, token);
     const isUp = view !== null && (address === undefined || !absentAgents(view).includes(own));
@@ -284,7 +284,7 @@ async function untilUp(
   });
 }
 
-async function untilAnswered(part: string, address: Address, awaitPart: AwaitComponent): Promise<void> {
+async function awaitListener(part: string, address: Address, awaitPart: AwaitComponent): Promise<void> {
   await awaitPart(`${part} (${formatAddress(address)})`, async () => {
     const { ok } = await probeListener(address, "tcp", 1000);
     return ok || null;

@@ -26,16 +26,16 @@ export async function surveyAndInstall(
 ): Promise<HostSurvey> {
   let hasCurrentLists = false;
   // PostgreSQL's package creates the service user.
-  const look = () =>
+  const inspectHost = () =>
     surveyHost(topology, hostName, member, withUser(given), isHostRunning(given), existing, hasCurrentLists);
-  const first = await look();
+  const first = await inspectHost();
   const { installer } = first;
   if (installer === null || !(given.install || (await wants(installer.join(" "))))) return first;
   // The image of a new host has no lists of packages, or lists of versions that are gone. With new ones the choice may differ.
   hasCurrentLists = run(installer[0] === "apt-get" ? ["apt-get", "update"] : ["dnf", "makecache"]);
-  const { installer: chosen } = await look();
+  const { installer: chosen } = await inspectHost();
   if (chosen !== null) install(chosen);
-  return look();
+  return inspectHost();
 }
 
 async function wants(command: string): Promise<boolean> {

@@ -23,9 +23,9 @@ export interface PreservedItem {
 }
 
 export interface InstalledFiles {
-  readonly made: readonly string[];
+  readonly generated: readonly string[];
   /** Removed if nothing is left in them. */
-  readonly folders: readonly string[];
+  readonly directories: readonly string[];
   readonly kept: readonly PreservedItem[];
   /** Data directories in which a PostgreSQL may run. */
   readonly servers: readonly string[];
@@ -108,10 +108,10 @@ export function installedFilesOf(
     ...keys.map((path) => ({ path, what: "the key that is needed to restore from the archive" })),
     ...copies.map(({ walCopy }) => ({ path: walCopy.folder, what: "the newest WAL" })),
   ].filter(({ path }) => existsSync(path));
-  const ours = (folder: string, kind: keyof typeof names) =>
-    listed(folder).filter((path) => names[kind].test(basename(path).replace(unfinished, "")));
+  const ours = (directory: string, kind: keyof typeof names) =>
+    listed(directory).filter((path) => names[kind].test(basename(path).replace(unfinished, "")));
   const logins = topology === null ? [] : loginFiles(topology.name);
-  const made = [
+  const generated = [
     ...unitsOf(host).map((file) => join(unitDirectory, file)),
     ...unitsOf(host).map((file) => `/var/lib/systemd/timers/stamp-${file}`),
     ...(configDir === defaultConfigDir && !existsSync(filesOfPackage) ? Object.keys(packageSettings) : []),
@@ -136,16 +136,17 @@ export function installedFilesOf(
     ...(HOME ? [join(HOME, ".cache", "holdfast")] : []),
   ].filter((path) => existsSync(path) && !known.some((one) => one.path === path) && !holdsData(path));
   const isKnown = (path: string) =>
-    [...made, ...stateDirs, files.secrets, restored].includes(path) || known.some((one) => one.path === path);
-  const strange = [...inState, ...[configDir, files.secrets].flatMap(listed)].filter(
+    [...generated, ...stateDirs, files.secrets, restored].includes(path) ||
+    known.some((one) => one.path === path);
+  const unrecognized = [...inState, ...[configDir, files.secrets].flatMap(listed)].filter(
     (path) => !isKnown(path),
   );
   const vault = isInVault(files.secrets) ? [realpathSync(files.secrets), vaultDirectory] : [];
-  const isLinkUnused = vault.length > 0 && listed(files.secrets).every((path) => made.includes(path));
+  const isLinkUnused = vault.length > 0 && listed(files.secrets).every((path) => generated.includes(path));
   return {
-    made: isLinkUnused ? [...made, files.secrets] : made,
+    generated: isLinkUnused ? [...generated, files.secrets] : generated,
     servers: [...members.map(({ dataDir }) => dataDir), ...restoredData],
-    folders: [
+    directories: [
       ...vault,
       files.secrets,
       configDir,
@@ -156,7 +157,7 @@ export function installedFilesOf(
     ],
     kept: [
       ...known,
-      ...strange.map((path) => ({
+      ...unrecognized.map((path) => ({
         path,
         what: holdsData(path, levelsOfBackups) ? "it holds data or backups" : "not made by Holdfast",
       })),
@@ -184,6 +185,6 @@ function holdsData(path: string, levels = Number.POSITIVE_INFINITY): boolean {
 
 const hasTails = (dataDir: string) => listed(join(`${dataDir}.holdfast`, "diverged")).length > 0;
 
-function listed(folder: string): readonly string[] {
-  return existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : [];
+function listed(directory: string): readonly string[] {
+  return existsSync(directory) ? readdirSync(directory).map((name) => join(directory, name)) : [];
 }

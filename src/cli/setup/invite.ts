@@ -71,7 +71,7 @@ export async function inviteOne(region: string, options: HostDirectories): Promi
   if (stateless !== "") return reportError(stateless, exit.refused);
   const { topology } = effectiveTopology(files.topology, options.stateDir);
   const voters = votersOf(topology);
-  if (!voters.includes(region)) return reportError(whyNobody(topology, region), exit.invalid);
+  if (!voters.includes(region)) return reportError(unknownHostMessage(topology, region), exit.invalid);
   if (region === own) return reportError(`this is the host of ${own}: name the other host`, exit.refused);
   const lacking =
     isWitness(topology, region) && !isRestricted(files.secrets) ? "" : whyNoPasswords(files.secrets);
@@ -98,7 +98,7 @@ export async function inviteOne(region: string, options: HostDirectories): Promi
 }
 
 /** All agents must count the same votes, so a region comes into the topology of all hosts before its own host does. */
-function whyNobody(topology: Topology, region: string): string {
+function unknownHostMessage(topology: Topology, region: string): string {
   const { hosts } = topology.regions.find(({ name }) => name === region) ?? {};
   if (hosts) return `${region} lists hosts: invite one of ${hosts.map(({ name }) => name).join(", ")}`;
   const known = [...new Set([...topology.regions.map(({ name }) => name), ...votersOf(topology)])];

@@ -14,7 +14,7 @@ export function pinIn(pem: string): string {
   return pinOf(new X509Certificate(pem).raw);
 }
 
-const answersWithinMs = 10_000;
+const responseTimeoutMs = 10_000;
 /** In the step `take`, the inviter issues all certificates of a witness, each in a new thread. That is slow on a busy host. */
 const issuesWithinMs = 60_000;
 
@@ -22,8 +22,12 @@ const issuesWithinMs = 60_000;
  * Rejects with HOLDFAST_AGENT_UNREACHABLE or HOLDFAST_INVITER_UNKNOWN. Only the host that made the token gets
  * the request.
  */
-export function callInviter(token: Token, asked: Omit<JoinRequest, "secret">): Promise<JoinResponse> {
-  return ask(token, asked, async (response) => JSON.parse(await text(response)) as JoinResponse);
+export function callInviter(token: Token, joinRequest: Omit<JoinRequest, "secret">): Promise<JoinResponse> {
+  return sendRequest(
+    token,
+    joinRequest,
+    async (response) => JSON.parse(await text(response)) as JoinResponse,
+  );
 }
 
 /**
@@ -31,7 +35,7 @@ export function callInviter(token: Token, asked: Omit<JoinRequest, "secret">): P
  * request.
  */
 export function timeInviter(token: Token, guest: string): Promise<number> {
-  return ask(token, { guest, step: "load" }, async (response) => {
+  return sendRequest(token, { guest, step: "load" }, async (response) => {
     const beganAt = performance.now();
     let bytes = 0;
     for await (const piece of response) bytes += (piece as Buffer).length;
@@ -39,14 +43,14 @@ export function timeInviter(token: Token, guest: string): Promise<number> {
   });
 }
 
-function ask<T>(
+function sendRequest<T>(
   { address, pin, secret }: Token,
-  asked: Omit<JoinRequest, "secret">,
+  joinRequest: Omit<JoinRequest, "secret">,
   read: (response: IncomingMessage) => Promise<T>,
 ): Promise<T> {
   const where = formatAddress(address);
-  const withinMs = asked.step === "take" ? issuesWithinMs : answersWithinMs;
-  const body = JSON.stringify({ version, ...asked, secret } satisfies JoinRequest);
+  const withinMs = joinRequest.step === "take" ? issuesWithinMs : responseTimeoutMs;
+  const body = JSON.stringify({ version, ...joinRequest, secret } satisfies JoinRequest);
   return new Promise((resolve, reject) => {
     const fail = (error: Error) =>
       reject(

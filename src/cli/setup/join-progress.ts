@@ -26,7 +26,11 @@ const failuresMax = 3;
 const pollMs = 300;
 const reportEveryMs = { changed: 2000, unchanged: 15_000 };
 
-export async function followJoin(topology: Topology, own: string, folders: HostDirectories): Promise<void> {
+export async function followJoin(
+  topology: Topology,
+  own: string,
+  directories: HostDirectories,
+): Promise<void> {
   const agent = hostNamed(topology, own)?.agent;
   if (agent === undefined) return;
   const cloneReports = new Set<string>();
@@ -36,7 +40,7 @@ export async function followJoin(topology: Topology, own: string, folders: HostD
   let reported = { text: "", at: performance.now() };
   for (;;) {
     // Other agents may still show the last report of a host that this one replaces.
-    const view = await statusAt(agent, filesIn(folders.configDir).token, 5000);
+    const view = await statusAt(agent, filesIn(directories.configDir).token, 5000);
     const down = view ? await hostsDown(topology, view) : [];
     const awaited = awaitedBy(own, view, down);
     if (awaited === null) return reportJoined(view as View, down);
@@ -48,7 +52,7 @@ export async function followJoin(topology: Topology, own: string, folders: HostD
     cloneReports.add(text);
     if (deadline < now)
       return reportError(
-        `this host has joined, but is not ready: ${text}. See "holdfast status". On this host: ${describeLastLogError(folders)}`,
+        `this host has joined, but is not ready: ${text}. See "holdfast status". On this host: ${describeLastLogError(directories)}`,
         exit.unknown,
       );
     if (reported.at + reportEveryMs[text === reported.text ? "unchanged" : "changed"] < now) {

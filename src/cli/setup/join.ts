@@ -204,8 +204,11 @@ async function acceptInvitation(token: Token, given: JoinArguments): Promise<Kno
   return { topology, region, requirements: seen.requirements };
 }
 
-function refused(answer: JoinResponse): never {
-  fail(answer.kind === "refused" ? answer.because : "the other host gave an unexpected answer", exit.refused);
+function refused(response: JoinResponse): never {
+  fail(
+    response.kind === "refused" ? response.because : "the other host gave an unexpected answer",
+    exit.refused,
+  );
 }
 
 /** Prints the text while the work takes long. */

@@ -8,16 +8,16 @@ const charactersMax = 300;
 
 /** What the log says last, and the command that shows the rest. */
 export function describeLastLogError(host: HostDirectories, units = "holdfast-*"): string {
-  const complaint = lastComplaint(host, units);
+  const lastError = findLastError(host, units);
   const command =
     serviceManagerOf(host.configDir) === "systemd"
       ? `journalctl -u "${units}" -n 100`
       : `tail -n 100 ${logFileIn(host.stateDir)}`;
-  return complaint === "" ? `its log says why (${command})` : `${complaint} (more: ${command})`;
+  return lastError === "" ? `its log says why (${command})` : `${lastError} (more: ${command})`;
 }
 
 /** Returns an empty string if the log has no error. */
-function lastComplaint({ configDir, stateDir }: HostDirectories, units: string): string {
+function findLastError({ configDir, stateDir }: HostDirectories, units: string): string {
   // Exclude systemd's own messages about the units.
   const journal = ["-u", units, "_TRANSPORT=stdout", "-n", "200", "-o", "cat", "--no-pager"];
   const text =
@@ -30,7 +30,7 @@ function lastComplaint({ configDir, stateDir }: HostDirectories, units: string):
 /** A process that cannot start says so in plain text; one that runs, in JSON, and etcd also in lines that begin with the date. */
 export function lastErrorIn(lines: readonly string[]): string {
   const plain = lines.findLast((line) => /^[^\s\d{]/.test(line) && !line.endsWith("it is started again"));
-  const found = plain ?? lines.map(warningIn).findLast((said) => said !== "") ?? "";
+  const found = plain ?? lines.map(warningIn).findLast((warning) => warning !== "") ?? "";
   return found.length <= charactersMax ? found : `${found.slice(0, charactersMax)}...`;
 }
 

@@ -16,9 +16,9 @@ export type StepVerb =
   | "ended"
   | "removed";
 
-export function printStep(deed: StepVerb, text: string): void {
+export function printStep(verb: StepVerb, text: string): void {
   const paint = paintFor(process.stdout);
   process.stdout.write(
-    `${paint(["waiting", "next", "missing", "risk"].includes(deed) ? "yellow" : "green", deed.padEnd(8))} ${text}\n`,
+    `${paint(["waiting", "next", "missing", "risk"].includes(verb) ? "yellow" : "green", verb.padEnd(8))} ${text}\n`,
   );
 }

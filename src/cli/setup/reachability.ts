@@ -7,7 +7,7 @@ import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 
-const answersWithinMs = 3000;
+const responseTimeoutMs = 3000;
 
 /**
  * Resolves with why an address does not respond, including the system's error code such as `ECONNREFUSED`. An
@@ -25,16 +25,16 @@ export async function closedPorts(
   hostName: string,
   inviter: string,
   hasOwnEtcd: boolean,
-  knockAt: PortProbe = knockByTcp,
+  probe: PortProbe = probeTcp,
 ): Promise<readonly string[]> {
   const others = hostsOf(topology).filter(({ name }) => name !== hostName);
   const hosts = groupBy(
     others.flatMap(({ name }) => neededIn(topology, name, hostName, hasOwnEtcd)),
     ({ host }) => host,
   );
-  const told = await Promise.all(
+  const results = await Promise.all(
     [...hosts].map(async ([host, addresses]) => {
-      const problems = await Promise.all(addresses.map(knockAt));
+      const problems = await Promise.all(addresses.map(probe));
       if (problems.some((problem) => /ENOTFOUND|EAI_AGAIN/.test(problem)))
         return [`this host cannot resolve the address of ${host}: add it to your DNS server or /etc/hosts`];
       // A host that refuses the connection is reachable, but has no listener yet.
@@ -48,13 +48,13 @@ export async function closedPorts(
       ];
     }),
   );
-  return told.flat();
+  return results.flat();
 }
 
 /** Resolves with an empty string if an etcd member responds, or the control store is a file. */
-export async function silentStore({ store }: Topology, knockAt: PortProbe = knockByTcp): Promise<string> {
+export async function silentStore({ store }: Topology, probe: PortProbe = probeTcp): Promise<string> {
   if (store.kind !== "etcd") return "";
-  const problems = await Promise.all(store.endpoints.map((url) => knockAt(parseOrigin(url) as Address)));
+  const problems = await Promise.all(store.endpoints.map((url) => probe(parseOrigin(url) as Address)));
   if (problems.includes("")) return "";
   return `this host gets no answer from the etcd that you run, ${store.endpoints.join(", ")}: ${problems[0]}`;
 }
@@ -81,7 +81,7 @@ function neededIn(
   ];
 }
 
-async function knockByTcp(address: Address): Promise<string> {
-  const { problem, code } = await probeListener(address, "tcp", answersWithinMs);
+async function probeTcp(address: Address): Promise<string> {
+  const { problem, code } = await probeListener(address, "tcp", responseTimeoutMs);
   return code === undefined ? problem : `${problem} (${code})`;
 }

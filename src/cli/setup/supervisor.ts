@@ -15,7 +15,7 @@ import type { HostProcess } from "./processes.ts";
 const restartMs = { first: 100, longest: 5000 };
 export const wantedEveryMs = 1000;
 /** A process that ran for so long had started well. */
-const wellMs = 10_000;
+const stableAfterMs = 10_000;
 /** How long a process may take to exit after SIGTERM. */
 const endWithinMs = 5000;
 
@@ -25,14 +25,14 @@ export interface Supervised {
   readonly dataDirs: readonly string[];
   /** The user that they run as, or null for that of this process. */
   readonly runner: ServiceUser | null;
-  readonly say: (text: string) => void;
+  readonly report: (text: string) => void;
   /** If set, the agent hands over its primaries before it stops, until `interrupt` aborts. */
   readonly handover?: { readonly interrupt: AbortSignal };
 }
 
 /** Resolves when the signal has aborted and everything has ended. */
 export async function supervise(
-  { processes, dataDirs, runner, say, handover }: Supervised,
+  { processes, dataDirs, runner, report, handover }: Supervised,
   signal: AbortSignal,
 ): Promise<void> {
   const stops = new Map(processes.map(({ name }) => [name, new AbortController()]));
@@ -42,7 +42,7 @@ export async function supervise(
       keepRunning(
         one,
         runner,
-        say,
+        report,
         stops.get(one.name)?.signal as AbortSignal,
         one.name === "agent" ? handover : undefined,
       ),
@@ -62,7 +62,7 @@ export async function supervise(
 async function keepRunning(
   one: HostProcess,
   runner: Supervised["runner"],
-  say: (text: string) => void,
+  report: (text: string) => void,
   signal: AbortSignal,
   handover: Supervised["handover"],
 ): Promise<void> {
@@ -79,8 +79,8 @@ async function keepRunning(
     const how = await runOnce(one, runner, stop, handover).catch((error: Error) => error.message);
     clearInterval(timer);
     if (stop.aborted) continue;
-    if (wellMs < performance.now() - startedAt) pauseMs = restartMs.first;
-    say(`${one.name} ended (${how}); it is started again`);
+    if (stableAfterMs < performance.now() - startedAt) pauseMs = restartMs.first;
+    report(`${one.name} ended (${how}); it is started again`);
     await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
     pauseMs = Math.min(restartMs.longest, 2 * pauseMs);
   }
@@ -106,23 +106,23 @@ export async function runOnce(
 /** Resolves when the process has ended, which the signal asks it to do. With `interrupt`, it may hand over first. */
 async function endOf(child: ChildProcess, signal: AbortSignal, interrupt?: AbortSignal): Promise<string> {
   let force: NodeJS.Timeout | undefined;
-  const ask = () => {
+  const requestStop = () => {
     const handsOver = interrupt?.aborted === false;
     child.kill(handsOver ? "SIGUSR2" : "SIGTERM");
     clearTimeout(force);
     force = setTimeout(() => child.kill("SIGKILL"), endWithinMs + (handsOver ? handoverMaxMs : 0));
-    if (handsOver) interrupt.addEventListener("abort", ask);
+    if (handsOver) interrupt.addEventListener("abort", requestStop);
   };
-  signal.addEventListener("abort", ask, { once: true });
-  if (signal.aborted) ask();
+  signal.addEventListener("abort", requestStop, { once: true });
+  if (signal.aborted) requestStop();
   try {
     return await new Promise<string>((resolve) => {
       child.once("exit", (code, by) => resolve(by ?? `exit code ${code}`));
       child.once("error", (error) => resolve(error.message));
     });
   } finally {
-    signal.removeEventListener("abort", ask);
-    interrupt?.removeEventListener("abort", ask);
+    signal.removeEventListener("abort", requestStop);
+    interrupt?.removeEventListener("abort", requestStop);
     clearTimeout(force);
   }
 }

@@ -193,11 +193,11 @@ function findClusters(): readonly FoundCluster[] {
 
 /** PostgreSQL numbers user objects from 16384 on: databases are directories, tables are files. */
 export function isUnused(dataDir: string): boolean {
-  const isOfPeople = (name: string) => 16_384 <= Number.parseInt(name, 10);
+  const isUserOid = (name: string) => 16_384 <= Number.parseInt(name, 10);
   try {
     const databases = readdirSync(join(dataDir, "base"));
     return !databases.some(
-      (name) => isOfPeople(name) || readdirSync(join(dataDir, "base", name)).some(isOfPeople),
+      (name) => isUserOid(name) || readdirSync(join(dataDir, "base", name)).some(isUserOid),
     );
   } catch {
     // The directory belongs to another user, and may contain anything.

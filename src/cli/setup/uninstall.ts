@@ -80,7 +80,7 @@ export async function uninstall(given: UninstallArguments): Promise<void> {
   if (dryRun) {
     const servers = dataDirs.map((dataDir) => `PostgreSQL in ${dataDir}`);
     const ends = [...units.filter((unit) => !isGuard(unit)), ...servers, ...units.filter(isGuard)];
-    return tellPlan(
+    return printPlan(
       runsHere ? firstSteps(view, region, isForced ? [] : quorums) : [],
       ends,
       belongings,
@@ -143,16 +143,16 @@ async function quorumsNeeded(
   return [await storeQuorumProblem(topology, view, scope, secrets)].filter(Boolean);
 }
 
-function tellPlan(
+function printPlan(
   first: readonly string[],
   ends: readonly string[],
-  { made, kept }: InstalledFiles,
+  { generated, kept }: InstalledFiles,
   purge: boolean,
 ): void {
   const all = [
     ...first,
     ...ends.map((what) => `end     ${what}`),
-    ...(purge ? made.map((path) => `remove  ${path}`) : []),
+    ...(purge ? generated.map((path) => `remove  ${path}`) : []),
     ...kept.map(({ path, what }) => `keep    ${path}: ${what}`),
   ];
   process.stdout.write(`${all.join("\n") || "Holdfast has no processes or files on this host"}\n`);
@@ -171,19 +171,19 @@ async function handOver(
 ): Promise<readonly string[]> {
   const { token } = filesIn(configDir);
   const needs: string[] = [];
-  const led = primariesIn(view, hostScope(view, region));
+  const primaries = primariesIn(view, hostScope(view, region));
   const connection =
-    led.length === 0 ? null : await orReportError(() => connect({ topology: file, tokenFile: token }));
-  if (connection === null) return led.map(({ name }) => `no switchover of ${name} could be requested`);
-  for (const { name } of led) {
-    const wish = { kind: "switchover", dataStore: name, toRegion: null } as const;
+    primaries.length === 0 ? null : await orReportError(() => connect({ topology: file, tokenFile: token }));
+  if (connection === null) return primaries.map(({ name }) => `no switchover of ${name} could be requested`);
+  for (const { name } of primaries) {
+    const request = { kind: "switchover", dataStore: name, toRegion: null } as const;
     // PEOPLE-4
     const withLogin = (error: Error & { code?: string }) => {
       const own = error.code === "HOLDFAST_REQUEST_FORBIDDEN" && savedLogin(connection.login) !== null;
-      return own ? move(connect({ topology: file }), wish, "uninstall") : Promise.reject(error);
+      return own ? move(connect({ topology: file }), request, "uninstall") : Promise.reject(error);
     };
     const refused = await Promise.race([
-      move(connection, wish, "uninstall").catch(withLogin),
+      move(connection, request, "uninstall").catch(withLogin),
       sleep(handOverWithinMs[force ? "forced" : "usual"], "no member took over in time", { ref: false }),
     ]).catch((error: Error) => describeFailure(error)?.text.split("\n")[0] ?? error.message);
     if (refused === "") printStep("moved", `${name}: its primary is on another host`);
@@ -226,24 +226,24 @@ function is(what: "is-active" | "is-enabled", unit: string): boolean {
 function end(units: readonly string[]): void {
   if (units.length === 0 || findProgram("systemctl") === null) return;
   const living = units.filter((unit) => is("is-enabled", unit) || is("is-active", unit));
-  const asked = ["disable", ...(hasSystemd() ? ["--now"] : []), ...units];
-  const { status, stderr } = spawnSync("systemctl", asked, { encoding: "utf8" });
+  const args = ["disable", ...(hasSystemd() ? ["--now"] : []), ...units];
+  const { status, stderr } = spawnSync("systemctl", args, { encoding: "utf8" });
   // The other units are stopped regardless.
-  if (status !== 0) reportError(`systemctl ${asked.join(" ")}: ${stderr.trim()}`, exit.failed);
+  if (status !== 0) reportError(`systemctl ${args.join(" ")}: ${stderr.trim()}`, exit.failed);
   else if (living.length > 0) printStep("ended", living.join(", "));
 }
 
-function removeAll({ made, folders }: InstalledFiles): void {
-  for (const path of made) {
+function removeAll({ generated, directories }: InstalledFiles): void {
+  for (const path of generated) {
     // Leave file systems that are mounted below it alone.
     const { stderr } = spawnSync("rm", ["-rf", "--one-file-system", "--", path], { encoding: "utf8" });
     if (existsSync(path)) reportError(`could not remove ${path}: ${stderr.trim()}`, exit.failed);
     else printStep("removed", path);
   }
-  for (const folder of folders)
+  for (const directory of directories)
     try {
-      rmdirSync(folder);
-      printStep("removed", folder);
+      rmdirSync(directory);
+      printStep("removed", directory);
     } catch {
       // The directory contains preserved files, or is a mount point.
     }
@@ -251,10 +251,10 @@ function removeAll({ made, folders }: InstalledFiles): void {
 }
 
 /** Read by the package's `postrm`. */
-function listFor({ made, folders, kept }: InstalledFiles): string {
+function listFor({ generated, directories, kept }: InstalledFiles): string {
   const lines = [
-    ...made.map((path) => ["made", path]),
-    ...folders.map((path) => ["folder", path]),
+    ...generated.map((path) => ["made", path]),
+    ...directories.map((path) => ["folder", path]),
     ...kept.map(({ path, what }) => ["kept", path, what]),
   ];
   // A name with a line feed would read as another line.

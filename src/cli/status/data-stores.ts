@@ -24,10 +24,10 @@ const header = ["MEMBER", "DATA STORE", "REGION", "STATE", "EPOCH", "REPLICATION
 
 export function memberTable(view: StatusView, paint: Paint): readonly string[] {
   // What a silent agent last reported of its member may be outdated.
-  const heard = reportingRegions(hostViews(view));
+  const reporting = reportingRegions(hostViews(view));
   const rows = view.dataStores.flatMap(({ name, members, walCopy }) => [
-    ...members.map((member) => memberRow(name, member, heard.includes(hostOf(member)), view, paint)),
-    ...(walCopy ? [walCopyRow(name, walCopy, heard.includes(hostOf(walCopy)), paint)] : []),
+    ...members.map((member) => memberRow(name, member, reporting.includes(hostOf(member)), view, paint)),
+    ...(walCopy ? [walCopyRow(name, walCopy, reporting.includes(hostOf(walCopy)), paint)] : []),
   ]);
   if (rows.length === 0) return [];
   const [title, ...aligned] = columns([header, ...rows.map(({ cells }) => cells)]).split("\n");
@@ -43,26 +43,27 @@ export function memberTable(view: StatusView, paint: Paint): readonly string[] {
 function memberRow(
   store: string,
   member: MemberView,
-  isHeard: boolean,
+  isReporting: boolean,
   view: StatusView,
   paint: Paint,
 ): MemberRow {
   const { name, region, role, state, epoch, streaming, sealed, lagBytes } = member;
   // A standby that is cut off notices it late, and without the control store its primary cannot report it.
-  const stream = view.isStoreLost || !isHeard ? "unconfirmed" : "streaming";
+  const stream = view.isStoreLost || !isReporting ? "unconfirmed" : "streaming";
   const replication = role === "primary" ? "-" : streaming ? stream : sealed ? "sealed" : "not streaming";
-  const lag = role === "standby" && lagBytes !== null ? tellBytes(lagBytes) : "-";
+  const lag = role === "standby" && lagBytes !== null ? formatBytes(lagBytes) : "-";
   const behind = Object.entries(member.shared?.behindMs ?? {}).map(
     ([from, ms]) => `${from}${ms < 1000 ? "" : ` until ${describeSpan(ms)} ago`}`,
   );
   return {
-    mark: isHeard && role === "primary" ? paint("green", "●") : standbyMark(streaming, isHeard, paint),
+    mark:
+      isReporting && role === "primary" ? paint("green", "●") : standbyMark(streaming, isReporting, paint),
     // A member that is sealed, or rejoins, follows no epoch.
     cells: [
       name,
       store,
       member.hostName ? `${region}/${member.hostName}` : region,
-      isHeard || state === "unknown" ? state : `was ${state}`,
+      isReporting || state === "unknown" ? state : `was ${state}`,
       String(epoch || "-"),
       replication,
       lag,
@@ -85,24 +86,24 @@ function memberRow(
 function walCopyRow(
   store: string,
   { name, region, streaming, lagBytes, because }: MemberView,
-  isHeard: boolean,
+  isReporting: boolean,
   paint: Paint,
 ): MemberRow {
-  const replication = streaming ? (isHeard ? "streaming" : "unconfirmed") : "not streaming";
-  const lag = streaming && isHeard ? tellBytes(lagBytes ?? 0) : "-";
+  const replication = streaming ? (isReporting ? "streaming" : "unconfirmed") : "not streaming";
+  const lag = streaming && isReporting ? formatBytes(lagBytes ?? 0) : "-";
   return {
-    mark: standbyMark(streaming, isHeard, paint),
+    mark: standbyMark(streaming, isReporting, paint),
     cells: [name, store, region, "WAL only", "-", replication, lag],
     notes: !streaming && because ? [paint("yellow", because)] : [],
   };
 }
 
-function standbyMark(isStreaming: boolean, isHeard: boolean, paint: Paint): string {
-  if (!isHeard) return paint("dim", "?");
+function standbyMark(isStreaming: boolean, isReporting: boolean, paint: Paint): string {
+  if (!isReporting) return paint("dim", "?");
   return isStreaming ? paint("blue", "○") : paint("red", "×");
 }
 
-const tellBytes = (bytes: number) => (bytes < 2 ** 20 ? `${bytes} bytes` : describeSize(bytes));
+const formatBytes = (bytes: number) => (bytes < 2 ** 20 ? `${bytes} bytes` : describeSize(bytes));
 
 /** Shorter replay lags are normal and not shown. */
 const replayLagMinMs = 1000;
@@ -113,7 +114,7 @@ function replayLag({ replayLagBytes, replayLagMs, replayHeldBy }: MemberView): r
     replayLagMs === undefined
       ? ""
       : `; replay is ${formatDuration(Math.ceil(replayLagMs / 1000) * 1000)} behind`;
-  return [`${tellBytes(replayLagBytes)} of WAL received but not replayed${age}`];
+  return [`${formatBytes(replayLagBytes)} of WAL received but not replayed${age}`];
 }
 
 export function dataStoreLines(view: StatusView, paint: Paint): readonly string[] {
@@ -140,18 +141,18 @@ export function dataStoreLines(view: StatusView, paint: Paint): readonly string[
         : []),
     ];
     return [
-      `  ${name}  epoch ${epoch}, ${phase}, ${tellLease(store)}; ${tellDurable(store)}`,
+      `  ${name}  epoch ${epoch}, ${phase}, ${formatLease(store)}; ${formatDurability(store)}`,
       ...details.map((line) => `    ${line}`),
     ];
   });
 }
 
-function tellDurable({ durable: { acknowledgements, standbys }, early }: DataStoreView): string {
+function formatDurability({ durable: { acknowledgements, standbys }, early }: DataStoreView): string {
   if (acknowledgements === 0) return "commits wait for no standby";
   return `${early ? "not every" : "each"} commit waits for ${acknowledgements} of ${standbys.join(", ")}`;
 }
 
-function tellLease({ leaseLeftMs, primary, fitted }: DataStoreView): string {
+function formatLease({ leaseLeftMs, primary, fitted }: DataStoreView): string {
   if (leaseLeftMs === null) return "no lease";
   // LEASE-6. While the store is silent a majority of agents promises the holder to wait.
   if (leaseLeftMs === 0 && primary !== null)

@@ -21,12 +21,12 @@ export function regionLines(view: StatusView, paint: Paint): readonly string[] {
     {
       mark: `  ${markOf(region, paint)}`,
       name: region.name,
-      text: `${(region.isWitness ? "witness" : region.state).padEnd(width)} ${region.hosts ? `${liveRegions(region.hosts).length} of ${region.hosts.length} hosts alive` : tellAgent(region)}`,
+      text: `${(region.isWitness ? "witness" : region.state).padEnd(width)} ${region.hosts ? `${liveRegions(region.hosts).length} of ${region.hosts.length} hosts alive` : formatAgent(region)}`,
     },
     ...(region.hosts ?? []).map((host) => ({
       mark: `  ${markOf(host, paint)}`,
       name: `  ${host.name}`,
-      text: `${`zone ${host.zone}`.padEnd(width)} ${tellAgent(host)}`,
+      text: `${`zone ${host.zone}`.padEnd(width)} ${formatAgent(host)}`,
     })),
   ]);
   const warnings = [
@@ -85,7 +85,7 @@ function markOf(region: RegionView, paint: Paint): string {
 }
 
 /** The agent of a region and what it observes. The last observations of a silent agent are outdated and not shown. */
-function tellAgent(region: RegionView): string {
+function formatAgent(region: RegionView): string {
   const life = livenessOf(region);
   if (life === "none") return "no agent, no vote";
   if (life === "hidden") return "agent unknown, because the control store does not respond";
@@ -95,7 +95,7 @@ function tellAgent(region: RegionView): string {
   if (life === "silent") return `agent silent for ${seconds}`;
   if (life === "late") return `agent late, last heartbeat ${seconds} ago`;
   const bad = Object.entries(sees)
-    .filter(([, sight]) => sight !== "up")
-    .map(([target, sight]) => `${target} ${sight}`);
+    .filter(([, observation]) => observation !== "up")
+    .map(([target, observation]) => `${target} ${observation}`);
   return `agent alive, last heartbeat ${seconds} ago${bad.length > 0 ? `; reports ${firstOf(bad, 10)}` : ""}`;
 }

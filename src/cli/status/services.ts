@@ -11,11 +11,11 @@ export function serviceLines(view: StatusView, paint: Paint): readonly string[] 
 }
 
 /** Regions where the service is down, and which regions see it: if only one does, its network may be the cause. */
-function tellDown(down: NonNullable<ServiceView["down"]>, isDown: boolean): string {
+function formatDown(down: NonNullable<ServiceView["down"]>, isDown: boolean): string {
   if (down.length === 0) return "";
   const [first] = down;
-  const isSeenAlike = down.every(({ seenBy }) => seenBy.join() === first?.seenBy.join());
-  if (isDown && isSeenAlike) return `; ${failsEverywhere(1)}, reported by ${first?.seenBy.join(", ")}`;
+  const hasSameObservers = down.every(({ seenBy }) => seenBy.join() === first?.seenBy.join());
+  if (isDown && hasSameObservers) return `; ${failsEverywhere(1)}, reported by ${first?.seenBy.join(", ")}`;
   return `; down in ${down.map(({ region, seenBy }) => `${region} (reported by ${seenBy.join(", ")})`).join(", ")}`;
 }
 
@@ -60,7 +60,7 @@ function serviceRow(
   const unsure =
     unreached.length === 0 ? "" : `; ${view.region} does not reach it in ${unreached.join(", ")}`;
   const placed = placement ? `; ${placement.text}` : "";
-  const where = `${mode}${but}, ${from}${tellDown(failed, isDown)}${unsure}${placed}${results ? `; ${describeResults(results)}` : ""}`;
+  const where = `${mode}${but}, ${from}${formatDown(failed, isDown)}${unsure}${placed}${results ? `; ${describeResults(results)}` : ""}`;
   // An agent of the version before says nothing of levels.
   if (!levels) return { mark, name, text: where };
   const at = level === 0 ? `level 0 of ${levels}` : `level ${level} of ${levels} (${levelName})`;

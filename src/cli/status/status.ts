@@ -37,7 +37,7 @@ export function statusText(view: StatusView, paint: Paint): string {
     .join("\n\n");
 }
 
-const inks = {
+const colours = {
   OK: "green",
   WARNING: "yellow",
   CRITICAL: "red",
@@ -56,7 +56,7 @@ function verdictLine(view: StatusView, paint: Paint): string {
     tone === "good" && hasProblem
       ? `, but ${problems === 1 ? "1 problem needs" : `${problems} problems need`} attention`
       : "";
-  return `${paint(inks[level], paint("bold", `${level}:`))} ${text}${but}`;
+  return `${paint(colours[level], paint("bold", `${level}:`))} ${text}${but}`;
 }
 
 /** For the on-call engineer: what to do now, and what can wait. */
@@ -114,8 +114,8 @@ function controlLines(view: StatusView, paint: Paint): readonly string[] {
     view.regions.map(({ name, version = null, beside = {} }) => ({ region: name, agent: version, beside })),
   );
   return [
-    ...labelled("control store", [tellStore(view, paint)]),
-    ...labelled("failover", [`mode ${view.mode}, lease ${view.profile}${tellFitted(view)}`]),
+    ...labelled("control store", [formatStore(view, paint)]),
+    ...labelled("failover", [`mode ${view.mode}, lease ${view.profile}${formatFittedLeases(view)}`]),
     ...labelled("routing table", [
       routing ? `generation ${routing.generation} (${routing.because})` : "none yet",
       ...(unpublished && !isStated(view, unpublished)
@@ -128,13 +128,13 @@ function controlLines(view: StatusView, paint: Paint): readonly string[] {
   ];
 }
 
-function tellStore({ storeSeenMsAgo, isStoreLost }: StatusView, paint: Paint): string {
+function formatStore({ storeSeenMsAgo, isStoreLost }: StatusView, paint: Paint): string {
   if (storeSeenMsAgo === null) return "never reached";
   const span = describeSpan(storeSeenMsAgo);
   return isStoreLost ? paint("red", `no response for ${span}`) : `responded ${span} ago`;
 }
 
-function tellFitted({ dataStores }: StatusView): string {
+function formatFittedLeases({ dataStores }: StatusView): string {
   const all = dataStores.flatMap(({ name, fitted }) =>
     fitted
       ? [`${dataStores.length > 1 ? `${name} ` : ""}${describeSpan(fitted.leaseMs)}: ${fitted.because}`]

@@ -40,7 +40,7 @@ export function applyHostDirectories(command: Command): void {
   }
   const stateDir = configDir && recordedStateDir(configDir);
   if (!configDir || !stateDir) return;
-  for (const [name, folder] of Object.entries({ stateDir, secretsDir: join(configDir, "secrets") }))
+  for (const [name, directory] of Object.entries({ stateDir, secretsDir: join(configDir, "secrets") }))
     if (command.getOptionValueSource(name) === "default")
-      command.setOptionValueWithSource(name, folder, "config");
+      command.setOptionValueWithSource(name, directory, "config");
 }

@@ -71,7 +71,7 @@ export function planUpgrade(
 }
 
 function versionsOf(region: string, responses: readonly AgentResponse<StatusView>[]): RegionVersions {
-  const own = responses.find((answer) => answer.region === region)?.answer;
+  const own = responses.find((response) => response.region === region)?.answer;
   const reports = [own, ...responses.map(({ answer }) => answer)].flatMap(
     (view) =>
       hostViews(view ?? { regions: [] }).find(

@@ -70,7 +70,7 @@ export function notificationOf(
       : unsure
           .map(({ name, primary }) => `writes to ${name} went to ${primary?.region}, which is silent`)
           .join("; ");
-  const stands = byUrgency.flatMap(([key, { until }]): Diagnostic[] => {
+  const activeConditions = byUrgency.flatMap(([key, { until }]): Diagnostic[] => {
     // The first line says it, with the reason.
     if (key.startsWith("writes-stopped/") && unsure.length === 0 && served !== "") return [];
     const found = standing.find(({ condition }) => condition.key === key);
@@ -81,12 +81,12 @@ export function notificationOf(
   const hasStopped = standing.some(({ condition }) => condition.code === "writes-stopped");
   const always = ["writes-lost", ...(hasStopped ? ["control-store-silent"] : [])];
   const lost = conditionsOf(view).filter(
-    ({ code, key }) => always.includes(code) && !stands.some((one) => one.key === key),
+    ({ code, key }) => always.includes(code) && !activeConditions.some((one) => one.key === key),
   );
-  stands.push(...lost);
+  activeConditions.push(...lost);
   // Writes that may be lost are named again once they are known to be.
   const isLoss = (key: string) => key.startsWith("writes-lost/");
-  const hasLoss = stands.some(({ key }) => isLoss(key));
+  const hasLoss = activeConditions.some(({ key }) => isLoss(key));
   const isOver = resolvedIn(view);
   const over = byUrgency.flatMap(([key, { text, until }]) =>
     until === null || !isOver(key) || (hasLoss && isLoss(key)) ? [] : [`over: ${withoutCommand(text)}`],
@@ -106,9 +106,9 @@ export function notificationOf(
     title: titleOf(alarm, isAgain ? "again" : about, worth, view),
     lines: [
       decisions.length === 0 ? served : withoutLoss(served),
-      stands.length === 0 ? "" : operatorActionText(view, you),
+      activeConditions.length === 0 ? "" : operatorActionText(view, you),
       ...shortList(decisions.map(withAdvice)),
-      ...shortList(causesOf(stands).map(lineOf)),
+      ...shortList(causesOf(activeConditions).map(lineOf)),
       ...shortList(over),
     ].filter((line) => line !== ""),
     topology: view.topology,
@@ -147,21 +147,21 @@ export function headOf({ conditions }: Pick<AlertRecord, "conditions">): AlertCo
 }
 
 /** Summarizes the alert for the status. If all conditions are resolved, it names the last, which starts the quiet period. */
-export function headView(alarm: AlertRecord): Pick<AlertView, "text" | "since" | "isPast" | "lapsedBy"> {
-  const head = headOf(alarm);
-  const [last] = Object.values(alarm.conditions).toSorted((a, b) => (b.until ?? 0) - (a.until ?? 0));
+export function headView(alert: AlertRecord): Pick<AlertView, "text" | "since" | "isPast" | "lapsedBy"> {
+  const head = headOf(alert);
+  const [last] = Object.values(alert.conditions).toSorted((a, b) => (b.until ?? 0) - (a.until ?? 0));
   const isLater = head?.until != null && head.until < (last?.until ?? 0);
   const {
     text = "alarm",
     latest = text,
-    since = alarm.openedAt,
+    since = alert.openedAt,
     until = null,
   } = (isLater ? last : head) ?? {};
   return {
     text: latest,
     since: until ?? since,
     isPast: until !== null,
-    ...(alarm.lapsed && { lapsedBy: alarm.lapsed.by }),
+    ...(alert.lapsed && { lapsedBy: alert.lapsed.by }),
   };
 }
 
@@ -169,14 +169,14 @@ export function headView(alarm: AlertRecord): Pick<AlertView, "text" | "since" |
 const togetherMs = 30_000;
 
 /** The title of an incident. If several regions were silent, it names them all. */
-export function headlineOf(alarm: Pick<AlertRecord, "conditions" | "openedAt">): string {
-  const head = headOf(alarm);
-  const silences = Object.entries(alarm.conditions)
+export function headlineOf(alert: Pick<AlertRecord, "conditions" | "openedAt">): string {
+  const head = headOf(alert);
+  const silences = Object.entries(alert.conditions)
     .flatMap(([key, one]) => (key.startsWith("region-silent/") ? [one] : []))
     .toSorted((a, b) => a.since - b.since);
-  const told = head === undefined ? [] : silences.includes(head) ? silences : [head];
-  const text = told.map((one) => one.text).join("; then ") || "alarm";
-  return alarm.openedAt + togetherMs < (told[0]?.since ?? 0) ? `after other problems: ${text}` : text;
+  const headline = head === undefined ? [] : silences.includes(head) ? silences : [head];
+  const text = headline.map((one) => one.text).join("; then ") || "alarm";
+  return alert.openedAt + togetherMs < (headline[0]?.since ?? 0) ? `after other problems: ${text}` : text;
 }
 
 /**
@@ -190,15 +190,15 @@ export function resolvedIn(view: StatusView): (key: string) => boolean {
 
 /** Returns one line, of which a phone shows the start. `worth` has the conditions that are urgent enough for the receiver. */
 function titleOf(
-  alarm: AlertRecord,
+  alert: AlertRecord,
   about: NotificationMessage["about"] | "again",
   worth: readonly AlertCondition[],
   view: StatusView,
 ): string {
-  const standing = worth.filter(({ until }) => until === null);
-  const first = shortened((standing[0] ?? worth[0])?.text ?? "all is well");
-  const latest = standing[0]?.latest === undefined ? first : shortened(standing[0].latest);
-  const more = standing.length > 1 ? ` (and ${standing.length - 1} more)` : "";
+  const active = worth.filter(({ until }) => until === null);
+  const first = shortened((active[0] ?? worth[0])?.text ?? "all is well");
+  const latest = active[0]?.latest === undefined ? first : shortened(active[0].latest);
+  const more = active.length > 1 ? ` (and ${active.length - 1} more)` : "";
   const joined = ({ joinedAt, since }: AlertCondition) => joinedAt ?? since;
   switch (about) {
     case "opened":
@@ -206,7 +206,7 @@ function titleOf(
     case "again":
       return `${view.topology}: not acknowledged: ${latest}${more}${forCustomers(view, latest)}`;
     case "worse": {
-      const [newest] = standing.toSorted((a, b) => joined(b) - joined(a));
+      const [newest] = active.toSorted((a, b) => joined(b) - joined(a));
       const was = newest ? shortened(newest.text) : first;
       // PagerDuty knows an alert by the first text of a condition.
       const worst = newest?.latest === undefined ? was : `${shortened(newest.latest)} (before: ${was})`;
@@ -216,20 +216,20 @@ function titleOf(
       return `${view.topology} is worse: ${worst}${more}${forCustomers(view, worst)}`;
     }
     case "acknowledged":
-      return `${view.topology}: acknowledged by ${alarm.acknowledged?.by ?? "somebody"}: ${latest}`;
+      return `${view.topology}: acknowledged by ${alert.acknowledged?.by ?? "somebody"}: ${latest}`;
     case "over": {
-      const isHurt = verdictOf(view, conditionsOf(view)).tone === "bad";
-      return `${view.topology}: over: ${shortened(withoutCommand(worth[0]?.text ?? first))}${isHurt ? forCustomers(view, "") : ""}`;
+      const hasUserImpact = verdictOf(view, conditionsOf(view)).tone === "bad";
+      return `${view.topology}: over: ${shortened(withoutCommand(worth[0]?.text ?? first))}${hasUserImpact ? forCustomers(view, "") : ""}`;
     }
     default:
       return about satisfies never;
   }
 }
 
-/** Describes the current impact on users, unless `told` already does. */
-function forCustomers(view: StatusView, told: string): string {
+/** Describes the current impact on users, unless `headline` already does. */
+function forCustomers(view: StatusView, headline: string): string {
   const lower = lowered(verdictOf(view, conditionsOf(view)).text);
-  return told.startsWith(lower) ? "" : `; ${lower}`;
+  return headline.startsWith(lower) ? "" : `; ${lower}`;
 }
 
 function lowered(text: string): string {

@@ -64,10 +64,10 @@ const alertAfterMs: Readonly<Record<string, SpanMs>> = {
 /** After a switchover between two members, the old primary streams again within this time. */
 const commitsAloneMs: SpanMs = 15_000;
 
-export function isLasting({ code, severity, params }: Diagnostic, stoodMs: SpanMs): boolean {
+export function isLasting({ code, severity, params }: Diagnostic, activeMs: SpanMs): boolean {
   if (params.isPassing) return false;
-  if (params.variant === "commits-alone") return commitsAloneMs <= stoodMs;
-  return stoodMs >= (alertAfterMs[code] ?? (severity === "error" ? 3_000 : 30_000));
+  if (params.variant === "commits-alone") return commitsAloneMs <= activeMs;
+  return activeMs >= (alertAfterMs[code] ?? (severity === "error" ? 3_000 : 30_000));
 }
 
 export interface AlertStep {
@@ -82,12 +82,13 @@ export function nextAlertStep(last: AlertRecord | null, facts: AlertFacts): Aler
   const worth = facts.standing.filter(({ condition }) =>
     isWorth(alertJson(condition).urgency, facts.notifiers),
   );
-  const isOpen = before !== null && (before.closedAt === null || (worth.length === 0 && !isToldOver(before)));
+  const isOpen =
+    before !== null && (before.closedAt === null || (worth.length === 0 && !isResolutionSent(before)));
   const open = isOpen ? before : null;
   if (open === null && worth.length === 0) return { record: null, due: [] };
   const followed = stillAcknowledged(follow(open ?? opened(facts), worth, facts));
   const hasLapsed = Boolean(open?.acknowledged) && followed.acknowledged === null;
-  const alarm = isCalm(Object.values(followed.conditions), facts.now)
+  const alarm = isQuiet(Object.values(followed.conditions), facts.now)
     ? { ...followed, closedAt: followed.closedAt ?? facts.now }
     : followed;
   const isServed = verdictOf(facts.view, conditionsOf(facts.view)).served === "yes";
@@ -98,11 +99,11 @@ export function nextAlertStep(last: AlertRecord | null, facts: AlertFacts): Aler
     const isAnother = due.about === "worse" && last?.number !== due.number && hasGrown(alarm, newsAt(last));
     return [{ notifier, ...due, alert: (last?.alert ?? 1) + (isAnother ? 1 : 0) }];
   });
-  const told = Object.fromEntries(
+  const notifications = Object.fromEntries(
     due.map(({ notifier: { name }, about, number, alert }): [string, SentNotification] => {
       const known = alarm.told[name];
       const failedBy = known?.number === number ? known.failedBy : undefined;
-      const told = {
+      const notification = {
         number,
         about,
         by: facts.self,
@@ -112,10 +113,10 @@ export function nextAlertStep(last: AlertRecord | null, facts: AlertFacts): Aler
         ...(alert > 1 && { alert }),
         ...(!isServed && { wasUnserved: true }),
       };
-      return [name, failedBy ? { ...told, failedBy } : told];
+      return [name, failedBy ? { ...notification, failedBy } : notification];
     }),
   );
-  const record = { ...alarm, told: { ...alarm.told, ...told } };
+  const record = { ...alarm, told: { ...alarm.told, ...notifications } };
   if (JSON.stringify(record) === JSON.stringify(last)) return { record: null, due: [] };
   return {
     record,
@@ -127,24 +128,25 @@ export function nextAlertStep(last: AlertRecord | null, facts: AlertFacts): Aler
 }
 
 /** Marks a notification as sent. Returns null if a later one has replaced it. */
-export function markedSent(alarm: AlertRecord, notifier: string, number: number): AlertRecord | null {
-  const told = alarm.told[notifier];
-  if (told?.number !== number || told.isDone) return null;
-  return { ...alarm, told: { ...alarm.told, [notifier]: { ...told, isDone: true } } };
+export function markedSent(alert: AlertRecord, notifier: string, number: number): AlertRecord | null {
+  const notification = alert.told[notifier];
+  if (notification?.number !== number || notification.isDone) return null;
+  return { ...alert, told: { ...alert.told, [notifier]: { ...notification, isDone: true } } };
 }
 
 /** Records that a region could not deliver a notification. Returns null if a later one has replaced it. */
 export function markedFailed(
-  alarm: AlertRecord,
+  alert: AlertRecord,
   notifier: string,
   number: number,
   region: RegionName,
 ): AlertRecord | null {
-  const told = alarm.told[notifier];
-  if (told?.number !== number || told.isDone || told.failedBy?.includes(region)) return null;
-  const failedBy = [...(told.failedBy ?? []), region];
+  const notification = alert.told[notifier];
+  if (notification?.number !== number || notification.isDone || notification.failedBy?.includes(region))
+    return null;
+  const failedBy = [...(notification.failedBy ?? []), region];
   // `at`: the next region need not wait.
-  return { ...alarm, told: { ...alarm.told, [notifier]: { ...told, at: 0, failedBy } } };
+  return { ...alert, told: { ...alert.told, [notifier]: { ...notification, at: 0, failedBy } } };
 }
 
 /** A page opens an alert even without receivers, for the console and for the review. */
@@ -159,17 +161,13 @@ function opened({ now }: AlertFacts): AlertRecord {
 }
 
 /** ALARM-1. */
-function follow(
-  alarm: AlertRecord,
-  standing: AlertFacts["standing"],
-  { now, view }: AlertFacts,
-): AlertRecord {
-  const conditions = { ...alarm.conditions };
-  const keys = new Set(standing.map(({ condition }) => condition.key));
+function follow(alert: AlertRecord, active: AlertFacts["standing"], { now, view }: AlertFacts): AlertRecord {
+  const conditions = { ...alert.conditions };
+  const keys = new Set(active.map(({ condition }) => condition.key));
   for (const [key, known] of Object.entries(conditions))
     if (known.until === null && !keys.has(key) && !isCovered(view, key))
       conditions[key] = { ...known, until: now };
-  for (const { condition, since } of standing) {
+  for (const { condition, since } of active) {
     const known = conditions[condition.key];
     const { urgency } = alertJson(condition);
     const isRisen = known !== undefined && ranks[known.urgency] < ranks[urgency];
@@ -181,7 +179,7 @@ function follow(
       continue;
     }
     // ALARM-5: users were served in between, and the operator who acknowledged the alert may be asleep.
-    const isRelapse = known !== undefined && alarm.acknowledged !== null && affectsCustomers(condition.key);
+    const isRelapse = known !== undefined && alert.acknowledged !== null && affectsCustomers(condition.key);
     // A flapping condition counts as the same one.
     const same = known && !isRisen && !isRelapse && now - (known.until ?? now) < quietPeriodMs ? known : null;
     // An operator who was notified of a lost region expects its effects.
@@ -202,7 +200,7 @@ function follow(
       joinedAt: same?.joinedAt ?? knownAt ?? now,
     };
   }
-  return { ...alarm, conditions };
+  return { ...alert, conditions };
 }
 
 /** When the alert's first condition began. The alert itself opens later. */
@@ -222,25 +220,25 @@ export function timesOf(
 }
 
 /** ALARM-5. */
-function stillAcknowledged(alarm: AlertRecord): AlertRecord {
-  const { acknowledged, lapsed = acknowledged } = alarm;
-  if (!acknowledged || !lapsed) return alarm;
+function stillAcknowledged(alert: AlertRecord): AlertRecord {
+  const { acknowledged, lapsed = acknowledged } = alert;
+  if (!acknowledged || !lapsed) return alert;
   // An operator who approves a failover knows that writes have stopped, seconds before that joins the alert.
-  const unseen = Object.entries(alarm.conditions).filter(
+  const unseen = Object.entries(alert.conditions).filter(
     ([key, { since, joinedAt = since }]) =>
       !(affectsCustomers(key) && since <= acknowledged.at && acknowledged.at < joinedAt),
   );
-  if (!hasGrown({ ...alarm, conditions: Object.fromEntries(unseen) }, acknowledged.at)) return alarm;
-  return { ...alarm, acknowledged: null, lapsed };
+  if (!hasGrown({ ...alert, conditions: Object.fromEntries(unseen) }, acknowledged.at)) return alert;
+  return { ...alert, acknowledged: null, lapsed };
 }
 
 /** Whether operators who knew all conditions at that time need another notification (ALARM-5). */
 function hasGrown({ conditions }: AlertRecord, at: WallMs): boolean {
-  const standing = Object.entries(conditions).filter(([, { until }]) => until === null);
+  const active = Object.entries(conditions).filter(([, { until }]) => until === null);
   const isNew = ({ since, joinedAt = since }: AlertCondition) => at < joinedAt;
-  const known = standing.filter(([, condition]) => !isNew(condition));
+  const known = active.filter(([, condition]) => !isNew(condition));
   const worst = Math.max(0, ...known.map(([, { urgency }]) => ranks[urgency]));
-  return standing.some(
+  return active.some(
     ([key, condition]) =>
       isNew(condition) &&
       worst <= ranks[condition.urgency] &&
@@ -251,10 +249,10 @@ function hasGrown({ conditions }: AlertRecord, at: WallMs): boolean {
 }
 
 /** Covers every recorded condition (ALARM-5), even if the clock of the agent that wrote it is ahead. */
-export function withAcknowledgement(alarm: AlertRecord, by: string, now: WallMs): AlertRecord {
-  const joined = Object.values(alarm.conditions).map(({ since, joinedAt = since }) => joinedAt);
-  const told = Object.values(alarm.told).map(({ at }) => at + 1);
-  return { ...alarm, acknowledged: { by, at: Math.max(now, ...joined, ...told) } };
+export function withAcknowledgement(alert: AlertRecord, by: string, now: WallMs): AlertRecord {
+  const joined = Object.values(alert.conditions).map(({ since, joinedAt = since }) => joinedAt);
+  const sentTimes = Object.values(alert.told).map(({ at }) => at + 1);
+  return { ...alert, acknowledged: { by, at: Math.max(now, ...joined, ...sentTimes) } };
 }
 
 /** When a notifier last heard what is wrong. */
@@ -267,29 +265,29 @@ export function acknowledgementsOf({ lapsed, acknowledged }: AlertRecord): reado
   return [lapsed, acknowledged].filter((one) => one !== undefined && one !== null);
 }
 
-function isCalm(conditions: readonly AlertCondition[], now: WallMs): boolean {
+function isQuiet(conditions: readonly AlertCondition[], now: WallMs): boolean {
   return conditions.every(({ until }) => until !== null && now - until >= quietPeriodMs);
 }
 
-function isToldOver({ told }: AlertRecord): boolean {
+function isResolutionSent({ told }: AlertRecord): boolean {
   return Object.values(told).every(({ about, isDone }) => about === "over" && isDone);
 }
 
 /** Limits all times to `now`, so that a clock that was ahead, here or at the previous sender, delays no notification. */
-function notAfter(alarm: AlertRecord, now: WallMs): AlertRecord {
+function notAfter(alert: AlertRecord, now: WallMs): AlertRecord {
   const past = (at: WallMs) => (now < at ? now - 1 : at);
   const each = <T>(entries: Readonly<Record<string, T>>, change: (one: T) => T) =>
     Object.fromEntries(Object.entries(entries).map(([key, one]) => [key, change(one)]));
-  const { acknowledged } = alarm;
+  const { acknowledged } = alert;
   return {
-    ...alarm,
+    ...alert,
     acknowledged: acknowledged && { ...acknowledged, at: Math.min(acknowledged.at, now) },
-    conditions: each(alarm.conditions, ({ joinedAt, ...one }) => ({
+    conditions: each(alert.conditions, ({ joinedAt, ...one }) => ({
       ...one,
       until: one.until === null ? null : past(one.until),
       ...(joinedAt !== undefined && { joinedAt: past(joinedAt) }),
     })),
-    told: each(alarm.told, (one) => ({
+    told: each(alert.told, (one) => ({
       ...one,
       at: past(one.at),
       ...(one.newsAt !== undefined && { newsAt: past(one.newsAt) }),
@@ -299,12 +297,12 @@ function notAfter(alarm: AlertRecord, now: WallMs): AlertRecord {
 
 function dueTo(
   notifier: Notifier,
-  alarm: AlertRecord,
+  alert: AlertRecord,
   now: WallMs,
   { hasLapsed, isServed }: { readonly hasLapsed: boolean; readonly isServed: boolean },
 ): DueNotification | null {
-  const last = alarm.told[notifier.name];
-  const worth = relevantTo(notifier, Object.values(alarm.conditions));
+  const last = alert.told[notifier.name];
+  const worth = relevantTo(notifier, Object.values(alert.conditions));
   if (last === undefined)
     return worth.some(({ until }) => until === null) ? { about: "opened", number: 1 } : null;
   // ALARM-2: its sender is gone.
@@ -312,25 +310,25 @@ function dueTo(
   const next = (about: NotificationMessage["about"]) => ({ about, number: last.number + 1 });
   const isNew = worth.some(({ since, until, joinedAt = since }) => until === null && newsAt(last) < joinedAt);
   // ALARM-4.
-  const isOver = alarm.closedAt !== null || isCalm(worth, now);
+  const isOver = alert.closedAt !== null || isQuiet(worth, now);
   if (last.about === "over" && !isOver) return isNew ? next("opened") : null;
   if (last.about !== "over" && isOver) return next("over");
   if (!last.isDone) return { about: last.about, number: last.number };
   if (isOver) return null;
-  if (alarm.acknowledged !== null && last.at < alarm.acknowledged.at && last.about !== "acknowledged")
+  if (alert.acknowledged !== null && last.at < alert.acknowledged.at && last.about !== "acknowledged")
     return next("acknowledged");
   // ALARM-3. A condition that the acknowledgement does not cover is sent at once.
-  const hasNewAccess = Object.entries(alarm.conditions).some(
+  const hasNewAccess = Object.entries(alert.conditions).some(
     ([key, { since, joinedAt = since }]) => key.startsWith("emergency-access/") && newsAt(last) < joinedAt,
   );
   const isAtOnce =
-    hasLapsed || hasNewAccess || last.about === "acknowledged" || newsAt(last) < affectsUsersSince(alarm);
+    hasLapsed || hasNewAccess || last.about === "acknowledged" || newsAt(last) < affectsUsersSince(alert);
   if (isNew && (isAtOnce || now - last.at >= repeatAfterMs)) return next("worse");
   // ALARM-7.
   const isBetter = last.wasUnserved && isServed && worth.some(({ until }) => until === null);
   if (isBetter && repeatAfterMs <= now - last.at) return next("worse");
   // ALARM-6.
-  const isForgotten = alarm.acknowledged === null && remindAfter(alarm) <= now - last.at;
+  const isForgotten = alert.acknowledged === null && remindAfter(alert) <= now - last.at;
   return isForgotten ? { ...next("opened"), isAgain: true } : null;
 }
 
@@ -343,7 +341,7 @@ function affectsUsersSince({ conditions }: AlertRecord): WallMs {
 }
 
 function remindAfter({ conditions }: AlertRecord): SpanMs {
-  const standing = Object.entries(conditions).filter(([, { until }]) => until === null);
-  if (standing.some(([key]) => affectsCustomers(key))) return remindOutageAfterMs;
-  return standing.some(([, { urgency }]) => urgency === "page") ? remindAfterMs : Number.POSITIVE_INFINITY;
+  const active = Object.entries(conditions).filter(([, { until }]) => until === null);
+  if (active.some(([key]) => affectsCustomers(key))) return remindOutageAfterMs;
+  return active.some(([, { urgency }]) => urgency === "page") ? remindAfterMs : Number.POSITIVE_INFINITY;
 }

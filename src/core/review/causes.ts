@@ -69,6 +69,6 @@ export function gatheredChanges<T extends Change>(changes: readonly T[]): readon
 
 /** Returns the key by which changes are merged, or null if this one is never merged. */
 function placeOf({ key, kind }: Change): string | null {
-  const [room, , region] = key.split("/");
-  return room === "service-down" && region !== undefined ? `${kind} ${region}` : null;
+  const [prefix, , region] = key.split("/");
+  return prefix === "service-down" && region !== undefined ? `${kind} ${region}` : null;
 }

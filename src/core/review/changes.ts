@@ -35,29 +35,32 @@ export interface Watched {
   readonly led: ReadonlyMap<string, string>;
 }
 
-const toldAfterMs: SpanMs = 3000;
+const reportAfterMs: SpanMs = 3000;
 /** A region that is back is heard some 5 s before the others find its services well, which looks like a broken link. */
-const linkToldAfterMs: SpanMs = 15_000;
+const linkReportAfterMs: SpanMs = 15_000;
 
 export function watch(
   before: Watched | null,
   view: StatusView,
   at: WallMs,
 ): { readonly next: Watched; readonly changes: readonly Change[] } {
-  const standing = new Map<string, { condition: Diagnostic; since: WallMs; isTold: boolean }>();
-  const leading = leaders(view, at);
-  const led = new Map([...(before?.led ?? []), ...leading.map(({ key, text }) => [key, text] as const)]);
+  const active = new Map<string, { condition: Diagnostic; since: WallMs; isTold: boolean }>();
+  const currentPrimaries = leaders(view, at);
+  const primaries = new Map([
+    ...(before?.led ?? []),
+    ...currentPrimaries.map(({ key, text }) => [key, text] as const),
+  ]);
   const changes: Change[] =
     before === null
       ? []
       : [
-          ...leading.filter(({ key, text }) => before.led.get(key) !== text),
+          ...currentPrimaries.filter(({ key, text }) => before.led.get(key) !== text),
           ...states(before.view, view, at),
         ];
   for (const condition of conditionsOf(view)) {
-    const isTold = before?.open?.some(({ key }) => key === condition.key) === true;
+    const isReported = before?.open?.some(({ key }) => key === condition.key) === true;
     const beganAt = at - (condition.params.lastedMs ?? 0);
-    const known = before?.standing.get(condition.key) ?? { condition, since: beganAt, isTold };
+    const known = before?.standing.get(condition.key) ?? { condition, since: beganAt, isTold: isReported };
     // A full disk is as urgent as one that is nearly full, but has its own beginning.
     const isFilled =
       condition.params.variant === "disk-full" && known.condition.params.variant !== "disk-full";
@@ -66,15 +69,17 @@ export function watch(
     const since = isRisen ? beganAt : Math.min(known.since, at);
     const isDue = known.isTold
       ? isFilled
-      : at - since >= (condition.code === "link" ? linkToldAfterMs : toldAfterMs);
+      : at - since >= (condition.code === "link" ? linkReportAfterMs : reportAfterMs);
     if (isDue) changes.push(changeOf("began", condition, since));
-    standing.set(condition.key, { condition, since, isTold: known.isTold || isDue });
+    active.set(condition.key, { condition, since, isTold: known.isTold || isDue });
   }
-  const told = [...(before?.standing.values() ?? [])].flatMap((one) => (one.isTold ? [one.condition] : []));
-  const gone = [...(before?.open ?? []), ...told].filter(({ key }) => !standing.has(key));
+  const reported = [...(before?.standing.values() ?? [])].flatMap((one) =>
+    one.isTold ? [one.condition] : [],
+  );
+  const gone = [...(before?.open ?? []), ...reported].filter(({ key }) => !active.has(key));
   const open = gone.filter(({ key }) => isUnmeasured(view, key) || isCovered(view, key));
   for (const condition of gone) if (!open.includes(condition)) changes.push(changeOf("ended", condition, at));
-  return { next: { view, standing, open, led }, changes };
+  return { next: { view, standing: active, open, led: primaries }, changes };
 }
 
 export function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: string): boolean {

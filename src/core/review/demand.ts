@@ -31,7 +31,7 @@ export function ratesBetween(
   after: EdgeCounts,
   spanMs: SpanMs,
 ): Pick<DemandHour, "asked" | "carried"> {
-  const answers = new Map<RegionName, { answered: number; failed: number }>();
+  const responses = new Map<RegionName, { answered: number; failed: number }>();
   for (const [edge, { requests }] of after) {
     const earlier = before.get(edge);
     // It did not answer then: what it has counted since it started is not of this span.
@@ -40,19 +40,19 @@ export function ratesBetween(
       const row = earlier.requests.find((one) => one.service === service && one.region === region);
       // An edge that has started again counts from zero.
       const known = row && row.answered <= answered ? row : { answered: 0, failed: 0 };
-      const sum = answers.get(region) ?? { answered: 0, failed: 0 };
-      answers.set(region, {
+      const sum = responses.get(region) ?? { answered: 0, failed: 0 };
+      responses.set(region, {
         answered: sum.answered + answered - known.answered,
         failed: sum.failed + failed - known.failed,
       });
     }
   }
   const rate = (count: number) => Math.round((count * 10_000) / spanMs) / 10;
-  const good = [...answers].filter(
+  const good = [...responses].filter(
     ([region, { answered, failed }]) => region !== "none" && failed <= answered * failedShareMax,
   );
   return {
-    asked: rate([...answers.values()].reduce((sum, { answered }) => sum + answered, 0)),
+    asked: rate([...responses.values()].reduce((sum, { answered }) => sum + answered, 0)),
     carried: Object.fromEntries(good.map(([region, { answered }]) => [region, rate(answered)])),
   };
 }
@@ -83,7 +83,7 @@ export function steady(last: readonly DemandHour[], newest: DemandHour): DemandH
 }
 
 /** Less than this is not worth a write. */
-const newsRatio = 1.05;
+const significantRatio = 1.05;
 
 /** `known`: of the hour that was written last. */
 export function isWorthRecording(
@@ -91,7 +91,7 @@ export function isWorthRecording(
   known: DemandHour,
 ): boolean {
   const isMore = (now: Rates, before: Rates) =>
-    Object.entries(now).some(([name, rate]) => (before[name] ?? 0) * newsRatio < rate);
+    Object.entries(now).some(([name, rate]) => (before[name] ?? 0) * significantRatio < rate);
   return (
     known.at + hourMs <= at ||
     known.away !== away ||
@@ -185,7 +185,7 @@ export function extentsOf(records: readonly DemandRecord[]): readonly Extent[] {
 const sumOf = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0);
 
 /** What the region has answered well in its busiest hour. */
-export function mostCarried(records: readonly DemandRecord[], region: RegionName): number {
+export function peakServed(records: readonly DemandRecord[], region: RegionName): number {
   return most(
     records.flatMap(({ hours }) => hours),
     ({ carried }) => carried[region] ?? 0,
@@ -193,7 +193,7 @@ export function mostCarried(records: readonly DemandRecord[], region: RegionName
 }
 
 /** Bytes a second that copies of these data stores have to receive at most, and bytes that they have. null: not measured yet. */
-export function loadOfCopies(
+export function replicationLoad(
   records: readonly DemandRecord[],
   dataStores: readonly StoreName[],
 ): { readonly perSecond: number; readonly bytes: number } | null {

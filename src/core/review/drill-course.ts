@@ -28,7 +28,7 @@ import {
 } from "./drill-admission.ts";
 import type { IncidentRecord } from "./incident.ts";
 
-export interface CourseFacts extends DrillFacts {
+export interface DrillProgressFacts extends DrillFacts {
   readonly order: FaultOrder;
   /** Of this agent. */
   readonly boot: string;
@@ -49,9 +49,9 @@ const graceMs: SpanMs = 2000;
 /** Faulty requests in 10 s with which a missing evacuation counts against Holdfast. */
 const enoughRequests = 40;
 /** These brakes often hold only until the comparison has more samples. */
-const passingBrakes: readonly string[] = ["one-client", "one-route", "database", "backlog"];
+const transientSafeguards: readonly string[] = ["one-client", "one-route", "database", "backlog"];
 /** These brakes would also hold in a real failure, however long ago the last move was. */
-const lastingBrakes: readonly string[] = ["sovereignty", "capacity", "surge"];
+const permanentSafeguards: readonly string[] = ["sovereignty", "capacity", "surge"];
 
 export function stopped(code: StopCode, outcome: FaultResult["outcome"], because: string): FaultResult {
   return { code, outcome, because, detectedMs: null, recoveredMs: null };
@@ -62,7 +62,7 @@ const stop = (...result: Parameters<typeof stopped>): DrillStep => ({
   result: stopped(...result),
 });
 
-export function nextDrillStep(facts: CourseFacts): DrillStep {
+export function nextDrillStep(facts: DrillProgressFacts): DrillStep {
   const { order, view, elapsedMs } = facts;
   if (order.injectedAt !== null)
     return order.fault.kind === "primary-crash"
@@ -79,7 +79,7 @@ export function nextDrillStep(facts: CourseFacts): DrillStep {
 }
 
 /** A kill cannot be undone, so the drill only waits for the verdict. */
-function afterCrash(fault: CrashFault, { order, view, incidents, elapsedMs }: CourseFacts): DrillStep {
+function afterCrash(fault: CrashFault, { order, view, incidents, elapsedMs }: DrillProgressFacts): DrillStep {
   const { chronicle } =
     incidents
       .filter(({ dataStore, epoch }) => dataStore === fault.dataStore && fault.epoch < epoch)
@@ -100,7 +100,7 @@ function afterCrash(fault: CrashFault, { order, view, incidents, elapsedMs }: Co
   return { kind: "stop", result: { code: "time-over", outcome: "missed", because, ...times } };
 }
 
-function duringRequestFault(fault: RequestFault, facts: CourseFacts): DrillStep {
+function duringRequestFault(fault: RequestFault, facts: DrillProgressFacts): DrillStep {
   const { order, view, topology, isInjector } = facts;
   const { region } = order;
   const drain = view.regions
@@ -119,8 +119,8 @@ function duringRequestFault(fault: RequestFault, facts: CourseFacts): DrillStep 
   const lack = missingRedundancy(order, facts);
   if (lack !== null) return stop("redundancy", "unproven", lack);
   const held = view.traffic?.held.find((one) => one.service === fault.service && one.region === region);
-  if (held && !passingBrakes.includes(held.brake)) {
-    const outcome = lastingBrakes.includes(held.brake) ? "missed" : "unproven";
+  if (held && !transientSafeguards.includes(held.brake)) {
+    const outcome = permanentSafeguards.includes(held.brake) ? "missed" : "unproven";
     return stop("brake", outcome, `traffic stayed in ${region}, because ${held.because}`);
   }
   // DRILL-5

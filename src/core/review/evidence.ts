@@ -59,9 +59,9 @@ export function evidenceIn(key: string, value: string): Pick<AuditDraft, "why" |
       const run = read<Run>(value);
       if (!run?.ended) return null;
       // Requests of its steps may have a login or a key with them, which is nothing for an auditor.
-      const told = { ...run, steps: undefined, keyId: undefined, signature: undefined };
+      const redacted = { ...run, steps: undefined, keyId: undefined, signature: undefined };
       // Once all others are forgotten, a run may get the id of an earlier one.
-      return keep(`${key}/${run.at}`, JSON.stringify(told));
+      return keep(`${key}/${run.at}`, JSON.stringify(redacted));
     }
     case "request": {
       const { kind, status = "pending" } = read<RequestRecord>(value) ?? {};
@@ -100,15 +100,15 @@ export function evidenceOf(
     const record = entry.act === keepsEvidence ? read(String(entry.evidence.record)) : null;
     if (record !== null) newest.set(entry.why, { key: entry.why, record, entry });
   }
-  const of = <T>(room: string) =>
-    [...newest.values()].filter(({ key }) => splitKey(key)[0] === room) as readonly Kept<T>[];
+  const of = <T>(prefix: string) =>
+    [...newest.values()].filter(({ key }) => splitKey(key)[0] === prefix) as readonly Kept<T>[];
   const acts = entries.filter(({ how, outcome }) => how !== "rule" && outcome === "done");
   const incidents = of<IncidentRecord>("incident").filter(({ record }) => record.kind !== "bootstrap");
-  const alarms = [...groupBy(of<EvidenceRecord>("evidence"), ({ record }) => record.alarm.id)];
+  const alerts = [...groupBy(of<EvidenceRecord>("evidence"), ({ record }) => record.alarm.id)];
   const changes = incidents.map(({ record }) => record);
   const isDuring = (seen: readonly Kept<EvidenceRecord>[], { record }: Kept<IncidentRecord>) =>
     seen.some(({ record: { alarm } }) => changesDuring(alarm, changes, until).includes(record));
-  const alone = incidents.filter((one) => alarms.every(([, seen]) => !isDuring(seen, one)));
+  const alone = incidents.filter((one) => alerts.every(([, seen]) => !isDuring(seen, one)));
   const runs = of<Run>("run");
   const review = (
     id: string,
@@ -121,7 +121,7 @@ export function evidenceOf(
     return reviewed(id, seen, changes, added, runs, acts);
   };
   return [
-    ...alarms.flatMap(([id, seen]) =>
+    ...alerts.flatMap(([id, seen]) =>
       review(
         id,
         seen,
@@ -223,10 +223,10 @@ function drilled({ record, entry, key }: Kept<DrillRecord>): EvidenceItem {
 function ran(kept: Kept<Run>): EvidenceItem {
   const { id, plan, region, by, why, at, answers, ended, progress } = kept.record;
   const steps = Object.entries(progress).map(
-    ([step, { endedAt, at: begunAt, state, because, by: agent }]) => {
-      const took = endedAt === undefined ? "" : ` after ${describeSpan(endedAt - begunAt)}`;
+    ([step, { endedAt, at: startedAt, state, because, by: agent }]) => {
+      const took = endedAt === undefined ? "" : ` after ${describeSpan(endedAt - startedAt)}`;
       return {
-        at: begunAt,
+        at: startedAt,
         text: `${step}: ${state}${took}, ${agent.split("/")[0]}${because && `: ${because}`}`,
       };
     },

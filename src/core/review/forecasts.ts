@@ -14,7 +14,7 @@ import type { SpanMs } from "../model/time.ts";
 import type { Topology } from "../model/topology.ts";
 import { regionOf } from "../model/topology.ts";
 import type { Computed } from "./assumptions.ts";
-import { mostCarried, peakDemand } from "./demand.ts";
+import { peakDemand, peakServed } from "./demand.ts";
 import { crashesIn, type IncidentRecord, isSilence, measured, silencesIn, unaidedMs } from "./incident.ts";
 import { latencyAfterLoss } from "./latency-forecast.ts";
 import {
@@ -59,19 +59,19 @@ export function lossOf(
       regionOf(copies, from) !== regionOf(copies, to),
   );
   const isStop = severity === "down" || severity === "gone";
-  const led = facts.view.dataStores.filter(
+  const affectedStores = facts.view.dataStores.filter(
     (store) => hasPrimary(store) && lost.includes(store.primary?.region ?? ""),
   );
-  const pauses = led.map(
+  const pauses = affectedStores.map(
     (store) => pauseOf(silences, store.name, facts.topology) ?? { medianMs: writesWithinMs ?? 0, of: 0 },
   );
   const pauseMs = Math.max(0, ...pauses.map(({ medianMs }) => medianMs));
-  const count = led.length === 0 ? 0 : Math.min(...pauses.map(({ of }) => of));
+  const count = affectedStores.length === 0 ? 0 : Math.min(...pauses.map(({ of }) => of));
   const { loadRps, load } = loadWithout(facts, lost);
   const percent = `${Math.round((load ?? 0) * 100)} % of the highest load that they have served`;
-  const rehearsed = drillProof(facts, "region", silences);
-  const drill = rehearsed.drill && { drill: rehearsed.drill };
-  const proofs = [rehearsed, ...led.map((store) => failoverProof(facts, store.name, lost))];
+  const drilled = drillProof(facts, "region", silences);
+  const drill = drilled.drill && { drill: drilled.drill };
+  const proofs = [drilled, ...affectedStores.map((store) => failoverProof(facts, store.name, lost))];
   const provenAt = Math.min(...proofs.map(({ at }) => at));
   const wasLost = copies.members.some(
     (member) => lost.includes(member.region) && silences.some(({ from }) => from === member.name),
@@ -79,34 +79,34 @@ export function lossOf(
   const byAny = provenAt > 0 && !wasLost ? " (based on the loss of a different region)" : "";
   const isLoadUntested = load !== null && loadMax < load;
   // Such a line has the grade `unproven` however recent its proof is, so it must not say "proven".
-  const lead = isLoadUntested ? "this load is untested; such a loss was last tested" : "proven";
-  const rtoMs = objectiveOf(facts.topology, led);
+  const prefix = isLoadUntested ? "this load is untested; such a loss was last tested" : "proven";
+  const rtoMs = objectiveOf(facts.topology, affectedStores);
 
   const found: Diagnostic[] = proofs.flatMap(({ lacks }) => lacks);
-  const lacks = (code: string, severity: Severity, text: string, advice: string) =>
+  const addFinding = (code: string, severity: Severity, text: string, advice: string) =>
     found.push(diagnostic(code, key, severity, `without ${name}, ${text}`, advice));
-  const mend = led.some(({ takeover }) => takeover?.needs === "approval")
+  const fix = affectedStores.some(({ takeover }) => takeover?.needs === "approval")
     ? 'once you trust automatic failover, set "mode: auto" in the topology, and run "holdfast config apply"'
     : 'restore what "holdfast status" reports as missing; if nothing is, "holdfast config check" says what the topology lacks';
   // The mode `approve` is a choice: it lengthens an outage, but the standby is ready.
   if (severity === "down" || severity === "worse")
-    lacks("outlook", severity === "down" && !needsApproval ? "error" : "warning", effects[0] ?? "", mend);
-  for (const domain of unanswered(facts.topology, lost))
-    lacks(
+    addFinding("outlook", severity === "down" && !needsApproval ? "error" : "warning", effects[0] ?? "", fix);
+  for (const domain of unservedDomains(facts.topology, lost))
+    addFinding(
       "names",
       "error",
       `no DNS server answers for ${domain}`,
       "add an edge of another region to its servers",
     );
   if (!isStop && rtoMs < pauseMs)
-    lacks(
+    addFinding(
       "objective",
       "warning",
       `writes pause for longer than ${describeSpan(rtoMs)}`,
       "holdfast config check",
     );
   if (isLoadUntested)
-    lacks(
+    addFinding(
       "load",
       "notice",
       `the other regions get ${Math.round(loadRps ?? 0)} requests a second, ${percent}; a drain at the busiest hour shows whether they can handle that`,
@@ -119,12 +119,12 @@ export function lossOf(
       severity === "gone"
         ? `${name} ${alreadyLostSuffix}`
         : `${name} lost now: ${[
-            isStop ? effects[0] : led.length === 0 ? "writes continue" : pauseText(pauseMs, count),
-            ...(isStop || led.length === 0 ? [] : [lossText(facts.topology, led)]),
+            isStop ? effects[0] : affectedStores.length === 0 ? "writes continue" : pauseText(pauseMs, count),
+            ...(isStop || affectedStores.length === 0 ? [] : [lossText(facts.topology, affectedStores)]),
             ...(isStop ? [] : latencyAfterLoss(facts.topology, facts.view, lost)),
             ...(load === null ? [] : [`load of the other regions at ${percent}`]),
             // What was survived earlier proves nothing of a loss that would stop writes now.
-            ...(isStop ? [] : [proofText(facts, { at: provenAt, ...drill }, lead) + byAny]),
+            ...(isStop ? [] : [proofText(facts, { at: provenAt, ...drill }, prefix) + byAny]),
           ].join(", ")}`,
     findings: found,
   };
@@ -158,18 +158,18 @@ export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView
   const moves = facts.incidents.filter(
     ({ kind, isRestore }) => !isRestore && (kind === "switchover" || kind === "failback"),
   );
-  const told = (key: string, what: string, { medianMs, of }: Pause, proof: Proof) => ({
+  const toForecast = (key: string, what: string, { medianMs, of }: Pause, proof: Proof) => ({
     ...judgedBy(facts, `${key}/${name}`, proof, `${what}: ${pauseText(medianMs, of)}`),
     ...{ pauseMs: medianMs, measured: of },
   });
   const crash = pauseOf(crashes, name, facts.topology) ?? { medianMs: facts.computed.crashMs, of: 0 };
   const move = pauseOf(moves, name, facts.topology);
   return [
-    told("crash", `PostgreSQL of ${name} crashes now`, crash, drillProof(facts, "database", crashes)),
+    toForecast("crash", `PostgreSQL of ${name} crashes now`, crash, drillProof(facts, "database", crashes)),
     // Nothing computes how long one would take.
     ...(move
       ? [
-          told(
+          toForecast(
             "switchover",
             `${name} moved${primary ? ` away from ${primary.region}` : ""} on purpose`,
             move,
@@ -206,7 +206,7 @@ export function outsideLosses(facts: ForecastFacts): readonly GradedForecast[] {
   const names = `if the DNS servers fail now: hosts keep using cached addresses${domains && `, customers find ${domains} only until its TTL expires`}`;
   return [
     judgedBy(facts, "control-store", drillProof(facts, "control-store", []), store),
-    ...(usesNames(facts.topology)
+    ...(usesDns(facts.topology)
       ? [judgedBy(facts, "names", drillProof(facts, "surroundings", [], "names-"), names)]
       : []),
     ...(facts.people.provider === null ? [] : [providerLoss(facts)]),
@@ -236,12 +236,12 @@ function providerLoss({ people: { accounts }, now }: ForecastFacts): GradedForec
 }
 
 /** Whether processes find one another, or clients find regions, by names. */
-function usesNames({ regions, dnsZones }: Topology): boolean {
+function usesDns({ regions, dnsZones }: Topology): boolean {
   return dnsZones !== undefined || regions.some(({ agent }) => agent && !/^[\d.]+$|:/.test(agent.host));
 }
 
 /** Domains whose name servers are all in these regions. */
-function unanswered({ dnsZones = [], edges }: Topology, lost: readonly RegionName[]): readonly string[] {
+function unservedDomains({ dnsZones = [], edges }: Topology, lost: readonly RegionName[]): readonly string[] {
   const isLost = (edge: string) => edges.some(({ name, region }) => name === edge && lost.includes(region));
   return dnsZones.flatMap(({ domain, servers, secondaries = [] }) =>
     servers.length > 0 && servers.every(({ edge }) => isLost(edge)) && secondaries.every(({ name }) => !name)
@@ -257,14 +257,16 @@ function loadWithout(
   lost: readonly RegionName[],
 ): Pick<Forecast, "loadRps" | "load"> {
   const others = topology.regions.filter(({ name }) => !lost.includes(name));
-  const carried = others.reduce((sum, { name }) => sum + mostCarried(demand, name), 0);
+  const carried = others.reduce((sum, { name }) => sum + peakServed(demand, name), 0);
   const loadRps = peakDemand(demand, now);
   return carried === 0 ? { loadRps: null, load: null } : { loadRps, load: loadRps / carried };
 }
 
 /** The strictest of the services that write there. */
-function objectiveOf({ services }: Topology, led: readonly DataStoreView[]): SpanMs {
-  const writing = services.filter(({ dataStores }) => led.some(({ name }) => dataStores.includes(name)));
+function objectiveOf({ services }: Topology, affectedStores: readonly DataStoreView[]): SpanMs {
+  const writing = services.filter(({ dataStores }) =>
+    affectedStores.some(({ name }) => dataStores.includes(name)),
+  );
   return Math.min(...writing.map(({ objectives }) => objectives.rtoMs));
 }
 
@@ -311,10 +313,10 @@ function pauseText(pauseMs: SpanMs, count: number): string {
 }
 
 /** What the best copy lacks at this moment. */
-function lossText({ dataStores }: Topology, led: readonly DataStoreView[]): string {
-  const rpoMs = Math.max(0, ...led.map(({ takeover }) => takeover?.lossMaxMs ?? 0));
+function lossText({ dataStores }: Topology, affectedStores: readonly DataStoreView[]): string {
+  const rpoMs = Math.max(0, ...affectedStores.map(({ takeover }) => takeover?.lossMaxMs ?? 0));
   if (rpoMs > 0) return `at most the last ${describeSpan(rpoMs)} of writes lost`;
-  const lacking = led.flatMap(({ name, members }) => {
+  const lacking = affectedStores.flatMap(({ name, members }) => {
     if (dataStores.find((store) => store.name === name)?.replication === "synchronous") return [];
     const behind = members.flatMap(({ role, lagBytes }) => (role === "standby" ? (lagBytes ?? []) : []));
     return behind.length === 0 ? [] : [Math.min(...behind)];

@@ -156,13 +156,13 @@ const stepTexts: Readonly<Record<string, string>> = {
 };
 
 /** What readers of a review need: what moved on, and what went wrong. */
-function isTelling({ name, outcome }: Pick<IncidentStep, "name" | "outcome">): boolean {
+function isSignificant({ name, outcome }: Pick<IncidentStep, "name" | "outcome">): boolean {
   return outcome !== "succeeded" || name in stepTexts;
 }
 
 /** Without what was tried again at once and failed again. */
 export function significantSteps(steps: readonly IncidentStep[]): readonly IncidentStep[] {
-  return steps.filter(isTelling).filter(({ name, outcome }, at, all) => {
+  return steps.filter(isSignificant).filter(({ name, outcome }, at, all) => {
     const before = all[at - 1];
     return outcome !== "failed" || before?.name !== name || before.outcome !== outcome;
   });

@@ -106,19 +106,19 @@ export function failoverProof(facts: ProofFacts, name: StoreName, lost: readonly
 }
 
 /** `lead`: the words before the date. */
-export function provenText(facts: ProofFacts, at: WallMs, lead = "proven"): string {
+export function provenText(facts: ProofFacts, at: WallMs, prefix = "proven"): string {
   if (at === 0) return "never proven";
   const change = changeAfter(facts, at);
-  return `${lead} ${describeDaysAgo(facts.now - at)}${change ? `, before ${change.text}` : ""}`;
+  return `${prefix} ${describeDaysAgo(facts.now - at)}${change ? `, before ${change.text}` : ""}`;
 }
 
 /** As `provenText`, and whether the last drill was real or simulated. */
 export function proofText(
   facts: ProofFacts,
   { at, drill }: Pick<Proof, "at" | "drill">,
-  lead?: string,
+  prefix?: string,
 ): string {
-  const proven = provenText(facts, at, lead);
+  const proven = provenText(facts, at, prefix);
   if (drill === undefined) return proven;
   if (at === 0) return `${proven} here, only simulated ${describeDaysAgo(facts.now - drill.at)}`;
   if (drill.isSimulated) return drill.at === at ? `${proven} (simulated, not on these hosts)` : proven;

@@ -32,8 +32,8 @@ const isNear = (a?: number, b?: number) =>
 
 function figuresOf({ grade, basis, forecasts, standbys }: ReadinessView): ReadonlyMap<string, Figure> {
   const figures = new Map<string, Figure>();
-  const number = (name: string, value: number | null, say: (value: number) => string) =>
-    value !== null && figures.set(name, { value, text: say(value) });
+  const number = (name: string, value: number | null, format: (value: number) => string) =>
+    value !== null && figures.set(name, { value, text: format(value) });
   figures.set("grade", { text: grade });
   figures.set("version", { text: basis.version });
   figures.set("topology", { text: basis.topology.slice(0, 12) });

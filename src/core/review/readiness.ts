@@ -52,7 +52,7 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
   ];
   const assumptions = assumptionsOf(facts);
   const failing = assumptions.filter(({ holds }) => !holds);
-  const wrong = standing(facts);
+  const wrong = currentProblems(facts);
   // A drain of one region shows what the others can, and most of the rest with it.
   const heaviest = Math.max(...judged.map(({ load }) => load ?? 0));
   const pauses = judged.flatMap(({ key, pauseMs }) => (key.startsWith("region/") ? [pauseMs] : []));
@@ -171,12 +171,14 @@ const effortOf = ({ key }: Diagnostic) =>
   efforts.findLastIndex((effort) => `${key}/`.startsWith(`${effort}/`));
 
 /** These result from operators' actions, and are not faults. */
-const byPeople = ["emergency-access", "second-person", "plan-asks", "degraded", "drill"];
+const operatorCodes = ["emergency-access", "second-person", "plan-asks", "degraded", "drill"];
 
 /** What is wrong now, whichever failure comes next. */
-function standing({ view, certificateLateMs, now }: ReadinessFacts): readonly Diagnostic[] {
+function currentProblems({ view, certificateLateMs, now }: ReadinessFacts): readonly Diagnostic[] {
   const all = conditionsOf(view);
-  const conditions = all.filter(({ code, severity }) => severity !== "notice" && !byPeople.includes(code));
+  const conditions = all.filter(
+    ({ code, severity }) => severity !== "notice" && !operatorCodes.includes(code),
+  );
   const late = (view.certificates ?? []).filter(
     ({ endsAt, hasEnded }) => !hasEnded && endsAt - now < certificateLateMs,
   );

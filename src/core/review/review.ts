@@ -55,43 +55,45 @@ export interface ReviewFacts {
 /** Returns null if no incident has this ID. */
 export function reviewOf(facts: ReviewFacts): ReviewView | null {
   const { id, evidence, record, regions, now } = facts;
-  const alarm = evidence[0]?.alarm;
+  const alert = evidence[0]?.alarm;
   // The first primary of a new data store is not an incident.
   const incidents = facts.incidents
     .filter((one) => one.kind !== "bootstrap" || one.id === id)
     .toSorted((a, b) => a.impactAt - b.impactAt);
   const [first] = incidents;
-  if (!alarm && !first) return null;
+  if (!alert && !first) return null;
   const beganAt = Math.min(
     ...incidents.map(({ impactAt }) => impactAt),
-    alarm ? beginningOf(alarm) : Number.POSITIVE_INFINITY,
+    alert ? beginningOf(alert) : Number.POSITIVE_INFINITY,
   );
   const ends = incidents.map(({ impactAt, chronicle }) => impactAt + (chronicle.t8Mitigated ?? 0));
-  const hurtMs = impactMsOf(alarm, incidents, now);
-  const withoutWrites = stopsOf(alarm, incidents, now);
+  const impactMs = impactMsOf(alert, incidents, now);
+  const withoutWrites = stopsOf(alert, incidents, now);
   const counted = evidence.flatMap(({ requests }) => requests ?? []);
-  const heard = new Set(evidence.map(({ region }) => region));
-  const isFiled = typeof alarm?.closedAt === "number" && now - alarm.closedAt >= filedWithinMs;
-  const calmAt = alarm ? endOf(alarm) : beganAt;
+  const reporting = new Set(evidence.map(({ region }) => region));
+  const isFiled = typeof alert?.closedAt === "number" && now - alert.closedAt >= filedWithinMs;
+  const resolvedAt = alert ? endOf(alert) : beganAt;
   const seen = observationsIn(evidence);
   // A condition that was too brief to join the alert may be resolved after the alert's last one.
-  const told = seen.filter(({ since = 0 }) => beganAt - sameWithinMs < since && since <= (calmAt ?? 0));
+  const related = seen.filter(
+    ({ since = 0 }) => beganAt - sameWithinMs < since && since <= (resolvedAt ?? 0),
+  );
   // An alert also includes the changes of primary in its quiet period.
-  const endedAt = calmAt === null ? null : Math.max(calmAt, ...ends, ...told.map(({ at }) => at));
+  const endedAt = resolvedAt === null ? null : Math.max(resolvedAt, ...ends, ...related.map(({ at }) => at));
   const until = endedAt ?? now;
-  const asked = (facts.requests ?? []).filter(
+  const operatorRequests = (facts.requests ?? []).filter(
     ({ id, at }) => (beganAt <= at && at <= until) || incidents.some(({ request }) => request === id),
   );
   // An evacuation may start before the region fails, and finishes only after users have been served for a while.
   const runs = (facts.runs ?? []).filter(
     (run) =>
-      run.at <= until + (!alarm && run.now === "unplanned" ? answeredWithinMs : 0) &&
+      run.at <= until + (!alert && run.now === "unplanned" ? answeredWithinMs : 0) &&
       beganAt <= (run.ended?.at ?? now),
   );
-  const [acknowledged] = alarm ? acknowledgementsOf(alarm) : [];
+  const [acknowledged] = alert ? acknowledgementsOf(alert) : [];
   const impact = filedImpact(evidence) ?? facts.measure?.({ from: beganAt, to: until + recentMs }) ?? null;
   const responses = counted.length === 0 ? null : counted.reduce(sum);
-  const felt = {
+  const impactFigures = {
     acknowledgedAfterMs: acknowledged ? acknowledged.at - beganAt : null,
     withoutWritesMs: withoutWrites.length === 0 ? null : Math.max(...withoutWrites),
     requests: impact
@@ -105,31 +107,31 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   };
   return {
     id,
-    title: alarm ? headlineOf(alarm) : first ? titleOf(first) : id,
+    title: alert ? headlineOf(alert) : first ? titleOf(first) : id,
     summary: summaryOf({
-      ...felt,
+      ...impactFigures,
       incidents,
-      asked,
+      operatorRequests,
       runs,
       impact,
       stops: withoutWrites.length,
-      alarm: alarm ?? null,
-      hurtMs,
-      budget: budgetUsed(hurtMs, facts.availabilities ?? []),
+      alarm: alert ?? null,
+      impactMs,
+      budget: budgetUsed(impactMs, facts.availabilities ?? []),
     }),
     beganAt,
     endedAt,
-    ...felt,
+    ...impactFigures,
     acknowledgedBy: acknowledged?.by ?? "",
     timeline: [
       ...gatheredChanges(seen).map(({ at, text, kind, seenBy }) => ({ at, text, kind, seenBy })),
       ...incidents.flatMap(stepLines),
-      ...asked.map(askedLine),
-      ...(alarm ? acknowledgementsOf(alarm) : []).map(acknowledgedLine),
+      ...operatorRequests.map(requestLine),
+      ...(alert ? acknowledgementsOf(alert) : []).map(acknowledgedLine),
       ...(record?.roles ?? []).map(roleLine),
       ...runs.flatMap(runLines),
     ].sort((a, b) => a.at - b.at),
-    silent: isFiled ? regions.filter((region) => !heard.has(region)) : [],
+    silent: isFiled ? regions.filter((region) => !reporting.has(region)) : [],
     notes: record?.notes ?? [],
     actions: record?.actions ?? [],
     roles: rolesNow(record?.roles ?? []),
@@ -138,14 +140,14 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
 
 /** How long writes stopped, each time. They may come back without a change of primary, or not yet; a change is measured more exactly. */
 function stopsOf(
-  alarm: AlertRecord | undefined,
+  alert: AlertRecord | undefined,
   incidents: readonly IncidentRecord[],
   now: WallMs,
 ): readonly SpanMs[] {
   const times = incidents.flatMap(({ impactAt, chronicle: { t5Writable } }) =>
     t5Writable === null ? [] : [[impactAt, impactAt + t5Writable] as const],
   );
-  const seen = Object.entries(alarm?.conditions ?? {})
+  const seen = Object.entries(alert?.conditions ?? {})
     .flatMap(([key, one]) => (/^writes-(stopped|held)\//.test(key) ? timesOf(one, now) : []))
     .toSorted((a, b) => b[1] - b[0] - (a[1] - a[0]));
   for (const [from, to] of seen)
@@ -188,7 +190,7 @@ const orders: Readonly<Record<RequestRecord["kind"], string>> = {
   unknown: "requested an action on",
 };
 
-function askedLine({ at, by, kind, dataStore, why, status }: RequestRecord): Line {
+function requestLine({ at, by, kind, dataStore, why, status }: RequestRecord): Line {
   const end = status === "refused" ? " (it was refused)" : status === "failed" ? " (it failed)" : "";
   const text = `${by} ${orders[kind]} ${dataStore ?? "all data stores"}${why && `: ${why}`}${end}`;
   return { at, text, kind: "happened", seenBy: [] };
@@ -243,8 +245,8 @@ function observationsIn(evidence: readonly EvidenceRecord[]): readonly Observati
       (line) => line.key === key && line.kind === kind && at - line.at < sameWithinMs,
     );
     // The words of a condition change while it stands. A reader looks for those that it began with.
-    const begun = kind === "ended" ? lines.findLast((line) => line.key === key) : undefined;
-    const from = begun?.kind === "began" && { text: begun.text, since: begun.at };
+    const startLine = kind === "ended" ? lines.findLast((line) => line.key === key) : undefined;
+    const from = startLine?.kind === "began" && { text: startLine.text, since: startLine.at };
     if (known === undefined)
       lines.push({ at, text, kind, key, seenBy: region === "" ? [] : [region], ...from });
     else if (region !== "" && !known.seenBy.includes(region)) known.seenBy.push(region);
@@ -300,10 +302,10 @@ export function changedReview(
 
 /** Only alerts are acknowledged. A change of primary has a review of its own, beside that of the alert around it. */
 export function unacknowledgedText(review: Pick<ReviewView, "id">): string {
-  return isAlarm(review) ? "never" : "not applicable";
+  return isAlert(review) ? "never" : "not applicable";
 }
 
-const isAlarm = ({ id }: Pick<ReviewView, "id">) => id.startsWith("alarm-");
+const isAlert = ({ id }: Pick<ReviewView, "id">) => id.startsWith("alarm-");
 
 /** `iso`: the text of an instant. */
 export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string): string {
@@ -316,7 +318,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
   const facts = [
     ["Began", iso(beganAt)],
     ["Lasted", endedAt === null ? "it is still open" : span(endedAt - beganAt)],
-    ...(isAlarm(review) || review.acknowledgedBy ? [["Alert acknowledged", acknowledged]] : []),
+    ...(isAlert(review) || review.acknowledgedBy ? [["Alert acknowledged", acknowledged]] : []),
     ...roles.map(({ role, person }) => [`Role: ${role}`, person]),
     ["Without writes", withoutWritesMs === null ? "never" : `about ${span(withoutWritesMs)} at the longest`],
     [

@@ -9,8 +9,8 @@ import { type DataStoreView, isBlocked, type StatusView } from "../model/status.
 import { reachesMajority } from "./conditions/condition.ts";
 import { withSilentPrimary } from "./verdict.ts";
 
-/** `isNextTold` omits the effect of one more failure, because the caller states it. */
-export function servedText(view: StatusView, isNextTold: boolean): readonly string[] {
+/** `omitsNextFailure` omits the effect of one more failure, because the caller states it. */
+export function servedText(view: StatusView, omitsNextFailure: boolean): readonly string[] {
   const groups = groupBy(view.dataStores, ({ primary, frozen, stalled, takeover }) =>
     JSON.stringify([primary?.region, frozen, stalled, takeover && forAll(takeover.text)]),
   );
@@ -30,7 +30,7 @@ export function servedText(view: StatusView, isNextTold: boolean): readonly stri
     if (isBlocked(store)) return `Writes to ${names} do not complete at ${primary.region}: ${stalled}`;
     const flow = stalled ? "may wait at" : frozen ? "wait at" : "go to";
     const now = `Writes to ${names} ${flow} ${primary.region}${stalled ? `: ${stalled}` : ""}`;
-    if (!takeover || isNextTold) return now;
+    if (!takeover || omitsNextFailure) return now;
     const next = stores.length > 1 ? forAll(takeover.text) : takeover.text;
     return `${now}. If it fails now, ${next}`;
   });
@@ -50,7 +50,7 @@ const forAll = (takeover: string) => takeover.replace(/ \([^()]*every acknowledg
 
 /** Describes what users get without a primary. `to` names the data stores, unless all are affected. */
 function stillServed({ services, regions, dataStores, outcomes }: StatusView, to: string): string {
-  const answering = services.flatMap(({ isDown, mode, targets, down = [] }) =>
+  const responding = services.flatMap(({ isDown, mode, targets, down = [] }) =>
     isDown || mode === "off" ? [] : targets.filter((target) => !down.some(({ region }) => region === target)),
   );
   const withoutCopy = dataStores
@@ -58,7 +58,7 @@ function stillServed({ services, regions, dataStores, outcomes }: StatusView, to
     .flatMap(({ members }) => members.flatMap(({ region, state }) => (state === "standby" ? [] : [region])));
   const alive = regions.filter(
     (region) =>
-      answering.includes(region.name) &&
+      responding.includes(region.name) &&
       !withoutCopy.includes(region.name) &&
       ["heard", "none"].includes(livenessOf(region)),
   );

@@ -32,7 +32,7 @@ import { reachesMajority } from "./conditions/condition.ts";
 import { isWhole } from "./conditions/data.ts";
 import { conditionsOf } from "./conditions.ts";
 import { servedText } from "./served.ts";
-import { affectsCustomers, castsDoubt, verdictOf, withSilentPrimary } from "./verdict.ts";
+import { affectsCustomers, indicatesErrors, verdictOf, withSilentPrimary } from "./verdict.ts";
 
 export const operatorActionTexts: Readonly<Record<SituationView["you"], string>> = {
   act: "An operator must act now",
@@ -42,7 +42,7 @@ export const operatorActionTexts: Readonly<Record<SituationView["you"], string>>
 
 /** Says whether an operator must act. A region without a majority may itself be the one that is cut off. */
 export function operatorActionText(view: StatusView, you: SituationView["you"]): string {
-  if (you === "wait" && conditionsOf(view).some(castsDoubt))
+  if (you === "wait" && conditionsOf(view).some(indicatesErrors))
     return "Users may be affected: keep watching, and act if this lasts";
   return you === "act" && !reachesMajority(view)
     ? `${operatorActionTexts.act}, as far as ${view.region} can tell`
@@ -100,10 +100,10 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
     return isRecoveryExpected(store, view) ? [] : [todoOf({ ...cause, advice: adviceOnStuck(view) })];
   });
   // The lost primary's lease has not expired yet, and afterwards the failover would wait for this approval.
-  const foreseen = withSilentPrimary(view).filter(
+  const expectedFailovers = withSilentPrimary(view).filter(
     ({ asks, takeover }) => !asks && takeover?.needs === "approval",
   );
-  for (const { name, primary } of foreseen)
+  for (const { name, primary } of expectedFailovers)
     now.push({
       key: stopped + name,
       urgency: "page",
@@ -143,19 +143,19 @@ function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
 
 /** Whether writes can be expected to resume without an operator. */
 function isRecoveryExpected({ unledMs = 0, members }: DataStoreView, view: StatusView): boolean {
-  const heard = liveRegions(hostViews(view));
-  const hasCopy = members.length === 0 || members.some((member) => heard.includes(hostOf(member)));
+  const reporting = liveRegions(hostViews(view));
+  const hasCopy = members.length === 0 || members.some((member) => reporting.includes(hostOf(member)));
   // The time without a majority says nothing about how long a takeover takes.
-  const isBegun = !reachesMajority({
+  const hasStarted = !reachesMajority({
     ...view,
     regions: view.regions.map((one) => ({ ...one, agentAlive: one.agentAlive && !one.isJustBack })),
   });
-  return reachesMajority(view) && hasCopy && (unledMs < takeoverMaxMs || isBegun);
+  return reachesMajority(view) && hasCopy && (unledMs < takeoverMaxMs || hasStarted);
 }
 
 /** Regions whose silence stops a data store's writes, or lets them resume only with a loss. */
 function missedRegions(view: StatusView): readonly RegionName[] {
-  const unled = view.dataStores.filter(lacksPrimary);
+  const withoutPrimary = view.dataStores.filter(lacksPrimary);
   const stuck = view.dataStores.filter(({ stalled, isStrict }) => stalled && isStrict);
   // Once the lease has expired, no standby can prove that it has every write.
   const lone = withSilentPrimary(view).filter(
@@ -169,7 +169,7 @@ function missedRegions(view: StatusView): readonly RegionName[] {
     .map(({ name }) => name)
     .filter(
       (name) =>
-        unled.some((store) =>
+        withoutPrimary.some((store) =>
           store.asks ? store.asks.awaits.includes(name) : !isRecoveryExpected(store, view),
         ) ||
         stuck.some((store) => awaited(store).includes(name)) ||
@@ -184,8 +184,12 @@ function adviceOnStuck(view: StatusView): string {
 }
 
 function todoOf({ effects, ...cause }: Cause): Todo {
-  const told = effects.map(({ key, text, subject }) => ({ key, text, subject: subject.split("/")[0] ?? "" }));
-  return { ...alertJson(cause), ...(told.length > 0 && { effects: told }) };
+  const summaries = effects.map(({ key, text, subject }) => ({
+    key,
+    text,
+    subject: subject.split("/")[0] ?? "",
+  }));
+  return { ...alertJson(cause), ...(summaries.length > 0 && { effects: summaries }) };
 }
 
 function decision(
@@ -208,11 +212,11 @@ function decision(
 
 /** Names what to bring back. If a region's agent is alive, only its standby is missing. */
 function missingOf(awaits: readonly RegionName[], { regions }: StatusView): string {
-  const heard = liveRegions(hostViews({ regions }));
-  if (!awaits.some((name) => heard.includes(name)))
+  const reporting = liveRegions(hostViews({ regions }));
+  if (!awaits.some((name) => reporting.includes(name)))
     return awaits.length === 1 ? "its host" : "one of their hosts";
   return awaits
-    .map((name) => (heard.includes(name) ? `the standby in ${name}` : `the host of ${name}`))
+    .map((name) => (reporting.includes(name) ? `the standby in ${name}` : `the host of ${name}`))
     .join(" or ");
 }
 
@@ -241,9 +245,9 @@ function byItself(view: StatusView): readonly string[] {
       if (primary !== null) return holding.includes(failbackWaitText) ? [holding] : [];
       const isFirst = phase === "claimed" && store.epoch === 1;
       if (isFirst || !isRecoveryExpected(store, view)) return [];
-      const asking = view.mode === "auto" ? "" : " and an operator approves";
+      const approvalClause = view.mode === "auto" ? "" : " and an operator approves";
       return [
-        `another ${store.members.some(({ hostName }) => hostName) ? "member" : "region"} takes over writes to ${name} if it can${asking}${holding && `: ${holding}`}`,
+        `another ${store.members.some(({ hostName }) => hostName) ? "member" : "region"} takes over writes to ${name} if it can${approvalClause}${holding && `: ${holding}`}`,
       ];
     }),
     ...regions
@@ -265,12 +269,12 @@ function byItself(view: StatusView): readonly string[] {
 /** Members that are rejoining, and have no problem that needs an operator. */
 function returningOf({ members, primary, epoch }: DataStoreView, view: StatusView): readonly MemberView[] {
   // An agent that is late may have been removed.
-  const heard = reportingRegions(hostViews(view));
+  const reporting = reportingRegions(hostViews(view));
   return members.filter(
     (member) =>
       primary !== null &&
       (member.state === "rejoining" || isLeftBehind(member, epoch, view)) &&
-      heard.includes(hostOf(member)) &&
+      reporting.includes(hostOf(member)) &&
       !member.isFailing &&
       !hasError(member),
   );
@@ -279,9 +283,9 @@ function returningOf({ members, primary, epoch }: DataStoreView, view: StatusVie
 /** Conditions that need no operator because all missing standbys are rejoining, as after a switchover. */
 function recoveringKeys(store: DataStoreView, view: StatusView): readonly string[] {
   const returning = returningOf(store, view);
-  const heard = liveRegions(hostViews(view));
+  const reporting = liveRegions(hostViews(view));
   const isAll = memberAndWalCopyViews(store).every(
-    (copy) => heard.includes(hostOf(copy)) && (isWhole(copy, store) || returning.includes(copy)),
+    (copy) => reporting.includes(hostOf(copy)) && (isWhole(copy, store) || returning.includes(copy)),
   );
   return returning.length > 0 && isAll ? [`unprotected/${store.name}`] : [];
 }

@@ -110,22 +110,22 @@ function takeover(
   region: Region,
   tookMs: SpanMs | null,
 ): Part {
-  const led = topology.dataStores
+  const eligibleStores = topology.dataStores
     .filter(({ members }) => members.some((one) => one.region === region.name && one.promotable))
     .map((store) => {
       const isHere = (member: string | null) => member !== null && regionOf(store, member) === region.name;
       const turns = incidents.filter(
         (one) => one.dataStore === store.name && (isHere(one.to) || isHere(one.from)),
       );
-      const isLeading = view.dataStores.some(
+      const isPrimary = view.dataStores.some(
         (one) => one.name === store.name && isHere(one.primary?.member ?? null),
       );
       return {
         store: store.name,
-        at: isLeading ? now : Math.max(0, ...turns.map(({ impactAt }) => impactAt)),
+        at: isPrimary ? now : Math.max(0, ...turns.map(({ impactAt }) => impactAt)),
       };
     });
-  const { store = "", at = now } = led.toSorted((a, b) => a.at - b.at)[0] ?? {};
+  const { store = "", at = now } = eligibleStores.toSorted((a, b) => a.at - b.at)[0] ?? {};
   const advice = `holdfast switchover ${store} --to ${region.name} --reason rehearsal; holdfast failback ${store} --reason rehearsal`;
   return { name: "takeover", tookMs, provenAt: at, advice };
 }
@@ -152,10 +152,10 @@ function restore({ view: { archives = [] } }: StandbyFacts): Part {
 
 /** A run in which a person skipped a step proves nothing. */
 function start({ planNames, runs }: StandbyFacts, plan: string): Part {
-  const isMeant = (name: string) => name.split(" ")[0] === plan;
+  const matchesPlan = (name: string) => name.split(" ")[0] === plan;
   const done = runs
     .flatMap(({ plan: name, at, ended }) =>
-      isMeant(name) && ended?.how === "done" ? [{ at, ms: ended.at - at }] : [],
+      matchesPlan(name) && ended?.how === "done" ? [{ at, ms: ended.at - at }] : [],
     )
     .sort((a, b) => b.at - a.at)
     .slice(0, recentMax);
@@ -166,6 +166,6 @@ function start({ planNames, runs }: StandbyFacts, plan: string): Part {
       0.5,
     ),
     provenAt: done[0]?.at ?? 0,
-    advice: `holdfast plan run ${planNames.find(isMeant) ?? plan} --reason rehearsal`,
+    advice: `holdfast plan run ${planNames.find(matchesPlan) ?? plan} --reason rehearsal`,
   };
 }

@@ -16,7 +16,7 @@ interface Facts extends Pick<ReviewView, "withoutWritesMs" | "requests" | "ackno
   /** Changes of primary, the oldest first. */
   readonly incidents: readonly IncidentRecord[];
   /** Operators' requests during the incident. */
-  readonly asked: readonly RequestRecord[];
+  readonly operatorRequests: readonly RequestRecord[];
   /** Plans that were carried out meanwhile. */
   readonly runs: readonly Run[];
   readonly alarm: AlertRecord | null;
@@ -25,17 +25,18 @@ interface Facts extends Pick<ReviewView, "withoutWritesMs" | "requests" | "ackno
   /** How often writes stopped. */
   readonly stops: number;
   /** How long users were affected. */
-  readonly hurtMs: SpanMs;
+  readonly impactMs: SpanMs;
   /** The share of a month's error budget that it used, by time; null if no service has a budget. */
   readonly budget: number | null;
 }
 
 /** A shorter delay is no more than the latency of a commit. */
-const feltMs = 100;
+const noticeableMs = 100;
 
 /** A sentence each. */
 export function summaryOf(facts: Facts): readonly string[] {
-  const { incidents, asked, runs, alarm, hurtMs, budget, withoutWritesMs, requests, impact } = facts;
+  const { incidents, operatorRequests, runs, alarm, impactMs, budget, withoutWritesMs, requests, impact } =
+    facts;
   const noticedMs = noticedMsOf(alarm ?? undefined, incidents);
   const titles = groupBy(incidents, titleOf);
   // A full disk takes writes for as long as they fit into its files.
@@ -46,16 +47,16 @@ export function summaryOf(facts: Facts): readonly string[] {
     ...edgesText(incidents),
     ...(impact ? impactText(impact) : []),
     ...(impact || requests === null || requests.answered === 0 ? [] : [requestsText(requests)]),
-    ...(typeof impact?.budget === "number" || budget === null || hurtMs === 0
+    ...(typeof impact?.budget === "number" || budget === null || impactMs === 0
       ? []
       : [
-          `The outage, ${upTo}${span(hurtMs)}, took ${describeBudget(budget)} of a month's error budget; commits that only waited for a standby are not counted.`,
+          `The outage, ${upTo}${span(impactMs)}, took ${describeBudget(budget)} of a month's error budget; commits that only waited for a standby are not counted.`,
         ]),
     ...(incidents.length === 0 ? [] : [`What changed: ${describeNames([...titles].map(timesText))}.`]),
     ...incidents.flatMap(({ isRestore, because }) =>
       isRestore ? [`${because}; its previous data was set aside, including acknowledged writes.`] : [],
     ),
-    ...incidents.flatMap((incident) => approvalText(incident, asked)),
+    ...incidents.flatMap((incident) => approvalText(incident, operatorRequests)),
     ...runs.map(planText),
     ...(noticedMs === null ? [] : [`Holdfast noticed the fault within ${span(noticedMs)}.`]),
     ...(alarm === null ? [] : [acknowledgedText(alarm, facts.acknowledgedAfterMs)]),
@@ -66,10 +67,10 @@ export function summaryOf(facts: Facts): readonly string[] {
 /** An approval can take minutes, which are part of the time without writes. */
 function approvalText(
   { kind, dataStore, impactAt, chronicle }: IncidentRecord,
-  asked: readonly RequestRecord[],
+  operatorRequests: readonly RequestRecord[],
 ): readonly string[] {
   const decidedAt = impactAt + (chronicle.t3Decided ?? Number.POSITIVE_INFINITY);
-  const approval = asked.find(
+  const approval = operatorRequests.find(
     (one) =>
       one.kind === "approve" && one.dataStore === dataStore && impactAt <= one.at && one.at <= decidedAt,
   );
@@ -95,7 +96,9 @@ function edgesText(incidents: readonly IncidentRecord[]): readonly string[] {
       ({ chronicle: { t5Writable, t6Routed } }) => (t6Routed ?? 0) - (t5Writable ?? t6Routed ?? 0),
     ),
   );
-  return lateMs < feltMs ? [] : [`The last edge confirmed the new primary up to ${span(lateMs)} after that.`];
+  return lateMs < noticeableMs
+    ? []
+    : [`The last edge confirmed the new primary up to ${span(lateMs)} after that.`];
 }
 
 function timesText([title, { length }]: readonly [string, readonly unknown[]]): string {
@@ -129,8 +132,8 @@ function requestsText({ answered, failed, held, late = 0 }: RequestCounts): stri
   return `${[all, ...others].join("; ")}. Requests that clients abandoned, or that reached no edge, are not counted.`;
 }
 
-function acknowledgedText(alarm: AlertRecord, afterMs: SpanMs | null): string {
-  const [acknowledged] = acknowledgementsOf(alarm);
+function acknowledgedText(alert: AlertRecord, afterMs: SpanMs | null): string {
+  const [acknowledged] = acknowledgementsOf(alert);
   return acknowledged === undefined || afterMs === null
     ? "The alert was not acknowledged."
     : `${acknowledged.by} acknowledged the alert after ${span(afterMs)}.`;

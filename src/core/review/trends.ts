@@ -17,7 +17,7 @@ import type { Period } from "./outcomes/ledger.ts";
 import { affectsCustomers } from "./verdict.ts";
 
 /** A failover this shortly before an alert belongs to it. */
-const beforeAlarmMs: SpanMs = 60_000;
+const beforeAlertMs: SpanMs = 60_000;
 const monthsMax = 12;
 /** A month of 30 days, as error budgets are counted. */
 const monthMs: SpanMs = 30 * 86_400_000;
@@ -54,8 +54,8 @@ export function trendsOf(facts: TrendFacts): TrendsView {
     availability,
     months: months.map((month): TrendMonth => {
       const ours = incidents.filter(({ at }) => monthOf(at) === month);
-      const played = drills.filter(({ at, outcome }) => monthOf(at) === month && outcome !== "unproven");
-      const hurtMs = ours.reduce((sum, incident) => sum + incident.hurtMs, 0);
+      const conclusive = drills.filter(({ at, outcome }) => monthOf(at) === month && outcome !== "unproven");
+      const impactMs = ours.reduce((sum, incident) => sum + incident.hurtMs, 0);
       return {
         month,
         incidents: {
@@ -64,15 +64,15 @@ export function trendsOf(facts: TrendFacts): TrendsView {
           acknowledged: spreadOf(ours.map(({ acknowledgedMs }) => acknowledgedMs)),
           recovered: spreadOf(ours.map(({ recoveredMs }) => recoveredMs)),
           failedRequests: ours.reduce((sum, { failedRequests }) => sum + failedRequests, 0),
-          hurtMs,
+          hurtMs: impactMs,
           budget:
-            facts.measureBudget?.((day) => monthOf(day) === month) ?? budgetUsed(hurtMs, availabilities),
+            facts.measureBudget?.((day) => monthOf(day) === month) ?? budgetUsed(impactMs, availabilities),
         },
         drills: {
-          count: played.length,
-          missed: played.filter(({ outcome }) => outcome === "missed").length,
-          detected: spreadOf(played.map(({ detectedMs }) => detectedMs)),
-          recovered: spreadOf(played.map(({ recoveredMs }) => recoveredMs)),
+          count: conclusive.length,
+          missed: conclusive.filter(({ outcome }) => outcome === "missed").length,
+          detected: spreadOf(conclusive.map(({ detectedMs }) => detectedMs)),
+          recovered: spreadOf(conclusive.map(({ recoveredMs }) => recoveredMs)),
         },
       };
     }),
@@ -80,9 +80,9 @@ export function trendsOf(facts: TrendFacts): TrendsView {
 }
 
 /** Returns the share of a month's error budget at the strictest objective, or null if there is no budget, as at 100 %. */
-export function budgetUsed(hurtMs: SpanMs, availabilities: readonly number[]): number | null {
+export function budgetUsed(impactMs: SpanMs, availabilities: readonly number[]): number | null {
   const strictest = Math.max(...availabilities);
-  return availabilities.length === 0 || strictest >= 1 ? null : hurtMs / ((1 - strictest) * monthMs);
+  return availabilities.length === 0 || strictest >= 1 ? null : impactMs / ((1 - strictest) * monthMs);
 }
 
 /** Every agent measures all regions, so their figures are not added. The one with the most errors has missed the fewest. */
@@ -93,13 +93,13 @@ export function filedImpact(evidence: readonly EvidenceRecord[]): Impact | undef
 
 /** The total time for which users were affected. Overlapping outages count once. */
 export function impactMsOf(
-  alarm: EvidenceRecord["alarm"] | undefined,
+  alert: EvidenceRecord["alarm"] | undefined,
   changes: readonly IncidentRecord[],
   now: WallMs,
 ): SpanMs {
   const times = [
     ...changes.map(({ impactAt, chronicle }) => [impactAt, impactAt + (chronicle.t5Writable ?? 0)] as const),
-    ...Object.entries(alarm?.conditions ?? {}).flatMap(([key, one]) =>
+    ...Object.entries(alert?.conditions ?? {}).flatMap(([key, one]) =>
       affectsCustomers(key) ? timesOf(one, now) : [],
     ),
   ];
@@ -113,28 +113,28 @@ export function impactMsOf(
 
 /** The changes of primary that belong to an alert. A failover before it does not, if a planned change came between the two. */
 export function changesDuring(
-  alarm: EvidenceRecord["alarm"],
+  alert: EvidenceRecord["alarm"],
   incidents: readonly IncidentRecord[],
   now: WallMs,
 ): readonly IncidentRecord[] {
-  const beganAt = beginningOf(alarm);
+  const beganAt = beginningOf(alert);
   const endOf = ({ impactAt, chronicle }: IncidentRecord) => impactAt + (chronicle.t5Writable ?? 0);
   const planned = incidents.filter((one) => one.kind !== "failover" && endOf(one) < beganAt);
   return incidents.filter((one) => {
     const isFollowed = planned.some(
       ({ dataStore, impactAt }) => dataStore === one.dataStore && one.impactAt < impactAt,
     );
-    const from = one.kind === "failover" && !isFollowed ? alarm.openedAt - beforeAlarmMs : beganAt;
-    return from <= endOf(one) && one.impactAt <= (alarm.closedAt ?? now);
+    const from = one.kind === "failover" && !isFollowed ? alert.openedAt - beforeAlertMs : beganAt;
+    return from <= endOf(one) && one.impactAt <= (alert.closedAt ?? now);
   });
 }
 
 /** The longest time until the fault behind a failover was noticed. Where the agent that took over does not know it, the alert does. */
 export function noticedMsOf(
-  alarm: EvidenceRecord["alarm"] | undefined,
+  alert: EvidenceRecord["alarm"] | undefined,
   changes: readonly IncidentRecord[],
 ): SpanMs | null {
-  const signs = Object.values(alarm?.conditions ?? {}).flatMap((one) =>
+  const signs = Object.values(alert?.conditions ?? {}).flatMap((one) =>
     timesOf(one, 0).map(([from]) => from),
   );
   return most(
@@ -151,47 +151,47 @@ export function noticedMsOf(
 
 function incidentsOf({ incidents, evidence, measure, now }: TrendFacts): readonly Incident[] {
   const failovers = incidents.filter(({ kind }) => kind === "failover");
-  const alarms = new Map(evidence.map(({ alarm }) => [alarm.id, alarm]));
-  const during = (alarm: EvidenceRecord["alarm"]) =>
-    changesDuring(alarm, incidents, now).filter(({ kind }) => kind !== "bootstrap");
-  const told = [...alarms.values()].map((alarm): Incident => {
-    const changes = during(alarm);
-    const hurt = Object.entries(alarm.conditions).filter(([key]) => affectsCustomers(key));
-    const at = Math.min(beginningOf(alarm), ...changes.map(({ impactAt }) => impactAt));
-    const ends = hurt.flatMap(([, one]) => timesOf(one, now)).map(([from, to]) => to - from);
+  const alerts = new Map(evidence.map(({ alarm }) => [alarm.id, alarm]));
+  const during = (alert: EvidenceRecord["alarm"]) =>
+    changesDuring(alert, incidents, now).filter(({ kind }) => kind !== "bootstrap");
+  const alerted = [...alerts.values()].map((alert): Incident => {
+    const changes = during(alert);
+    const impacting = Object.entries(alert.conditions).filter(([key]) => affectsCustomers(key));
+    const at = Math.min(beginningOf(alert), ...changes.map(({ impactAt }) => impactAt));
+    const ends = impacting.flatMap(([, one]) => timesOf(one, now)).map(([from, to]) => to - from);
     const times = changes.map(({ chronicle }) => measured(chronicle));
-    const failed = evidence.filter((one) => one.alarm.id === alarm.id);
+    const failed = evidence.filter((one) => one.alarm.id === alert.id);
     const impact = filedImpact(failed);
-    const [acknowledged] = acknowledgementsOf(alarm);
+    const [acknowledged] = acknowledgementsOf(alert);
     return {
       at,
-      detectedMs: noticedMsOf(alarm, changes),
+      detectedMs: noticedMsOf(alert, changes),
       acknowledgedMs: acknowledged ? acknowledged.at - at : null,
       recoveredMs: most([...times.map(({ writableMs }) => writableMs), ...ends]),
-      hurtMs: impactMsOf(alarm, changes, now),
+      hurtMs: impactMsOf(alert, changes, now),
       failedRequests: impact
         ? errorsIn(impact.http)
         : failed.reduce((sum, { requests }) => sum + (requests?.failed ?? 0), 0),
     };
   });
-  const known = new Set([...alarms.values()].flatMap((alarm) => during(alarm).map(({ id }) => id)));
-  const untold = failovers
+  const known = new Set([...alerts.values()].flatMap((alert) => during(alert).map(({ id }) => id)));
+  const unalerted = failovers
     .filter(({ id }) => !known.has(id))
     .map(({ impactAt, chronicle }): Incident => {
       const { ttdMs, writableMs } = measured(chronicle);
-      const hurtMs = writableMs ?? 0;
-      const impact = measure?.({ from: impactAt, to: impactAt + hurtMs + recentMs });
+      const impactMs = writableMs ?? 0;
+      const impact = measure?.({ from: impactAt, to: impactAt + impactMs + recentMs });
       const failedRequests = impact ? errorsIn(impact.http) : 0;
       return {
         at: impactAt,
         detectedMs: ttdMs,
         recoveredMs: writableMs,
         acknowledgedMs: null,
-        hurtMs,
+        hurtMs: impactMs,
         failedRequests,
       };
     });
-  return [...told, ...untold];
+  return [...alerted, ...unalerted];
 }
 
 function most(values: readonly (SpanMs | null)[]): SpanMs | null {

@@ -10,12 +10,12 @@ import { hostViews } from "../model/status.ts";
 import { reachesMajority } from "./conditions/condition.ts";
 
 /** The keys of the conditions that users notice. */
-const hurting =
+const userImpactPattern =
   /^((writes-stopped|writes-held|commits-blocked|journey|region-worse|service-failing|sql-failing)\/|service-down\/[^/]+$)/;
 
 /** Takes the key of a condition. */
 export function affectsCustomers(key: string): boolean {
-  return hurting.test(key);
+  return userImpactPattern.test(key);
 }
 
 export function verdictOf(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
@@ -29,20 +29,20 @@ export function verdictOf(view: StatusView, conditions: readonly Diagnostic[]): 
 
 function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   const { region, dataStores, storeSeenMsAgo } = view;
-  const hurt = conditions.filter(({ key }) => affectsCustomers(key));
-  if (hurt.length > 0) {
+  const impacting = conditions.filter(({ key }) => affectsCustomers(key));
+  if (impacting.length > 0) {
     const isProbed = ({ key }: Diagnostic) =>
       view.services.some(({ name, isDown }) => isDown && key === `service-down/${name}`);
-    const isMeasured = hurt.some(({ code }) => code === "service-failing" || code === "sql-failing");
-    const isUnsure = !isMeasured && (view.isStoreLost || !reachesMajority(view) || hurt.every(isProbed));
-    return { tone: "bad", text: headline(hurt), served: isUnsure ? "unknown" : "no" };
+    const isMeasured = impacting.some(({ code }) => code === "service-failing" || code === "sql-failing");
+    const isUnsure = !isMeasured && (view.isStoreLost || !reachesMajority(view) || impacting.every(isProbed));
+    return { tone: "bad", text: headline(impacting), served: isUnsure ? "unknown" : "no" };
   }
   if (storeSeenMsAgo === null)
     return unsure(`The agent of ${region} does not know yet whether customers are served`);
   const silent = withSilentPrimary(view);
   const slow = dataStores.filter((store) => store.stalled || silent.includes(store));
   if (slow.length > 0) return unsure(`Writes to ${describeNames(slow.map(({ name }) => name))} may wait`);
-  const failing = conditions.find(castsDoubt);
+  const failing = conditions.find(indicatesErrors);
   if (failing) return unsure(headline([failing]));
   if (view.unpublished)
     return unsure("Requests may follow outdated routes: the newest routing table is not published");
@@ -56,29 +56,35 @@ function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   if (view.outcomes?.unmeasured.some(({ reason }) => reason === "starting"))
     return unsure(`The agent of ${region} does not know yet whether customers are served`);
   // Without requests only the health checks are known.
-  const lead =
+  const prefix =
     view.traffic && !hasServedRequests(view)
       ? "Health checks pass (no recent requests were measured)"
       : "Customers are served";
   const burn = conditions.find(({ code, severity }) => code === "budget-burn" && severity === "error");
-  if (burn) return { tone: "warn", text: `${lead}, but ${headline([burn])}`, served: "yes" };
+  if (burn) return { tone: "warn", text: `${prefix}, but ${headline([burn])}`, served: "yes" };
   const paused = conditions.flatMap(({ subject, params }) =>
     params.variant === "replay-paused" ? [subject] : [],
   );
   if (paused.length > 0) {
-    const text = `${lead}, but reads from ${describeNames(paused)} are increasingly stale`;
+    const text = `${prefix}, but reads from ${describeNames(paused)} are increasingly stale`;
     return { tone: "warn", text, served: "yes" };
   }
   if (conditions.some(({ code, severity }) => severity === "error" && code !== "emergency-access"))
-    return { tone: "warn", text: `${lead}, with less protection than usual`, served: "yes" };
-  return { tone: "good", text: lead, served: "yes" };
+    return { tone: "warn", text: `${prefix}, with less protection than usual`, served: "yes" };
+  return { tone: "good", text: prefix, served: "yes" };
 }
 
-const doubts = ["service-errors", "sql-errors", "requests-failing", "requests-differ", "outcomes-unknown"];
+const errorCodes = [
+  "service-errors",
+  "sql-errors",
+  "requests-failing",
+  "requests-differ",
+  "outcomes-unknown",
+];
 
 /** Whether some users' requests fail, or are not measured. */
-export function castsDoubt({ code, severity }: Diagnostic): boolean {
-  return doubts.includes(code) && severity !== "notice";
+export function indicatesErrors({ code, severity }: Diagnostic): boolean {
+  return errorCodes.includes(code) && severity !== "notice";
 }
 
 function hasServedRequests({ outcomes, traffic }: StatusView): boolean {
@@ -97,10 +103,10 @@ export function withSilentPrimary({ dataStores, regions }: StatusView): readonly
 }
 
 /** Omits the reasons, which would not fit on a phone. */
-function headline(hurt: readonly Diagnostic[]): string {
-  const [first = "", ...others] = hurt.map(({ text }) => text.split(": ")[0] ?? text);
+function headline(impacting: readonly Diagnostic[]): string {
+  const [first = "", ...others] = impacting.map(({ text }) => text.split(": ")[0] ?? text);
   const rest =
     others.length > 1 ? `, and ${others.length} more problems` : others.map((text) => `; ${text}`).join("");
-  const startsWithName = first.startsWith(`${hurt[0]?.subject.split("/")[0]} `);
+  const startsWithName = first.startsWith(`${impacting[0]?.subject.split("/")[0]} `);
   return (startsWithName ? first : first.slice(0, 1).toUpperCase() + first.slice(1)) + rest;
 }

@@ -80,7 +80,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
     if (outcome.kind === "conflict") {
       // A control store that was restored may be at an earlier revision.
       revision = 0;
-      if (outcome.current) hear(outcome.current);
+      if (outcome.current) onRecord(outcome.current);
     }
     return outcome.kind === "succeeded";
   };
@@ -88,7 +88,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
   const isAway = ({ isStoreLost }: StatusView): boolean =>
     isStoreLost === true || (refusedSince !== null && clock.now() - refusedSince >= refusedForMs);
 
-  const hear = (stored: StoredRecord) => {
+  const onRecord = (stored: StoredRecord) => {
     if (stored.key !== recordKeys.alarm || stored.revision <= revision) return;
     revision = stored.revision;
     const record = readAlertRecord(stored.value);
@@ -104,8 +104,8 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
   };
 
   /** If the write fails, the notification is resent with the same ID (ALARM-2). */
-  const note = async (alarm: string, change: (record: AlertRecord) => AlertRecord | null): Promise<void> => {
-    for (let tries = 0; tries < 5 && last?.record.id === alarm; tries++) {
+  const note = async (alert: string, change: (record: AlertRecord) => AlertRecord | null): Promise<void> => {
+    for (let tries = 0; tries < 5 && last?.record.id === alert; tries++) {
       const changed = change(last.record);
       if (changed === null) return;
       if (isAway(view())) {
@@ -118,17 +118,17 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
 
   const delivery = createDelivery(runtime, topology, region, channels, note);
 
-  const factsOf = (now: StatusView, standing: AlertFacts["standing"]): AlertFacts => ({
+  const factsOf = (now: StatusView, active: AlertFacts["standing"]): AlertFacts => ({
     now: clock.wall(),
     self: region,
-    standing,
+    standing: active,
     view: now,
     notifiers: messaged,
     link: consoleLink(now),
     ...(links && { acknowledgeAt: (linked) => links.of(linked, now) }),
   });
 
-  runtime.listeners.add(hear);
+  runtime.listeners.add(onRecord);
   runtime.every("sending notifications", 500, async () => {
     const now = view();
     if (replaced !== null && !isAway(now)) {
@@ -141,13 +141,13 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
     const facts = { ...contact, topology, view: now, alarm: last?.record, now: clock.now(), silenceMs };
     const isSending = isSender(region, facts);
     const wall = clock.wall();
-    const standing = trail.standing().filter(({ condition, since }) => isLasting(condition, wall - since));
+    const active = trail.standing().filter(({ condition, since }) => isLasting(condition, wall - since));
     const isInformed = isSending || (contact.lostAt === null && contact.settledAt <= facts.now);
-    firing = isInformed ? standing.map(({ condition }) => condition) : [];
+    firing = isInformed ? active.map(({ condition }) => condition) : [];
     if (!isSending) return;
     // Alertmanager may be in the region that has died, and must not hold up the others.
-    void delivery.post(now, standing);
-    const step = nextAlertStep(last?.record ?? null, factsOf(now, standing));
+    void delivery.post(now, active);
+    const step = nextAlertStep(last?.record ?? null, factsOf(now, active));
     const record = step.record ?? (last?.isWritten === false ? last.record : null);
     if (record === null) return;
     const before = last;

@@ -24,7 +24,7 @@ const cutOffForMs = 60_000;
 /** After so long without the control store an agent has to look again before it speaks of what stands. */
 const [longAwayMs, settleMs] = [10_000, 3_000];
 /** Four beacons. What a link loses is counted over ten seconds, and a region that is cut off would still hear the others. */
-const unheardMs = 2_000;
+const silentAfterMs = 2_000;
 
 /** An agent's contact with the control store. */
 export interface Contact {
@@ -54,27 +54,27 @@ export function isSender(self: RegionName, facts: SenderFacts): boolean {
     const isAlive = (name: RegionName) =>
       hostViews(view).some((one) => one.name === name && one.agentAlive && !one.isGone);
     const alive = plan.filter((name) => name === self || isAlive(name));
-    const told = Object.values(facts.alarm?.told ?? {});
+    const notifications = Object.values(facts.alarm?.told ?? {});
     // SPEAKER-3.
-    const failed = new Set(told.flatMap(({ isDone, failedBy = [] }) => (isDone ? [] : failedBy)));
+    const failed = new Set(notifications.flatMap(({ isDone, failedBy = [] }) => (isDone ? [] : failedBy)));
     return facts.settledAt <= now && (alive.find((name) => !failed.has(name)) ?? alive[0]) === self;
   }
   // SPEAKER-2.
-  const heard = new Set([self]);
+  const reachable = new Set([self]);
   for (const { from, to, lostPercent } of view.links ?? [])
-    if (to === self && lostPercent < 50 && facts.silenceMs(from) < unheardMs) heard.add(from);
-  const isMajority = isVoteQuorum(votersByRegionOf(topology), (name) => heard.has(name));
-  return isMajority ? plan.find((name) => heard.has(name)) === self : cutOffForMs <= now - lostAt;
+    if (to === self && lostPercent < 50 && facts.silenceMs(from) < silentAfterMs) reachable.add(from);
+  const isMajority = isVoteQuorum(votersByRegionOf(topology), (name) => reachable.has(name));
+  return isMajority ? plan.find((name) => reachable.has(name)) === self : cutOffForMs <= now - lostAt;
 }
 
 /** What Alertmanager gets: firing alerts, and those resolved since `posted`. null: nothing is due. */
 export function alertsToPost(
   posted: readonly Alert[],
   postedMsAgo: SpanMs,
-  standing: AlertFacts["standing"],
+  active: AlertFacts["standing"],
   now: WallMs,
 ): readonly Alert[] | null {
-  const alerts = standing.map(({ condition, since }) => ({ ...alertJson(condition), since, until: null }));
+  const alerts = active.map(({ condition, since }) => ({ ...alertJson(condition), since, until: null }));
   const firing = posted.filter(({ until }) => until === null);
   const resolved = firing.filter(({ key }) => !alerts.some((alert) => alert.key === key));
   const isChanged = resolved.length > 0 || alerts.length !== firing.length;
@@ -83,7 +83,7 @@ export function alertsToPost(
 }
 
 /** The alarm with all its conditions long over. */
-export function expired(alarm: AlertRecord): AlertRecord {
-  const conditions = Object.entries(alarm.conditions).map(([key, one]) => [key, { ...one, until: 0 }]);
-  return { ...alarm, conditions: Object.fromEntries(conditions) };
+export function expired(alert: AlertRecord): AlertRecord {
+  const conditions = Object.entries(alert.conditions).map(([key, one]) => [key, { ...one, until: 0 }]);
+  return { ...alert, conditions: Object.fromEntries(conditions) };
 }

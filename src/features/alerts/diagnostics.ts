@@ -4,12 +4,12 @@ import { headView } from "../../core/review/alert-text.ts";
 import type { Alerting } from "./controller.ts";
 
 export function alertStatus(notifying: Alerting, topology: Topology) {
-  const [alarm, unsent] = [notifying.alarm(), notifying.unsent()];
+  const [alert, unsent] = [notifying.alarm(), notifying.unsent()];
   return {
-    ...(alarm && {
+    ...(alert && {
       alarm: {
-        ...{ id: alarm.id, openedAt: alarm.openedAt, acknowledgedBy: alarm.acknowledged?.by ?? null },
-        ...headView(alarm),
+        ...{ id: alert.id, openedAt: alert.openedAt, acknowledgedBy: alert.acknowledged?.by ?? null },
+        ...headView(alert),
       },
     }),
     ...(unsent.size > 0 && {

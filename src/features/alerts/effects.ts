@@ -83,9 +83,9 @@ export function createDelivery(
       void send(notifier, notice, record?.told[notifier.name]?.number ?? 0);
   };
 
-  const post = async (view: StatusView, standing: AlertFacts["standing"]): Promise<void> => {
+  const post = async (view: StatusView, active: AlertFacts["standing"]): Promise<void> => {
     const before = posted;
-    const alerts = alertsToPost(before.alerts, clock.now() - before.at, standing, clock.wall());
+    const alerts = alertsToPost(before.alerts, clock.now() - before.at, active, clock.wall());
     if (isPosting || alerts === null) return;
     posted = { at: clock.now(), alerts };
     isPosting = true;

@@ -44,14 +44,14 @@ export function createAlertLinks(topology: string, tokens: () => readonly string
       );
     },
     read(path) {
-      const [, alarm = "", notifier = "", seal = ""] =
+      const [, alert = "", notifier = "", seal = ""] =
         /^\/alarm\/([\w.-]+)\/([\w.-]+)\/([0-9a-f]{32})$/.exec(path) ?? [];
       const given = Buffer.from(seal);
       const isOurs = tokens().some((token) => {
-        const own = Buffer.from(sealOf({ alarm, notifier }, token));
+        const own = Buffer.from(sealOf({ alarm: alert, notifier }, token));
         return own.length === given.length && timingSafeEqual(own, given);
       });
-      return isOurs ? { alarm, notifier } : null;
+      return isOurs ? { alarm: alert, notifier } : null;
     },
   };
 }

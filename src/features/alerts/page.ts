@@ -41,29 +41,34 @@ export function createAlertPage({ clock, links, notifying, topology, channels, v
     return [now.servedBy, ...lines];
   };
   /** Resolves with why not; empty: it is done. `name`: as typed, or as the receiver's service says it. */
-  const acknowledge = async (alarm: string, notifier: NotifierName, name: string, { signal }: Request) => {
+  const acknowledge = async (alert: string, notifier: NotifierName, name: string, { signal }: Request) => {
     const by = name === "" ? notifier : `${name} (${notifier})`;
     const within = clock.timeout(takenWithinMs, signal);
     const because = await notifying().acknowledge(by, within);
     if (because !== "") return because;
     // DOOR-2: the link proves who got the message, and not who opened it.
-    const evidence = { rule: "acknowledge", link: alarm, ...(name !== "" && { says: name }) };
+    const evidence = { rule: "acknowledge", link: alert, ...(name !== "" && { says: name }) };
     const act = { act: "acknowledge", on: "", outcome: "done", why: "", epoch: 0 } as const;
     await note({ ...act, who: notifier, how: "shared-token", evidence });
     return "";
   };
   /** null: it is not from the service of a receiver. */
-  const answerService = async (request: Request, notifier: NotifierName): Promise<Response | null> => {
+  const handleWebhook = async (request: Request, notifier: NotifierName): Promise<Response | null> => {
     const channel = channels.get(notifier);
     if (request.method !== "POST" || channel?.kind !== "messenger" || !channel.messenger.parseWebhook)
       return null;
     const last = notifying().last();
-    const alarm = last?.closedAt === null ? last : null;
+    const alert = last?.closedAt === null ? last : null;
     const { headers } = request;
-    const heard = channel.messenger.parseWebhook({ body: await request.text(), headers, topology, alarm });
-    if (heard.kind === "refused") return new Response(`${heard.because}\n`, { status: 403 });
-    if (heard.kind === "acknowledged" && alarm?.acknowledged === null) {
-      const because = await acknowledge(alarm.id, notifier, heard.by.slice(0, nameMax), request);
+    const webhook = channel.messenger.parseWebhook({
+      body: await request.text(),
+      headers,
+      topology,
+      alarm: alert,
+    });
+    if (webhook.kind === "refused") return new Response(`${webhook.because}\n`, { status: 403 });
+    if (webhook.kind === "acknowledged" && alert?.acknowledged === null) {
+      const because = await acknowledge(alert.id, notifier, webhook.by.slice(0, nameMax), request);
       // It sends it again.
       if (because !== "") return new Response(`${because}\n`, { status: 503 });
     }
@@ -72,27 +77,27 @@ export function createAlertPage({ clock, links, notifying, topology, channels, v
   return async (request: Request): Promise<Response | null> => {
     const { pathname } = new URL(request.url);
     if (!pathname.startsWith("/alarm/")) return null;
-    const answer = await answerService(request, pathname.slice("/alarm/".length));
-    if (answer) return answer;
+    const response = await handleWebhook(request, pathname.slice("/alarm/".length));
+    if (response) return response;
     const linked = links.read(pathname);
     if (linked === null) return page(404, "This link is not valid", []);
-    const alarm = notifying().last();
+    const alert = notifying().last();
     // While the control store is away, only the region knows of an alarm that has sent the message.
-    if (alarm?.id !== linked.alarm)
+    if (alert?.id !== linked.alarm)
       return page(410, "This alert is not open in this region", [
         "The alert is closed, or has not reached this region: open the link of another region.",
       ]);
-    if (alarm.closedAt !== null)
+    if (alert.closedAt !== null)
       return page(410, "This alert is closed", ["There is nothing left to acknowledge."]);
-    if (request.method === "POST" && alarm.acknowledged === null) {
+    if (request.method === "POST" && alert.acknowledged === null) {
       const form = new URLSearchParams(await request.text());
       const name = (form.get("name") ?? "").trim().slice(0, nameMax);
-      const because = await acknowledge(alarm.id, linked.notifier, name, request);
-      if (because !== "") return page(503, "Not acknowledged yet", [because, ...linesOf(alarm)], true);
+      const because = await acknowledge(alert.id, linked.notifier, name, request);
+      if (because !== "") return page(503, "Not acknowledged yet", [because, ...linesOf(alert)], true);
     }
     const by = notifying().last()?.acknowledged?.by;
-    if (by !== undefined) return page(200, `Acknowledged by ${by}`, linesOf(alarm));
-    return page(200, "Will you handle this alert?", linesOf(alarm), true);
+    if (by !== undefined) return page(200, `Acknowledged by ${by}`, linesOf(alert));
+    return page(200, "Will you handle this alert?", linesOf(alert), true);
   };
 }
 
@@ -100,7 +105,7 @@ const style =
   "body{font:1.1rem/1.5 system-ui,sans-serif;max-width:34rem;margin:2rem auto;padding:0 1rem;color-scheme:light dark}" +
   "input,button{font:inherit;padding:.6rem;margin:.3rem 0;width:100%;box-sizing:border-box}";
 
-function page(status: number, title: string, lines: readonly string[], asks = false): Response {
+function page(status: number, title: string, lines: readonly string[], showsForm = false): Response {
   const form = `<form method="post"><label>Your name (may stay empty) <input name="name" maxlength="${nameMax}" autocomplete="name"></label>
 <button>Acknowledge</button></form>`;
   const body = `<!doctype html>
@@ -108,7 +113,7 @@ function page(status: number, title: string, lines: readonly string[], asks = fa
 <title>${escaped(title)}</title><style>${style}</style></head>
 <body><h1>${escaped(title)}</h1>
 <ul>${lines.map((line) => `<li>${escaped(line)}</li>`).join("")}</ul>
-${asks ? form : ""}<p><a href="/console/#/now">Open the console</a></p></body></html>
+${showsForm ? form : ""}<p><a href="/console/#/now">Open the console</a></p></body></html>
 `;
   return new Response(body, {
     status,

@@ -5,7 +5,7 @@ import { readAs } from "../../host/files/read-as.ts";
 
 const urgency = z.enum(["page", "look", "note"]).catch("note");
 const acknowledgement = z.looseObject({ by: z.string(), at: z.number() });
-const alarmRecord = z.looseObject({
+const alertRecordSchema = z.looseObject({
   schema: z.literal(1),
   id: z.string(),
   openedAt: z.number(),
@@ -42,4 +42,4 @@ const alarmRecord = z.looseObject({
 });
 
 /** null: it is damaged, or of a version with another form. */
-export const readAlertRecord = (text: string) => readAs<AlertRecord>(alarmRecord, text);
+export const readAlertRecord = (text: string) => readAs<AlertRecord>(alertRecordSchema, text);

@@ -49,8 +49,8 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
     epochOf: (dataStore) => state()?.dataStores[dataStore]?.lease?.record.epoch ?? 0,
     note: (note) => audit.note(note),
     propose: (proposal) => users.propose(proposal, clock.timeout(writeTimeoutMs)),
-    viewPeople: () => viewUsers(users.record, clock.wall()),
-    async changePeople(change, by) {
+    viewUsers: () => viewUsers(users.record, clock.wall()),
+    async changeUsers(change, by) {
       const agentState = state();
       // An older agent would keep accepting the shared token from users.
       const restrictsSharedToken = change.act === "shared-token" && change.for === "processes";

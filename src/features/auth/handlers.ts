@@ -39,8 +39,8 @@ export interface SignedEvidence {
 }
 
 export interface AuthHandlers {
-  viewPeople(): UsersView;
-  changePeople(
+  viewUsers(): UsersView;
+  changeUsers(
     change: UsersChange,
     by: string,
   ): Promise<{ readonly number: number; readonly token: string | null } | Problem>;

@@ -29,7 +29,7 @@ export interface DuePlan {
  * An agent without updates for this long may have missed a switchover among several changes, so it leaves the
  * start to the other agents.
  */
-const deafAfterMs: SpanMs = 60_000;
+const staleAfterMs: SpanMs = 60_000;
 /** The number of recent losses to remember. */
 const keptMax = 20;
 
@@ -41,36 +41,38 @@ export function createLossWatch(
   const names = planNames(topology);
   const written = (topology.plans ?? []).flatMap(({ name, afterFailover }) => (afterFailover ? [name] : []));
   const wanted = written.length > 0 ? written : names.filter((name) => name === verificationPlanName);
-  const led = new Map<
+  const primaries = new Map<
     StoreName,
-    { readonly region: RegionName; readonly epoch: Epoch; readonly heardAt: WallMs }
+    { readonly region: RegionName; readonly epoch: Epoch; readonly lastSeenAt: WallMs }
   >();
   let due: readonly DuePlan[] = [];
-  let lookedAt = clock.now();
+  let checkedAt = clock.now();
   return ({ dataStores, lastStoreWriteAt }) => {
     if (wanted.length === 0) return due;
     const now = clock.now();
-    const isDeaf = deafAfterMs < now - Math.min(lookedAt, lastStoreWriteAt);
-    lookedAt = now;
-    if (isDeaf) {
-      led.clear();
+    const isStale = staleAfterMs < now - Math.min(checkedAt, lastStoreWriteAt);
+    checkedAt = now;
+    if (isStale) {
+      primaries.clear();
       return due;
     }
     for (const { dataStore, lease, lastRenewalSeenAt } of Object.values(dataStores)) {
       const primary = lease?.record.primary;
       const region = primary ? regionOf(dataStore, primary.member) : undefined;
       if (!primary || region === undefined) continue;
-      const before = led.get(dataStore.name);
-      led.set(dataStore.name, {
+      const before = primaries.get(dataStore.name);
+      primaries.set(dataStore.name, {
         region,
         epoch: primary.epoch,
-        heardAt: clock.wall() - (now - lastRenewalSeenAt),
+        lastSeenAt: clock.wall() - (now - lastRenewalSeenAt),
       });
       if (!before || primary.epoch <= before.epoch || region === before.region || primary.asked) continue;
       const plans = wanted.flatMap((name) => {
         const plan = [`${name} ${before.region}`, name].find((one) => names.includes(one));
         const incident = `${dataStore.name}-${primary.epoch}`;
-        return plan === undefined ? [] : [{ plan, region: before.region, incident, since: before.heardAt }];
+        return plan === undefined
+          ? []
+          : [{ plan, region: before.region, incident, since: before.lastSeenAt }];
       });
       due = [...due, ...plans].slice(-keptMax);
     }

@@ -60,7 +60,7 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
   const places = topology.regions.map(({ name }) => placeOf(topology, name));
   let past: Readonly<Record<string, PastDuration>> = {};
   let pastReadAt = Number.NEGATIVE_INFINITY;
-  let led = { epochs: "", since: Number.NEGATIVE_INFINITY };
+  let lastEpochs = { epochs: "", since: Number.NEGATIVE_INFINITY };
   let kept = { text: "", at: Number.NEGATIVE_INFINITY };
 
   const factsOf = (status: StatusView): PlanFacts => ({
@@ -90,8 +90,8 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
 
   const readPast = async ({ dataStores }: StatusView) => {
     const epochs = dataStores.map(({ epoch }) => epoch).join();
-    if (epochs !== led.epochs) led = { epochs, since: clock.now() };
-    const isFresh = clock.now() - led.since < recordedWithinMs;
+    if (epochs !== lastEpochs.epochs) lastEpochs = { epochs, since: clock.now() };
+    const isFresh = clock.now() - lastEpochs.since < recordedWithinMs;
     if (!isFresh && clock.now() - pastReadAt < pastEveryMs) return;
     past = pastTimes(await options.incidents());
     pastReadAt = clock.now();

@@ -23,7 +23,7 @@ interface Options {
   readonly measurements: Measurements;
 }
 
-const answerWithinMs = 2000;
+const responseTimeoutMs = 2000;
 
 export async function checkPlans(options: Options): Promise<readonly PlanCheck[]> {
   const { topology, region: host, prober, commands, plans, measurements } = options;
@@ -35,44 +35,45 @@ export async function checkPlans(options: Options): Promise<readonly PlanCheck[]
   });
   /** Many plans have the same prerequisites. */
   const known = new Map<string, Promise<string>>();
-  const once = (key: string, look: () => Promise<string>) => {
-    const before = known.get(key) ?? look().catch((error: Error) => error.message);
+  const once = (key: string, probe: () => Promise<string>) => {
+    const before = known.get(key) ?? probe().catch((error: Error) => error.message);
     known.set(key, before);
     return before;
   };
   return await Promise.all(
     all.map(async ({ plan, about, step }): Promise<PlanCheck> => {
       const { id, act } = step;
-      const told = { plan, step: id };
+      const stepRef = { plan, step: id };
       if (act.kind === "command") {
-        const isMeant = act.region === null ? (act.about ?? about) !== region : act.region === region;
+        const runsHere = act.region === null ? (act.about ?? about) !== region : act.region === region;
         const because = commands?.whyNotAllowed(act.run) ?? "this agent does not run plans";
         return {
-          ...told,
+          ...stepRef,
           by: act.region ?? "any",
-          because: isMeant ? because : `${region} is not selected to run the command`,
+          because: runsHere ? because : `${region} is not selected to run the command`,
         };
       }
       if (act.kind === "request")
         return {
-          ...told,
+          ...stepRef,
           by: "all",
           because: await once(`${act.url} ${act.tokenFile}`, async () => {
             if (act.tokenFile !== null && readToken(act.tokenFile) === null)
               return `there is no file ${act.tokenFile}`;
             // Load the module now rather than in an outage, when this host's disk may hang.
             await import("../../host/network/external-fetch.ts");
-            return (await prober.dependency(new URL(act.url).origin, answerWithinMs)).problem;
+            return (await prober.dependency(new URL(act.url).origin, responseTimeoutMs)).problem;
           }),
         };
       // What matters is whether the condition can be evaluated, not whether it is true now.
       const condition = act.kind === "wait" ? act.for : step.until;
       if (condition?.kind === "prometheus" || condition?.kind === "rows") {
-        if (!isMeasuredIn(host, condition, topology, facts.view)) return { ...told, by: "all", because: "" };
-        const because = await once(JSON.stringify(condition), () => measurements.whyNoAnswer(condition));
-        return { ...told, by: "all", because };
+        if (!isMeasuredIn(host, condition, topology, facts.view))
+          return { ...stepRef, by: "all", because: "" };
+        const because = await once(JSON.stringify(condition), () => measurements.queryProblem(condition));
+        return { ...stepRef, by: "all", because };
       }
-      return { ...told, by: "all", because: whyImpossible(facts, act) };
+      return { ...stepRef, by: "all", because: whyImpossible(facts, act) };
     }),
   );
 }

@@ -44,18 +44,18 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
   /** `RUN/STEP` -> its state, and when this agent first saw that. */
   const steps = new Map<string, { readonly as: string; readonly since: InstantMs }>();
   /** Before this time, this agent could not have received other agents' heartbeats. */
-  let deafUntil = clock.now();
+  let disconnectedUntil = clock.now();
   let isPaused = false;
 
   const isGone = (by: string, isStoreLost = false) => {
-    if (isStoreLost) deafUntil = clock.now();
+    if (isStoreLost) disconnectedUntil = clock.now();
     const [where = "", life] = by.split("/");
     if (where === region) return life !== boot;
     const { agents, timing } = state();
     const agent = agents[where];
     if (agent !== undefined && agent.record.boot !== life) return true;
-    const heardAt = Math.max(deafUntil, agent?.seenAt ?? deafUntil);
-    return Math.max(goneAfterMs, timing.silentMs) < clock.now() - heardAt;
+    const lastSeenAt = Math.max(disconnectedUntil, agent?.seenAt ?? disconnectedUntil);
+    return Math.max(goneAfterMs, timing.silentMs) < clock.now() - lastSeenAt;
   };
 
   const seenFor = ({ id, progress }: Run, step: string): SpanMs => {

@@ -47,7 +47,7 @@ export function startDailyChecks(
   const { plans = [], dataStores, digest } = topology;
   const hasOwnSteps = plans.length > 0 || dataStores.some(({ checks }) => checks);
   const startedAt = clock.now();
-  let lookedAt: number | null = null;
+  let checkedAt: number | null = null;
   let found: readonly PlanProblem[] = [];
 
   const publish = async () => {
@@ -62,7 +62,7 @@ export function startDailyChecks(
     const { kind } = await updateRecord(runtime, recordKeys.planChecks(region), (before) =>
       before?.value === JSON.stringify(next) ? "" : next,
     );
-    if (kind === "succeeded" || kind === "skipped") lookedAt = clock.now();
+    if (kind === "succeeded" || kind === "skipped") checkedAt = clock.now();
   };
 
   const collect = async (): Promise<readonly PlanProblem[]> => {
@@ -71,12 +71,12 @@ export function startDailyChecks(
     const alive = votingRegions(topology)
       .map(({ name }) => name)
       .filter((name) => isAlive(status, name));
-    const heard = records
+    const reports = records
       .flatMap(({ value }) => readAs<PlanChecksView & { readonly digest: string }>(record, value) ?? [])
       .filter((one) => one.digest === digest && alive.includes(one.region));
     // A host that has not reported yet may allow the command.
-    const isWhole = alive.length <= heard.length;
-    const known = heard.map((one) => ({
+    const isWhole = alive.length <= reports.length;
+    const known = reports.map((one) => ({
       ...one,
       steps: one.steps.filter(({ by }) => isWhole || by !== "any"),
     }));
@@ -87,7 +87,7 @@ export function startDailyChecks(
   runtime.every("the daily check of plans", everyMs, async () => {
     const now = clock.now();
     if (!hasOwnSteps || now - startedAt < everyMs) return;
-    if (lookedAt === null || dayMs <= now - lookedAt || found.length > 0) await publish();
+    if (checkedAt === null || dayMs <= now - checkedAt || found.length > 0) await publish();
     found = await collect();
   });
   return () => found;

@@ -144,8 +144,8 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
         return await change(parts, act, { by, why }, key, signal, isMaintenance);
       case "command": {
         const region = act.about ?? run.region ?? "";
-        const told = { run: run.id, plan: run.plan, step: step.id, key, region };
-        return await parts.commands.run(act.run, told, signal);
+        const variables = { run: run.id, plan: run.plan, step: step.id, key, region };
+        return await parts.commands.run(act.run, variables, signal);
       }
       case "request":
         if (!isDeclared(parts.state().topology, act)) return { kind: "failed", because: undeclaredReason };
@@ -191,7 +191,7 @@ type Change = Extract<StepAction, { kind: "switchover" | "failback" | "approve" 
 function change(
   { clock, state, view, ordering, digest }: EffectParts,
   act: Change,
-  said: { readonly by: string; readonly why: string },
+  attribution: { readonly by: string; readonly why: string },
   key: string,
   signal: AbortSignal,
   isRefusalFinal: boolean,
@@ -204,7 +204,7 @@ function change(
     const ifEpoch = epoch();
     if (ifEpoch === undefined) return { kind: "failed", because: `${dataStore} has no primary yet` };
     const id = digest(`${key} ${ifEpoch} ${refusal === "" ? "" : Math.floor(clock.now())}`).slice(0, 16);
-    const body = { kind: act.kind, dataStore, ...targetOf(act, view()), ifEpoch, ...said };
+    const body = { kind: act.kind, dataStore, ...targetOf(act, view()), ifEpoch, ...attribution };
     const outcome = await ordering.submit(id, body, clock.timeout(stepMs));
     if (outcome.kind === "refused") return outcome.problem.detail;
     const finished = await retry(clock, followEveryMs, clock.timeout(movedWithinMs, signal), () => {
@@ -242,9 +242,9 @@ async function send(
   const attempt = async (): Promise<Effect | string> => {
     try {
       const response = await externalFetch(act.url, { method: act.method, headers, body: act.body, signal });
-      const said = (await readResponseText(response)).trim().slice(0, 200);
+      const excerpt = (await readResponseText(response)).trim().slice(0, 200);
       const isGood = act.expectStatus === null ? response.ok : response.status === act.expectStatus;
-      const because = `${what}: status ${response.status}${said && `: ${said}`}`;
+      const because = `${what}: status ${response.status}${excerpt && `: ${excerpt}`}`;
       if (isGood) return { kind: "done", because: `status ${response.status}` };
       const isBusy = response.status === 429 || response.status >= 500;
       return isBusy && isIdempotent(act) ? because : { kind: "failed", because };

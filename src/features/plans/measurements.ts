@@ -34,7 +34,7 @@ export interface Measurements {
   /** Whether a check in the last `withinMs` has shown that the condition will not be met. */
   isHopeless(condition: Condition, withinMs: SpanMs): boolean;
   /** Resolves with an empty string if the query returns a result, expected or not. */
-  whyNoAnswer(question: Question): Promise<string>;
+  queryProblem(question: Question): Promise<string>;
 }
 
 type Question = Extract<Condition, { kind: "prometheus" | "rows" }>;
@@ -55,7 +55,7 @@ const againAfterMs = 1000;
 /** Short, so that a bad version affects few users. */
 const compareEveryMs = 250;
 const oldAfterMs = 15_000;
-const askWithinMs = 5000;
+const queryTimeoutMs = 5000;
 /** Long enough for requests that fail at once, short enough to wait for. */
 const countForMs = 3000;
 /** The share of responses that may miss the latency target of their class. */
@@ -72,7 +72,7 @@ interface Compared {
   readonly here: ResponseStats;
   readonly others: ResponseStats;
   readonly at: InstantMs;
-  readonly lookedAt: InstantMs;
+  readonly checkedAt: InstantMs;
   readonly isWorse: boolean;
 }
 
@@ -86,18 +86,23 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
   let counting: { readonly counts: RequestCounts; readonly at: InstantMs; readonly before: string } | null =
     null;
 
-  const entrance = nearestHttpEndpoint(topology, region);
+  const endpoint = nearestHttpEndpoint(topology, region);
 
   const passes = async (service: Service, sinceAt: InstantMs, name?: string): Promise<string> => {
-    if (entrance === null) return "";
-    for (const journey of service.journeys) {
-      if (name !== undefined && journey.name !== name) continue;
-      const key = `${service.name}/${journey.name}`;
+    if (endpoint === null) return "";
+    for (const syntheticCheck of service.journeys) {
+      if (name !== undefined && syntheticCheck.name !== name) continue;
+      const key = `${service.name}/${syntheticCheck.name}`;
       // One successful write is enough. Later checks in this step must not create more data (JOURNEY-1).
-      if (!isReadOnlyCheck(journey) && sinceAt <= (passedAt.get(key) ?? Number.NEGATIVE_INFINITY)) continue;
-      const { ok, problem } = await prober.journey(entrance.url, journey.steps, journey.timeoutMs);
+      if (!isReadOnlyCheck(syntheticCheck) && sinceAt <= (passedAt.get(key) ?? Number.NEGATIVE_INFINITY))
+        continue;
+      const { ok, problem } = await prober.journey(
+        endpoint.url,
+        syntheticCheck.steps,
+        syntheticCheck.timeoutMs,
+      );
       if (!ok)
-        return `the synthetic check ${journey.name} of ${service.name} fails through ${entrance.edge.name}: ${problem}`;
+        return `the synthetic check ${syntheticCheck.name} of ${service.name} fails through ${endpoint.edge.name}: ${problem}`;
       passedAt.set(key, clock.now());
     }
     return "";
@@ -110,13 +115,13 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
   ): Promise<string> => {
     const { service, region: where, requests, worseBy, forMs } = condition;
     const key = JSON.stringify(condition);
-    const { planes: each } = await planes.view(clock.timeout(askWithinMs));
-    const now = answersOf(each, condition, trialOf(view(), service, where));
+    const { planes: each } = await planes.view(clock.timeout(queryTimeoutMs));
+    const now = responseStatsOf(each, condition, trialOf(view(), service, where));
     const last = compared.get(key);
     const isOld =
       last === undefined ||
       last.at < sinceAt ||
-      oldAfterMs < clock.now() - last.lookedAt ||
+      oldAfterMs < clock.now() - last.checkedAt ||
       now.here.answered < last.here.answered;
     const since = isOld ? { ...now, at: clock.now() } : last;
     const found = compareResponses(
@@ -125,7 +130,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
       requests,
       worseBy,
     );
-    compared.set(key, { ...since, lookedAt: clock.now(), isWorse: found.kind === "worse" });
+    compared.set(key, { ...since, checkedAt: clock.now(), isWorse: found.kind === "worse" });
     if (found.kind !== "as-good")
       return found.kind === "undecided" ? `undecided: ${found.because}` : found.because;
     return clock.now() - since.at < forMs ? "no difference so far; the comparison continues" : "";
@@ -154,15 +159,15 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
   };
 
   /** Rejects if there is no response. */
-  const ask = async (question: Question): Promise<string> => {
-    if (question.kind === "prometheus") return await askPrometheus(clock, question);
+  const runQuery = async (question: Question): Promise<string> => {
+    if (question.kind === "prometheus") return await queryPrometheus(clock, question);
     const member = topology.dataStores
       .filter(({ name, shared }) => (shared?.of ?? name) === question.dataStore)
       .flatMap((store) => store.members)
       .find(({ name }) => members.has(name));
     const database = member && members.get(member.name)?.database;
     if (!database) throw new Error(`${region} has no member of ${question.dataStore}`);
-    return await database.queryScalar(question, askWithinMs);
+    return await database.queryScalar(question, queryTimeoutMs);
   };
 
   const measure = async (condition: Condition, sinceAt: InstantMs): Promise<string> => {
@@ -184,14 +189,14 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
         return await compare(condition, sinceAt);
       case "prometheus": {
         const { query, atLeast, atMost } = condition;
-        const value = await ask(condition);
+        const value = await runQuery(condition);
         const isGood =
           (atLeast ?? Number.NEGATIVE_INFINITY) <= Number(value) &&
           Number(value) <= (atMost ?? Number.POSITIVE_INFINITY);
         return isGood ? "" : `${query} is ${value}`;
       }
       case "rows": {
-        const value = await ask(condition);
+        const value = await runQuery(condition);
         return value === condition.expect
           ? ""
           : `"${condition.query}" returns ${value || "nothing"}, not ${condition.expect}`;
@@ -202,10 +207,10 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
   };
 
   return {
-    whyNoAnswer: (question) =>
-      ask(question).then(
+    queryProblem: (question) =>
+      runQuery(question).then(
         () => "",
-        (error: unknown) => describeNetworkError(error, askWithinMs),
+        (error: unknown) => describeNetworkError(error, queryTimeoutMs),
       ),
     isHopeless(condition, withinMs) {
       const last = compared.get(JSON.stringify(condition));
@@ -224,7 +229,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
       if (!measuring.has(key) && everyMs <= now - (last?.at ?? Number.NEGATIVE_INFINITY)) {
         measuring.add(key);
         void measure(condition, now - withinMs)
-          .catch((error: unknown) => describeNetworkError(error, askWithinMs))
+          .catch((error: unknown) => describeNetworkError(error, queryTimeoutMs))
           .then((why) => {
             measuring.delete(key);
             measured.set(key, { why, at: now });
@@ -277,7 +282,7 @@ function trialOf({ regions }: StatusView, service: string, region: string): stri
  * Returns the response counts of two versions that share a region's requests, or of the region and the other
  * regions.
  */
-function answersOf(
+function responseStatsOf(
   planes: readonly PlaneView[],
   { service, region }: Pick<Extract<Condition, { kind: "sound" }>, "service" | "region">,
   version: string | undefined,
@@ -332,13 +337,13 @@ function describeStatus(status: number): string {
     : `status ${status}`;
 }
 
-async function askPrometheus(
+async function queryPrometheus(
   clock: Clock,
   { url, query }: Extract<Condition, { kind: "prometheus" }>,
 ): Promise<string> {
   const place = `${url.replace(/\/+$/, "")}/api/v1/query?query=${encodeURIComponent(query)}`;
   const { externalFetch } = await import("../../host/network/external-fetch.ts");
-  const response = await externalFetch(place, { signal: clock.timeout(askWithinMs) });
+  const response = await externalFetch(place, { signal: clock.timeout(queryTimeoutMs) });
   // Prometheus refuses a login in plain text, and proxies in front of it send HTML.
   const { data, error }: PrometheusResponse = jsonIfAny(await readResponseText(response)) ?? {};
   if (!response.ok || !data)

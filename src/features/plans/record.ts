@@ -136,8 +136,8 @@ export function watchRuns(runtime: Runtime, { seal, marks }: RecordParts) {
 }
 
 export function runText(run: Run, seal: RecordSigner): string {
-  const told = { ...run, steps: JSON.stringify(run.steps) };
-  return JSON.stringify({ ...told, ...seal.sign(signed(told)) });
+  const payload = { ...run, steps: JSON.stringify(run.steps) };
+  return JSON.stringify({ ...payload, ...seal.sign(signed(payload)) });
 }
 
 export type ReadRun =
@@ -162,6 +162,6 @@ export function readRun(text: string, seal: RecordSigner): ReadRun {
 }
 
 /** The order of fields stays the same when the text is read and written again. */
-function signed(told: object): string {
-  return `holdfast run ${JSON.stringify(told)}`;
+function signed(payload: object): string {
+  return `holdfast run ${JSON.stringify(payload)}`;
 }

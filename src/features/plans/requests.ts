@@ -9,7 +9,7 @@ import { watchRecords } from "../../runtime/records.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { retry } from "../../runtime/waiting.ts";
 import { failureOf, writeUntilKnown } from "../../runtime/writes.ts";
-import { answered, answersTo } from "./decisions/answers.ts";
+import { allowedResponses, applyResponse } from "./decisions/answers.ts";
 import { type Expand, inCase } from "./decisions/expand.ts";
 import { drainOrder } from "./decisions/maintenance.ts";
 import { viewRun } from "./decisions/run-view.ts";
@@ -73,10 +73,10 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
 
   const start: RunRequests["start"] = async (request, body, signal) => {
     const { now: wanted, by, why } = body;
-    const begunBy = () => records.all().find((run) => run.request === request);
+    const findStartedRun = () => records.all().find((run) => run.request === request);
     // The store may have a run that this agent has not heard of yet, and have forgotten some that it remembers.
-    if (!begunBy()) await records.refresh(signal).catch(() => undefined);
-    const known = begunBy();
+    if (!findStartedRun()) await records.refresh(signal).catch(() => undefined);
+    const known = findStartedRun();
     if (known) return { kind: "taken", view: viewRun(known) };
     const found = expand(body.plan, body.maintenance);
     if (!found) return refuse("HOLDFAST_REQUEST_INVALID", `there is no plan ${body.plan}`);
@@ -106,7 +106,7 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
     await records.deleteOldest();
     if (outcome) return outcome;
     // Another agent received the same request, or another operator was faster.
-    const other = begunBy();
+    const other = findStartedRun();
     if (other) return { kind: "taken", view: viewRun(other) };
     return refuse("HOLDFAST_REQUEST_CONFLICT", whyNot() || `${plan} was started at the same time: try again`);
   };
@@ -127,21 +127,23 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
             "HOLDFAST_REQUEST_CONFLICT",
             "a newer version of Holdfast is running this plan: ask an agent of that version",
           );
-        const asking = run.steps.filter((one) => answersTo(run, one.id).length > 0).map((one) => one.id);
-        const meant = step ?? (asking.length === 1 ? asking[0] : "") ?? "";
-        if (meant === "" && answer !== "undo" && answer !== "stop")
+        const waitingSteps = run.steps
+          .filter((one) => allowedResponses(run, one.id).length > 0)
+          .map((one) => one.id);
+        const stepId = step ?? (waitingSteps.length === 1 ? waitingSteps[0] : "") ?? "";
+        if (stepId === "" && answer !== "undo" && answer !== "stop")
           return refuse(
             "HOLDFAST_REQUEST_INVALID",
-            asking.length === 0
+            waitingSteps.length === 0
               ? "no step is waiting for an operator; to skip a step that is still running, name it"
-              : `name one of the steps that wait for an operator: ${asking.join(", ")}`,
+              : `name one of the steps that wait for an operator: ${waitingSteps.join(", ")}`,
           );
         // Skipping an approval is equivalent to giving it. Any user who may run "holdfast approve" may
         // approve a failover.
-        const isApproval = run.steps.some(({ id: one, act }) => one === meant && act.kind === "approval");
+        const isApproval = run.steps.some(({ id: one, act }) => one === stepId && act.kind === "approval");
         const forbidden = isApproval && (answer === "approve" || answer === "skip") ? whyNotOther(run) : "";
         if (forbidden !== "") return refuse("HOLDFAST_REQUEST_FORBIDDEN", forbidden);
-        const next = answered(run, { step: meant, answer, by, why, at: clock.wall() });
+        const next = applyResponse(run, { step: stepId, answer, by, why, at: clock.wall() });
         if (typeof next === "string") return refuse("HOLDFAST_REQUEST_CONFLICT", next);
         const outcome = outcomeOf(await records.write(next, found.revision, signal), next);
         if (outcome) return outcome;

@@ -77,7 +77,7 @@ const step = z.looseObject({
   isDone: z.boolean().describe("the step's condition is already met"),
 });
 
-const plansAnswer = z.looseObject({
+const plansResponse = z.looseObject({
   region: text.describe("region of the responding agent"),
   at: millis.describe("since 1970"),
   topology: text,
@@ -94,7 +94,7 @@ const plansAnswer = z.looseObject({
   stuck: text.optional().describe("why the steps may fail now; absent: no problem is known"),
 });
 
-const runAnswer = z.looseObject({
+const runResponse = z.looseObject({
   kind: z.literal("run"),
   id: text,
   plan: text.describe("such as: leave eu-west"),
@@ -136,7 +136,7 @@ export const planRoutes = {
   plans: {
     ...readRoute,
     path: "/v1/plans",
-    gives: plansAnswer,
+    gives: plansResponse,
     summary: "The current step-by-step plans for leaving each region and returning to it",
     answers: { 200: "a PlansView" },
   },
@@ -160,21 +160,21 @@ export const planRoutes = {
   runs: {
     ...readRoute,
     path: "/v1/runs",
-    gives: z.array(runAnswer),
+    gives: z.array(runResponse),
     summary: "Current and past runs of plans, the newest first",
     answers: { 200: "an array of RunViews" },
   },
   run: {
     ...readRoute,
     path: "/v1/runs/:id",
-    gives: runAnswer,
+    gives: runResponse,
     summary: "The progress of a run, and the decisions that it waits for",
     answers: { 200: "a RunView", 404: "no record has this id" },
   },
   startRun: {
     ...writeRoute,
     path: "/v1/runs",
-    gives: runAnswer,
+    gives: runResponse,
     summary: "Start a plan, which the agents of all regions then run",
     needs: ["run-plan", "drain"],
     takes: runBodySchema,
@@ -189,7 +189,7 @@ export const planRoutes = {
   answerRun: {
     ...writeRoute,
     path: "/v1/runs/:id",
-    gives: runAnswer,
+    gives: runResponse,
     summary: "Decide on a step that waits for an operator, roll back all steps, or stop the run",
     needs: ["run-plan", "approve-step"],
     takes: answerBodySchema,

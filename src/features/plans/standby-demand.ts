@@ -16,7 +16,7 @@ const everyMs: SpanMs = 1000;
 /** A need counts after this time, so that a restart of the service starts nothing. */
 const neededAfterMs: SpanMs = 3000;
 /** A need is new after this time without one. */
-const calmForMs: SpanMs = 10_000;
+const quietPeriodMs: SpanMs = 10_000;
 /** Any other, as after a restart of the agent or in a new installation, counts after this time, and only if requests fail. */
 const inheritedAfterMs: SpanMs = 30_000;
 /** An older run covers no further need, since the region may have been scaled down again. */
@@ -71,7 +71,7 @@ export function createStandbyWatch(
     const lastedMs = clock.now() - watch.changedAt;
     if (need === null) {
       watch.due = null;
-      watch.isArmed ||= calmForMs <= lastedMs;
+      watch.isArmed ||= quietPeriodMs <= lastedMs;
       return;
     }
     if (watch.isArmed) watch.beganAt = watch.changedAt;

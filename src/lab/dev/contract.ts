@@ -39,9 +39,9 @@ const roundTripsMax = 5;
 const idleMs = 5000;
 
 export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict> {
-  const { say } = dev.options;
+  const { report } = dev.options;
   const { routes, refused, uploads } = await dev.routes();
-  say("checking health, idempotency keys, sessions, files, jobs and speed");
+  report("checking health, idempotency keys, sessions, files, jobs and speed");
   const [other = ""] = dev.places.layout.regions
     .map(({ name }) => name)
     .filter((name) => name !== dev.primaryRegion);
@@ -333,7 +333,7 @@ async function checkShutdown(
   const path = routes.find(({ template }) => isWrite(template))?.template.path ?? "/";
   const service = dev.world.one(region, "service");
   dev.expectedExits.add(region);
-  dev.options.say(`stopping the service in ${region} (SIGTERM)`);
+  dev.options.report(`stopping the service in ${region} (SIGTERM)`);
   const socket = connect(dev.places.proxies[region]?.http ?? 0, "127.0.0.1");
   let response = "";
   let isClosed = false;

@@ -51,7 +51,7 @@ export interface DevOptions {
   readonly roundTripMs?: number | undefined;
   /** Whether each member gets a volume that can hang. Needs root. */
   readonly withDisks?: boolean;
-  readonly say: (text: string) => void;
+  readonly report: (text: string) => void;
   /** Receives each line that the service prints. */
   readonly show: (region: string, line: string) => void;
   readonly signal: AbortSignal;
@@ -123,12 +123,12 @@ export class Dev {
 
   /** Resolves when the service responds in all regions. On failure, stops all processes and rejects. */
   static async start(options: DevOptions): Promise<Dev> {
-    const { folder, say, command } = options;
+    const { folder, report, command } = options;
     const { command: program = "" } = wordsOfCommand(command);
     if (!commandExists(program, folder))
       throw new DevError(`there is no command "${program}" here: is it installed, and on the PATH?`);
     const project = inspectProject(folder);
-    for (const note of project.notes) say(`note: ${note}`);
+    for (const note of project.notes) report(`note: ${note}`);
     const root = mkdtempSync(join(tmpdir(), "holdfast-"));
     let dev: Dev | null = null;
     try {
@@ -143,11 +143,11 @@ export class Dev {
   }
 
   async #startRegions(dumps: readonly string[]): Promise<void> {
-    const { say, signal } = this.options;
-    say(`starting three regions with PostgreSQL in ${this.places.layout.root}`);
+    const { report, signal } = this.options;
+    report(`starting three regions with PostgreSQL in ${this.places.layout.root}`);
     const further = additionalDatabases(this.topology).map(variableOf);
     if (further.length > 0)
-      say(
+      report(
         `note: the other databases of holdfast.yaml are in the same PostgreSQL here: ${further.join(", ")}`,
       );
     if (this.options.withDisks) mountMemberDisks(this.places.layout);
@@ -155,14 +155,14 @@ export class Dev {
     this.#observer = await Observer.open(this.topology, this.places.layout.secretsDir);
     await this.#waitForDatabase();
     for (const dump of dumps) {
-      say(`filling the database from ${dump}`);
+      report(`filling the database from ${dump}`);
       const skipped = await loadDump(dump, this.databaseUrl).catch((error: Error) => {
         throw new DevError(`cannot load the dump: ${error.message}`, { cause: error });
       });
-      for (const line of skipped.slice(0, 5)) say(`left out: ${line}`);
+      for (const line of skipped.slice(0, 5)) report(`left out: ${line}`);
     }
     const [first = "", ...others] = this.#regionsPrimaryFirst();
-    say(`the database answers; starting "${this.options.command.join(" ")}" in ${first}`);
+    report(`the database answers; starting "${this.options.command.join(" ")}" in ${first}`);
     const state = await this.#startService(first);
     const port = state.service?.port ?? 0;
     if (port !== this.places.proxies[first]?.port) this.#isolateNetworks(port, others);
@@ -170,7 +170,7 @@ export class Dev {
       untilRedundant(this.#observer, this.topology, 120_000, signal),
       this.#sendFirstRequest(first),
     ]);
-    say(`${first} answers; starting ${others.join(" and ")}`);
+    report(`${first} answers; starting ${others.join(" and ")}`);
     await Promise.all(others.map((region) => this.#startService(region)));
     // Some services open their port first, and only then detect another instance and exit.
     let isolatedCount: number;
@@ -191,14 +191,14 @@ export class Dev {
 
   /** Gives the other instances networks of their own, in which the port is free. */
   #isolateNetworks(port: number, others: readonly string[]): void {
-    const { say } = this.options;
+    const { report } = this.options;
     const forwardedPorts = otherServerPorts([port, this.places.front.http]);
     for (const region of others) {
       const proxy = this.places.proxies[region];
       const network = proxy && privateNetwork(proxy.folder, [...forwardedPorts, proxy.sql.listen]);
       if (network) this.#isolationPrefixes.set(region, network);
     }
-    say(
+    report(
       this.#isolationPrefixes.size > 0
         ? `note: your service listens on port ${port}, and ignores PORT. In ${others.join(" and ")} it gets a network of its own: it reaches servers of this machine, and the Internet only through HTTPS_PROXY, which is set`
         : `note: your service listens on port ${port}, and ignores PORT. If no second instance can start beside it, name the port in the command: holdfast dev -- '... --port $PORT'`,
@@ -293,7 +293,7 @@ export class Dev {
 
   /** Resolves when the service accepts connections there. */
   async untilServing(region: string): Promise<ServiceProxyState> {
-    const { say, signal, healthPath } = this.options;
+    const { report, signal, healthPath } = this.options;
     const beganAt = performance.now();
     let reportedAt = beganAt;
     for (;;) {
@@ -311,7 +311,7 @@ export class Dev {
         );
       if (progressEveryMs < now - reportedAt) {
         reportedAt = now;
-        say(
+        report(
           `${region}: still waiting until your service ${state?.service ? "passes its health check" : "listens on a port"}`,
         );
       }
@@ -335,14 +335,14 @@ export class Dev {
     // The instance is restarted shortly, and then uses the private directories.
     if (isLockError(ended.lastWords) && this.#isolateDirectories(region)) return;
     this.ended.push(ended);
-    this.options.say(
+    this.options.report(
       `your service in ${region} has exited (${how})${/ENOENT/.test(how) ? "" : ", and is started again"}`,
     );
   }
 
   /** Returns false if the region already has private directories, or none can be created. */
   #isolateDirectories(region: string): boolean {
-    const { folder, say } = this.options;
+    const { folder, report } = this.options;
     const place = this.places.layout.regions.find(({ name }) => name === region);
     const names = lockedDirectories(folder, this.startedAt);
     if (this.#withPrivateDirectories.has(region) || place === undefined || names.length === 0) return false;
@@ -350,7 +350,7 @@ export class Dev {
     if (own === null) return false;
     this.#withPrivateDirectories.add(region);
     this.#isolationPrefixes.set(region, [...(this.#isolationPrefixes.get(region) ?? []), ...own]);
-    say(
+    report(
       `note: your command locks ${names.join(" and ")}. In ${region} it gets a private directory at that path`,
     );
     return true;

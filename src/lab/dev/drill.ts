@@ -32,7 +32,7 @@ const actions = {
 
 export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
   const { observer, topology, world, options } = dev;
-  const { say, signal, perSecond, roundTripMs: linkRoundTripMs = defaultRoundTripMs } = options;
+  const { report, signal, perSecond, roundTripMs: linkRoundTripMs = defaultRoundTripMs } = options;
   const { routes } = await dev.routes();
   if (routes.length === 0)
     throw new DevError(
@@ -64,7 +64,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
     dev.clearLoggedErrors();
     let evacuatedAt: number | null = null;
     if (isGrayFault(fault)) {
-      say(
+      report(
         `your service in ${region} passes its health check, and ${fault === "region-slow" ? "is slow for" : "fails"} its users`,
       );
       await dev.callProxy(region, `/fault/${fault}`);
@@ -75,7 +75,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
         await dev.callProxy(region, "/fault/none");
       }
     } else if (fault === "link-slow") {
-      say(`the database in ${region} is ${linkRoundTripMs} ms away from everywhere else`);
+      report(`the database in ${region} is ${linkRoundTripMs} ms away from everywhere else`);
       await delayOthers(dev, region, Math.round(linkRoundTripMs / 2));
       try {
         await sleep(slowLinkMs, undefined, { signal });
@@ -83,7 +83,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
         await delayOthers(dev, region, 0);
       }
     } else {
-      say(`${actions[fault]} in ${region}`);
+      report(`${actions[fault]} in ${region}`);
       if (fault !== "disk-hang" && fault !== "switchover") dev.expectedExits.add(region);
       const { injection } = await runFault(
         { world, observer, topology, fault, signal },
@@ -92,7 +92,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
         epoch,
       );
       faultAt = injection.at;
-      if (fault !== "switchover") say(`${region} is back; waiting until it has caught up`);
+      if (fault !== "switchover") report(`${region} is back; waiting until it has caught up`);
       await untilRedundant(observer, topology, 120_000, signal);
       await dev.untilServing(region);
     }

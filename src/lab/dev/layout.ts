@@ -63,7 +63,7 @@ export async function planLayout(options: LayoutOptions): Promise<DevLayout> {
   const profile = userTopology?.profile.name ?? "balanced";
   const storeFile = join(root, "control", "store.db");
   const ownPath = `/.holdfast-${id}`;
-  const doors = Object.fromEntries(
+  const proxies = Object.fromEntries(
     regions.map(({ name, dir, ports }, at): [string, ServiceProxyConfig] => [
       name,
       {
@@ -118,7 +118,7 @@ export async function planLayout(options: LayoutOptions): Promise<DevLayout> {
       storeFile,
       regions,
     },
-    proxies: doors,
+    proxies,
     front: { http: options.front, admin, sql, accessLog: join(root, frontRegion, "access.jsonl") },
     service,
   };
@@ -191,8 +191,8 @@ function regionsOf(userTopology: Topology | null): readonly string[] {
 }
 
 /** Converts a directory name to a valid topology name: lower-case letters, digits and hyphens. */
-function nameFrom(folder: string): string {
-  const name = folder
+function nameFrom(directory: string): string {
+  const name = directory
     .toLowerCase()
     .replace(/[^a-z0-9]+/g, "-")
     .replace(/^[^a-z]+|-+$/g, "")

@@ -8,7 +8,7 @@ import type { Address } from "./relay.ts";
 export interface Listener extends Address {
   readonly pid: number;
   /** Whether the process is in a private network namespace. */
-  readonly isApart: boolean;
+  readonly isInOtherNamespace: boolean;
   /** The socket's file descriptor. */
   readonly descriptor: string;
   readonly inode: string;
@@ -21,12 +21,12 @@ export function listenersOf(mark: string): readonly Listener[] {
     .filter((pid) => !isRelay(pid))
     .flatMap((pid) => {
       const sockets = socketsOf(pid);
-      const isApart = linkOf(`/proc/${pid}/ns/net`) !== ownNamespace;
+      const isInOtherNamespace = linkOf(`/proc/${pid}/ns/net`) !== ownNamespace;
       return sockets.size === 0
         ? []
         : listening(pid).flatMap((one) => {
             const descriptor = sockets.get(one.inode);
-            return descriptor === undefined ? [] : [{ ...one, pid, isApart, descriptor }];
+            return descriptor === undefined ? [] : [{ ...one, pid, isInOtherNamespace, descriptor }];
           });
     })
     .sort((a, b) => a.port - b.port);

@@ -168,7 +168,7 @@ export class ServiceProxy {
   }
 
   #dial(listener: Listener): Promise<Socket | null> {
-    return dial(listener, listener.isApart ? join(this.#config.folder, "inside.sock") : null);
+    return dial(listener, listener.isInOtherNamespace ? join(this.#config.folder, "inside.sock") : null);
   }
 
   async #firstThatSpeaksHttp(found: readonly Listener[]): Promise<Listener | null> {
@@ -239,9 +239,9 @@ export class ServiceProxy {
       if (queueMaxBytes < queuedBytes) from.pause();
       after(() => {
         queuedBytes -= chunk.length;
-        const hasRoom = to.destroyed || to.write(chunk);
-        if (!hasRoom) from.pause();
-        if (hasRoom && queuedBytes < queueMaxBytes) from.resume();
+        const canWriteMore = to.destroyed || to.write(chunk);
+        if (!canWriteMore) from.pause();
+        if (canWriteMore && queuedBytes < queueMaxBytes) from.resume();
       });
     });
     to.on("drain", () => from.resume());

@@ -48,7 +48,7 @@ export interface Verdict {
 }
 
 export function judge(raw: DrillObservations): Verdict {
-  const observations = { ...raw, visits: withoutUsualComplaints(raw) };
+  const observations = { ...raw, visits: withoutBaselineErrors(raw) };
   const { faultAt, visits, fault, region } = observations;
   const during = visits.filter(({ at, ms }) => faultAt <= at + ms);
   // These errors are the injected fault itself.
@@ -100,7 +100,7 @@ function evacuation({ evacuatedAfterMs: afterMs, region }: DrillObservations): r
 }
 
 /** Ignores error text that a page also shows without a fault. */
-function withoutUsualComplaints({ visits, routes, faultAt }: DrillObservations): readonly Visit[] {
+function withoutBaselineErrors({ visits, routes, faultAt }: DrillObservations): readonly Visit[] {
   const usual = new Set([
     ...routes.map(({ name, complaint }) => `${name} ${complaint}`),
     ...visits.filter(({ at, ms }) => at + ms < faultAt).map((visit) => `${visit.route} ${visit.complaint}`),

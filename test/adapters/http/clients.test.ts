@@ -77,7 +77,7 @@ test("a deadline is kept, too, where not even a connection is made", { timeout: 
   const question = { from: "east", dataStore: "orders-db", epoch: 1, revision: 1 };
   const ways: Record<string, () => Promise<unknown>> = {
     probe: () => prober.http(`http://${host}:${port}/`, 150),
-    peer: () => peers.ask("west", question, AbortSignal.timeout(150)).catch(() => null),
+    peer: () => peers.requestPromise("west", question, AbortSignal.timeout(150)).catch(() => null),
     command: () => client.status().catch(() => null),
   };
   for (const [name, ask] of Object.entries(ways)) {
@@ -168,21 +168,28 @@ test("a peer's promise arrives, and whatever is not one to the letter is an erro
   });
   const question = { from: "eu-north", dataStore: "orders-db", epoch: 7, revision: 3 };
   const soon = () => AbortSignal.timeout(150);
-  assert.deepEqual(await peers.ask("eu-west", question, AbortSignal.timeout(2000)), { kind: "promised" });
-  assert.deepEqual(await peers.ask("eu-west", { ...question, epoch: 8 }, AbortSignal.timeout(2000)), {
-    kind: "refused",
-    because: "I see the store",
+  assert.deepEqual(await peers.requestPromise("eu-west", question, AbortSignal.timeout(2000)), {
+    kind: "promised",
   });
+  assert.deepEqual(
+    await peers.requestPromise("eu-west", { ...question, epoch: 8 }, AbortSignal.timeout(2000)),
+    {
+      kind: "refused",
+      because: "I see the store",
+    },
+  );
   assert.deepEqual(handlers.questions[0], question);
-  await assert.rejects(stranger.ask("eu-west", question, AbortSignal.timeout(2000)), {
+  await assert.rejects(stranger.requestPromise("eu-west", question, AbortSignal.timeout(2000)), {
     code: "HOLDFAST_PEER_ANSWER",
   });
-  await assert.rejects(peers.ask("odd", question, AbortSignal.timeout(2000)), {
+  await assert.rejects(peers.requestPromise("odd", question, AbortSignal.timeout(2000)), {
     code: "HOLDFAST_PEER_ANSWER",
   });
-  await assert.rejects(peers.ask("nowhere", question, soon()), { code: "HOLDFAST_PEER_UNREACHABLE" });
+  await assert.rejects(peers.requestPromise("nowhere", question, soon()), {
+    code: "HOLDFAST_PEER_UNREACHABLE",
+  });
   const began = performance.now();
-  await assert.rejects(peers.ask("mute", question, soon()), {
+  await assert.rejects(peers.requestPromise("mute", question, soon()), {
     code: "HOLDFAST_PEER_UNREACHABLE",
     message: /agent of mute at .*no answer in time; it made no promise/,
   });
@@ -202,11 +209,11 @@ test("what is told goes over a connection that is kept, and who is not there is 
   await peers.keepNear(signal);
   const seal = { basis: 9, position: 110 };
   const report = { ...sealedReport, seal };
-  await peers.tell("eu-west", { member: "pg-b", boot: "b-1", beat: 3, report }, signal);
+  await peers.sendSeal("eu-west", { member: "pg-b", boot: "b-1", beat: 3, report }, signal);
   assert.deepEqual(handlers.notices, [{ member: "pg-b", boot: "b-1", beat: 3, report }]);
-  await assert.rejects(peers.tell("eu-north", { member: "pg-b", boot: "b-1", beat: 3, report }, signal));
+  await assert.rejects(peers.sendSeal("eu-north", { member: "pg-b", boot: "b-1", beat: 3, report }, signal));
   // One that is no notice is refused, and nobody acts on it.
-  await peers.tell("eu-west", { member: "pg-b", boot: "b-1", beat: -1, report }, signal);
+  await peers.sendSeal("eu-west", { member: "pg-b", boot: "b-1", beat: -1, report }, signal);
   assert.equal(handlers.notices.length, 1);
 });
 

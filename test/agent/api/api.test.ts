@@ -253,7 +253,7 @@ test("when another API takes over, listeners are sent away, and hear that one wh
   one.resume();
   await until(() => handlers.listening === 1, "it listens");
   const next = fakeHandlers();
-  api.answerBy(createApi({ clock: systemClock, handlers: next, token, logger: () => {} }));
+  api.delegateTo(createApi({ clock: systemClock, handlers: next, token, logger: () => {} }));
   await ended;
   assert.equal(handlers.listening, 0);
   const again = await listen(port);

@@ -7,11 +7,11 @@ import {
   extentsOf,
   growthOf,
   isWorthRecording,
-  loadOfCopies,
-  mostCarried,
   peakDemand,
+  peakServed,
   ratesBetween,
   recorded,
+  replicationLoad,
   steady,
   withDemand,
 } from "../../../src/core/review/demand.ts";
@@ -145,7 +145,7 @@ test("edges of several regions add up, and demand of more than a week ago is pas
   });
   const records = [record(now - hourMs, 30), record(now - hourMs, 40), record(now - 200 * hourMs, 500)];
   assert.equal(peakDemand(records, now), 70);
-  assert.equal(mostCarried(records, "west"), 500);
-  assert.deepEqual(loadOfCopies(records, ["orders", "shop"]), { perSecond: 500, bytes: 7 });
-  assert.equal(loadOfCopies(records, ["shop"]), null);
+  assert.equal(peakServed(records, "west"), 500);
+  assert.deepEqual(replicationLoad(records, ["orders", "shop"]), { perSecond: 500, bytes: 7 });
+  assert.equal(replicationLoad(records, ["shop"]), null);
 });

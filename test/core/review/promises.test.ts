@@ -161,7 +161,7 @@ test("no sentence that promises or reassures is without such a world", () => {
   const promising =
     /\b(takes? [^"`]*over|once its host|becomes a standby|(?:are|is) served\b(?! again)|before morning|needed yet|loses (?:nothing|at most)|[Nn]o write is lost|[Nn]othing is lost|to other regions|every acknowledged write|answered by|will have more information|its role back|is past|Resolved:|Existing rows are not changed|continues in|live from|customers would not notice|agent alive)/;
   const denying =
-    /\b(not know|do not take over|NOT served|no (?:member|region)|nobody(?! would notice)|not responding|serves nothing now|may take over|which Holdfast does not run|not served|loses \$)/;
+    /\b(not know|do not take over|NOT served|no (?:member|region)|noSuccessorText|nobody(?! would notice)|not responding|serves nothing now|may take over|which Holdfast does not run|not served|loses \$)/;
   const known = [...Object.keys(worlds), ...Object.keys(elsewhere)];
   const sources = [
     "src/core/review/{situation,served,verdict}.ts",

@@ -130,14 +130,14 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
     }),
     prober: { http: probe, journey: probe, dependency: probe, close: async () => {} },
     peers: {
-      ask: (to, question) =>
+      requestPromise: (to, question) =>
         call((reply) => {
           if (!world.sites.has(to)) return reply({ kind: "refused", because: "the host has not joined" });
           world.askPeer(region, to, question, (promised, because) =>
             reply(promised ? { kind: "promised" } : { kind: "refused", because }),
           );
         }),
-      tell: (to, { member, ...told }) =>
+      sendSeal: (to, { member, ...told }) =>
         ask(() => {
           if (world.sites.has(to)) world.tellPeer(region, to, { kind: "seal-told", member, told });
         }),

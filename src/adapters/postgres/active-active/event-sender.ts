@@ -64,7 +64,7 @@ interface Peer {
   /** Whether this peer takes precedence as the sender. */
   readonly isEarlier: boolean;
   silentSince: number | null;
-  askAgainAt: number;
+  retryAt: number;
 }
 
 export class EventSender {
@@ -88,7 +88,7 @@ export class EventSender {
       session: open(() => source.connection, `${senderName}-${senderOptions.region}`.slice(0, 63)),
       isEarlier: at < senderOptions.place - 1,
       silentSince: null,
-      askAgainAt: 0,
+      retryAt: 0,
     }));
   }
 
@@ -208,7 +208,7 @@ type OutboxStatus = { readonly key: string; readonly waits: boolean };
 
 /** Returns null if the peer does not respond. */
 async function queryPeer(peer: Peer, table: SharedTable, values: readonly unknown[]) {
-  if (performance.now() < peer.askAgainAt) return null;
+  if (performance.now() < peer.retryAt) return null;
   try {
     const result = await peer.session.query<OutboxStatus>(outboxStatusSql(table), values, peerTimeoutMs);
     const sender = result.find(({ key }) => key === "");
@@ -219,7 +219,7 @@ async function queryPeer(peer: Peer, table: SharedTable, values: readonly unknow
     // This includes a table that does not exist there yet. The next query may go to another member.
     peer.session.drop();
     peer.silentSince ??= performance.now();
-    peer.askAgainAt = performance.now() + peerRetryMs;
+    peer.retryAt = performance.now() + peerRetryMs;
     return null;
   }
 }

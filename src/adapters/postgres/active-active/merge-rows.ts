@@ -170,11 +170,11 @@ async function mergeWithoutTimeout(
   region: number,
   rows: readonly SentRow[],
 ) {
-  const begunAt = performance.now();
+  const startedAt = performance.now();
   await client.query("set statement_timeout = 0");
   try {
     const changed = await mergeBatch(client, table, region, rows, newMergeTuning());
-    const idleMaxMs = statementMaxMs + Math.ceil(2 * (performance.now() - begunAt));
+    const idleMaxMs = statementMaxMs + Math.ceil(2 * (performance.now() - startedAt));
     return changed.length === 0 ? [] : await mergeWithLock(client, table, region, changed, idleMaxMs);
   } finally {
     await client.query("reset statement_timeout");

@@ -249,10 +249,10 @@ export class Stream {
     const created = tables === this.#queriedTables ? null : client.query(changesFunction(tables));
     this.#queriedTables = tables;
     const query = client.query<ChangedRow>(changesSince(cursor, this.#intake.hasDeferredRows ? 0 : waitMs));
-    const answer = Promise.all([query, created]).then(([found]) => found);
+    const response = Promise.all([query, created]).then(([found]) => found);
     // The caller handles a rejection when it awaits the result.
-    answer.catch(() => undefined);
-    return { tables, cursor, askedAt: performance.now(), answer };
+    response.catch(() => undefined);
+    return { tables, cursor, askedAt: performance.now(), answer: response };
   }
 
   /** Follows table definitions and schema changes. */

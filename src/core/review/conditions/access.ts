@@ -99,9 +99,10 @@ export function trustConditions({
 
 export function describeRevocationList(authority: string, lateMs: SpanMs, region?: RegionName): string {
   const where = region === undefined ? "" : ` on the host of ${region}`;
-  return `the list of revoked certificates of "${authority}"${where} ${tellEnd(lateMs)}: ${lateMs <= 0 ? "no new connection between processes is accepted" : "after that no new connection between processes is accepted"}`;
+  return `the list of revoked certificates of "${authority}"${where} ${describeExpiry(lateMs)}: ${lateMs <= 0 ? "no new connection between processes is accepted" : "after that no new connection between processes is accepted"}`;
 }
 
 export const revocationListAdvice = "put the CA's newest revocation list into trust/revoked.pem on each host";
 
-const tellEnd = (lateMs: SpanMs) => (lateMs <= 0 ? "has expired" : `expires in ${describeSpan(lateMs)}`);
+const describeExpiry = (lateMs: SpanMs) =>
+  lateMs <= 0 ? "has expired" : `expires in ${describeSpan(lateMs)}`;

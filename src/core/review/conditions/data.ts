@@ -102,7 +102,7 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
         store.holding,
       ),
     );
-  const isStuck = isMissingCopies(store, view);
+  const isStuck = isMissingStandbys(store, view);
   if (isStuck)
     found.push(
       diagnostic(
@@ -176,15 +176,15 @@ export function memberConditions(
     .map((one) => {
       const { code, params } = one;
       // Unlike a reader or a delay, a pause blocks the replay without limit.
-      const hurtsNow = (code === "connections" && isFull(member)) || params.variant === "replay-paused";
-      return diagnostic(code, name, severityOn(one), ...apart(name, one), {
+      const hasImpact = (code === "connections" && isFull(member)) || params.variant === "replay-paused";
+      return diagnostic(code, name, severityOn(one), ...splitAdvice(name, one), {
         ...params,
-        ...(hurtsNow && { hurtsInMs: 0 }),
+        ...(hasImpact && { hurtsInMs: 0 }),
       });
     });
-  const isCopy = member.role === "standby" || member.state === "hung";
+  const isStandby = member.role === "standby" || member.state === "hung";
   // Without a primary there is nothing to stream from, and another condition says so. A new one was a standby when its agent spoke last.
-  if (isCopy && !member.streaming && primary !== null && primary.member !== name)
+  if (isStandby && !member.streaming && primary !== null && primary.member !== name)
     found.push(
       diagnostic(
         "not-streaming",
@@ -202,7 +202,7 @@ export function memberConditions(
 const resumeMayFail = 'a "conflict with recovery" error from the next command is harmless';
 
 /** What is wrong, which is the title of an alarm, and what to do about it. */
-function apart(name: string, { code, text, params }: Diagnostic): readonly [string, string] {
+function splitAdvice(name: string, { code, text, params }: Diagnostic): readonly [string, string] {
   const [wrong = text, ...remedy] = text.split(/; (?=to end it, |make room |start its consumer)/);
   // Whether a service reads from a standby on its own is not known here.
   return code === "replay-held"
@@ -224,18 +224,18 @@ export function walCopyConditions(
 ): readonly Diagnostic[] {
   if (!walCopy || (primary === null && !walCopy.streaming)) return [];
   const { region } = walCopy;
-  const tell = (code: string, text: string, advice?: string) => [
+  const report = (code: string, text: string, advice?: string) => [
     diagnostic(code, walCopy.name, unlessPlanned(view, hostOf(walCopy), "warning"), text, advice, { region }),
   ];
   if (!walCopy.streaming)
-    return tell(
+    return report(
       "not-streaming",
       `${walCopy.name} gets no WAL, so it cannot acknowledge commits if a member of ${name} fails now`,
       walCopy.because,
     );
   const { freePercent } = walCopy;
   if (freePercent === null || lowFreePercent <= freePercent) return [];
-  return tell(
+  return report(
     "disk",
     `${walCopy.name} keeps only the newest WAL, with ${freePercent} % of its disk free: a member that is offline cannot catch up from it`,
     `free space on the disk of its directory, on the host of ${walCopy.region}`,
@@ -243,7 +243,7 @@ export function walCopyConditions(
 }
 
 /** Others go on without the copies a moment later, or another region takes over. */
-function isMissingCopies(store: DataStoreView, view: StatusView): boolean {
+function isMissingStandbys(store: DataStoreView, view: StatusView): boolean {
   const { isStrict, stalled, durable } = store;
   return (
     isStrict === true &&
@@ -266,7 +266,7 @@ function isFull({
 /** By then it is no change of primary. */
 const archiveLateMs: SpanMs = 60_000;
 /** A folder or bucket has failed at least twice in a row by then: WAL is shipped every five seconds. */
-const placeLateMs: SpanMs = 15_000;
+const destinationLateMs: SpanMs = 15_000;
 /** The most that users of an archive would accept to lose. */
 const archivePageMs: SpanMs = 900_000;
 
@@ -276,7 +276,7 @@ export function archiveConditions(view: StatusView): readonly Diagnostic[] {
     const where = `the archive of ${dataStore} in ${place}`;
     const subject = `${dataStore}/${place}`;
     const found: Diagnostic[] = [];
-    const lateMs = archive.isPlaceFault ? placeLateMs : archiveLateMs;
+    const lateMs = archive.isPlaceFault ? destinationLateMs : archiveLateMs;
     if (problem !== "" && lateMs < (behindMs ?? archivePageMs))
       found.push(
         diagnostic(

@@ -57,8 +57,8 @@ export function regionConditions(view: StatusView): readonly Diagnostic[] {
     ...unreachedOf(view)
       .filter(([a, b]) => {
         const between = links.filter(({ from, to }) => [a, b].sort().join() === [from, to].sort().join());
-        const isWell = between.length > 0 && between.every(({ lostPercent }) => lostPercent < 50);
-        return !isWell && !between.some(({ isBad }) => isBad);
+        const isHealthy = between.length > 0 && between.every(({ lostPercent }) => lostPercent < 50);
+        return !isHealthy && !between.some(({ isBad }) => isBad);
       })
       .map(([a, b]) =>
         diagnostic(

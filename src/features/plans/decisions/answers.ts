@@ -11,7 +11,7 @@ export function isWaiting(progress: { readonly state: string } | undefined): boo
 }
 
 /** Returns the valid responses to a step's question. `undo` and `stop` apply to the whole run. */
-export function answersTo(run: Run, id: string): readonly RunResponse[] {
+export function allowedResponses(run: Run, id: string): readonly RunResponse[] {
   const now = run.progress[id];
   if (run.ended !== null || now?.state !== "asks") return [];
   const own: Readonly<Record<NonNullable<StepProgress["question"]>, readonly RunResponse[]>> = {
@@ -24,34 +24,35 @@ export function answersTo(run: Run, id: string): readonly RunResponse[] {
 }
 
 /** Returns the run after an operator's response, or the reason for rejecting the response. */
-export function answered(run: Run, given: OperatorResponse): Run | string {
+export function applyResponse(run: Run, given: OperatorResponse): Run | string {
   const { step: id, answer, by, why, at } = given;
   if (run.ended !== null) return `the run has finished: ${run.ended.because}`;
-  const told = { ...run, answers: [...run.answers, given].slice(-answersMax) };
-  const said = `${by}${why && `: ${why}`}`;
-  if (answer === "stop") return { ...told, ended: { how: "stopped", at, because: `stopped by ${said}` } };
+  const updated = { ...run, answers: [...run.answers, given].slice(-responsesMax) };
+  const attribution = `${by}${why && `: ${why}`}`;
+  if (answer === "stop")
+    return { ...updated, ended: { how: "stopped", at, because: `stopped by ${attribution}` } };
   if (answer === "undo")
-    return run.isBack ? "its steps are being rolled back already" : rolledBack(told, said, at);
-  const may = isWaiting(run.progress[id]) ? ["skip"] : answersTo(run, id);
+    return run.isBack ? "its steps are being rolled back already" : rolledBack(updated, attribution, at);
+  const may = isWaiting(run.progress[id]) ? ["skip"] : allowedResponses(run, id);
   if (may.length === 0) return `the step ${id} is not waiting for an operator`;
   if (!may.includes(answer)) return `the step ${id} accepts ${may.join(", ")}`;
   const before = run.progress[id] as StepProgress;
   const facts = { self: before.by, wall: at };
   const isOrder = run.steps.some((step) => step.id === id && step.act.kind === "approve");
   if (answer === "skip")
-    return withProgress(told, id, { state: "skipped", because: `skipped by ${said}` }, facts);
+    return withProgress(updated, id, { state: "skipped", because: `skipped by ${attribution}` }, facts);
   if (answer === "done" || (answer === "approve" && !isOrder)) {
     const step = run.steps.find((one) => one.id === id);
     const state = step?.until === undefined ? "done" : "ordered";
     return withProgress(
-      told,
+      updated,
       id,
-      { state, because: `${answer === "done" ? "done" : "approved"}, says ${said}` },
+      { state, because: `${answer === "done" ? "done" : "approved"}, says ${attribution}` },
       facts,
     );
   }
   const isOther = before.question === "failed";
-  const next = withProgress(told, id, { state: "ready", because: `requested by ${said}` }, facts);
+  const next = withProgress(updated, id, { state: "ready", because: `requested by ${attribution}` }, facts);
   return isOther
     ? {
         ...next,
@@ -63,4 +64,4 @@ export function answered(run: Run, given: OperatorResponse): Run | string {
     : next;
 }
 
-const answersMax = 200;
+const responsesMax = 200;

@@ -16,14 +16,14 @@ import type {
 import type { Topology } from "../../../core/model/topology.ts";
 import { agentsRunMaintenance, maintenanceNames, maintenanceSteps, whyNoMaintenance } from "./maintenance.ts";
 import {
+  drillEffects,
+  drillSteps,
   homeOf,
   inSequence,
   leaveEffects,
   leaveSteps,
   type PlanFacts,
   primaryRegionOf,
-  rehearseEffects,
-  rehearseSteps,
   returnEffects,
   returnSteps,
   serves,
@@ -79,8 +79,7 @@ export function expandPlan(facts: PlanFacts, name: string): ExpandedPlan | null 
     return { name, region, effects: leaveEffects(facts, region), steps: leaveSteps(facts, region) };
   if (region !== null && first === "return")
     return { name, region, effects: returnEffects(facts, region), steps: returnSteps(facts, region) };
-  if (name === drillPlanName)
-    return { name, region, effects: rehearseEffects(facts), steps: rehearseSteps(facts) };
+  if (name === drillPlanName) return { name, region, effects: drillEffects(facts), steps: drillSteps(facts) };
   const judging = inSequence(verificationSteps(facts.topology));
   if (name === verificationPlanName) return { name, region, effects: ["it changes nothing"], steps: judging };
   const written = writtenPlan(facts.topology, first);
@@ -202,7 +201,7 @@ function open(
     if (!together) begins = ends;
     const id = `${prefix}${name}`;
     const inner = innerOf(facts, act, region, `${id}/`, begins);
-    const made = inner?.steps ?? [
+    const expandedSteps = inner?.steps ?? [
       {
         ...rest,
         ...{ id, after: begins, act: actOf(facts, act as BareAct, region) },
@@ -210,9 +209,14 @@ function open(
       },
     ];
     const { only } = rest;
-    all.push(...(only === undefined ? made : inCase(made, only).map((step) => ({ ...step, only }))));
+    all.push(
+      ...(only === undefined
+        ? expandedSteps
+        : inCase(expandedSteps, only).map((step) => ({ ...step, only }))),
+    );
     // An omitted step never finishes, so nothing that depends on it would start.
-    const last = only === undefined ? (inner?.ends ?? [id]) : leftOf(made, only, inner?.ends ?? [id]);
+    const last =
+      only === undefined ? (inner?.ends ?? [id]) : leftOf(expandedSteps, only, inner?.ends ?? [id]);
     ends = together ? [...ends, ...last] : last;
   }
   return { steps: all, ends };

@@ -25,11 +25,11 @@ export function whyNotDone(act: StepAction, view: StatusView): string | null {
       // After maintenance, an edge that is late does not keep the primaries from returning.
       return act.maintenance ? "" : whyNotRouted(view, act);
     case "switchover":
-      return whyNotLed(view, act.dataStore, act.toRegion, act.from);
+      return primaryProblem(view, act.dataStore, act.toRegion, act.from);
     case "approve":
-      return whyNotLed(view, act.dataStore, null, act.from);
+      return primaryProblem(view, act.dataStore, null, act.from);
     case "failback":
-      return whyNotLed(view, act.dataStore, act.toMember ?? act.toRegion, null);
+      return primaryProblem(view, act.dataStore, act.toMember ?? act.toRegion, null);
     case "degrade": {
       const level = view.services.find(({ name }) => name === act.service)?.level;
       return level === act.level ? "" : `${act.service} is at level ${level ?? "unknown"}`;
@@ -50,7 +50,7 @@ export function whyNotDone(act: StepAction, view: StatusView): string | null {
 export function unmetReason(condition: Condition, view: StatusView): string | null {
   switch (condition.kind) {
     case "led-elsewhere":
-      return whyNotLed(view, condition.dataStore, null, condition.from);
+      return primaryProblem(view, condition.dataStore, null, condition.from);
     case "back":
       return notReadyReason(view, condition.region);
     case "served":
@@ -91,7 +91,7 @@ export function whyPaused(act: StepAction, view: StatusView): string {
 }
 
 /** `to` is a region or a member. Null means anywhere outside `from`. */
-function whyNotLed(view: StatusView, dataStore: string, to: string | null, from: Scope | null): string {
+function primaryProblem(view: StatusView, dataStore: string, to: string | null, from: Scope | null): string {
   const store = view.dataStores.find(({ name }) => name === dataStore);
   const primary = store?.phase === "committed" && !store.frozen ? store.primary : null;
   if (!primary) return `${dataStore} has no primary that accepts writes`;
@@ -139,16 +139,16 @@ function whyNotWhole({ regions, dataStores }: StatusView, besides: string): stri
         ? `${name} is drained`
         : `${name} is running a canary version`;
   }
-  const unled = dataStores.find(({ primary, phase }) => primary === null && phase !== "released");
-  return unled ? `${unled.name} has no primary` : "";
+  const withoutPrimary = dataStores.find(({ primary, phase }) => primary === null && phase !== "released");
+  return withoutPrimary ? `${withoutPrimary.name} has no primary` : "";
 }
 
 function whyNotServed(view: StatusView): string {
   const { dataStores, services, journeys = [] } = view;
-  const unled = dataStores.find(
+  const withoutPrimary = dataStores.find(
     (store) => store.phase !== "released" && (isUnserved(store, view) || isBlocked(store)),
   );
-  if (unled) return `writes to ${unled.name} are not served`;
+  if (withoutPrimary) return `writes to ${withoutPrimary.name} are not served`;
   const down = services.find(({ isDown }) => isDown);
   if (down) return `${down.name} responds in no region`;
   const failing = journeys.find(({ failed }) => failed > 0);

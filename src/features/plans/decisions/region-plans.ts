@@ -50,12 +50,12 @@ export function verificationSteps({ dataStores }: Topology): readonly Bare[] {
 /** Traffic moves first, so that in-flight requests finish next to their data. */
 export function leaveSteps({ topology, view }: PlanFacts, region: string): readonly PlanStep[] {
   // A data store whose home is this region stays in the plan after it has moved. Its step is then done.
-  const led = byImportance(topology).filter(
+  const stores = byImportance(topology).filter(
     (store) => primaryRegionOf(view, store.name) === region || homeOf(store) === region,
   );
   return inSequence([
     ...(serves(topology, region) ? [{ id: "requests", act: { kind: "drain", region } } as const] : []),
-    ...led.flatMap(({ name: dataStore }): readonly Bare[] => {
+    ...stores.flatMap(({ name: dataStore }): readonly Bare[] => {
       const needs = view.dataStores.find(({ name }) => name === dataStore)?.takeover?.needs;
       const taken: StepAction =
         needs === "approval"
@@ -114,15 +114,15 @@ export function returnEffects({ topology, view }: PlanFacts, region: string): re
 const servedThereWithinMs: SpanMs = 60_000;
 
 /** The drill is unattended, so a failure while moving away is rolled back. */
-export function rehearseSteps(facts: PlanFacts): readonly PlanStep[] {
-  const led = ledStores(facts);
+export function drillSteps(facts: PlanFacts): readonly PlanStep[] {
+  const stores = storesWithPrimary(facts);
   return inSequence([
-    ...led.map(({ dataStore, from }) => ({
+    ...stores.map(({ dataStore, from }) => ({
       ...{ id: dataStore, otherwise: "undo" as const },
       act: { kind: "switchover", dataStore, from, toRegion: null } as const,
     })),
     { ...servedStep, id: "served-there", withinMs: servedThereWithinMs, otherwise: "undo" },
-    ...led.map(({ dataStore, from }) => ({
+    ...stores.map(({ dataStore, from }) => ({
       id: `${dataStore}-back`,
       act: { kind: "failback", dataStore, toRegion: from } as const,
     })),
@@ -130,16 +130,16 @@ export function rehearseSteps(facts: PlanFacts): readonly PlanStep[] {
   ]);
 }
 
-export function rehearseEffects(facts: PlanFacts): readonly string[] {
+export function drillEffects(facts: PlanFacts): readonly string[] {
   return [
-    ...ledStores(facts).map(
+    ...storesWithPrimary(facts).map(
       ({ dataStore, from }) => `writes to ${dataStore} pause twice: the primary leaves ${from} and returns`,
     ),
     ...facts.view.dataStores.flatMap(lostBySwitchover),
   ];
 }
 
-function ledStores({ topology, view }: PlanFacts) {
+function storesWithPrimary({ topology, view }: PlanFacts) {
   return byImportance(topology).flatMap(({ name: dataStore }) => {
     const from = primaryRegionOf(view, dataStore);
     return from === undefined ? [] : [{ dataStore, from }];
@@ -178,8 +178,8 @@ function homeStores(topology: Topology, region: string): readonly string[] {
 function byImportance({ dataStores, services }: Topology): readonly DataStore[] {
   const tierOf = ({ name }: DataStore) =>
     Math.min(...services.flatMap((one) => (one.dataStores.includes(name) ? [one.tier] : [])));
-  const led = dataStores.filter(({ shared }) => !shared);
-  return led.toSorted((a, b) => (tierOf(a) === tierOf(b) ? 0 : tierOf(a) - tierOf(b)));
+  const stores = dataStores.filter(({ shared }) => !shared);
+  return stores.toSorted((a, b) => (tierOf(a) === tierOf(b) ? 0 : tierOf(a) - tierOf(b)));
 }
 
 function requestEffects({ services }: StatusView, region: string): readonly string[] {

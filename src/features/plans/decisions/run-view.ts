@@ -2,7 +2,7 @@
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { Run, RunStepView, RunSummary, RunView } from "../../../core/model/run.ts";
 import type { WallMs } from "../../../core/model/time.ts";
-import { answersTo } from "./answers.ts";
+import { allowedResponses } from "./answers.ts";
 import { describeStep } from "./step-description.ts";
 
 export function viewRun(run: Run): RunView {
@@ -21,7 +21,7 @@ export function viewRun(run: Run): RunView {
         at: now?.at ?? null,
         endedAt: now?.endedAt ?? null,
         because: now?.waitsFor ? `not yet: ${now.waitsFor.because}` : (now?.because ?? ""),
-        answers: answersTo(run, step.id),
+        answers: allowedResponses(run, step.id),
       };
     }),
   };
@@ -29,11 +29,11 @@ export function viewRun(run: Run): RunView {
 
 export function briefOf(run: Run): RunSummary {
   const { id, plan, by, at, now, steps } = viewRun(run);
-  const asks = steps.flatMap((step) => (step.state === "asks" ? [askedText(step)] : []));
-  return { id, plan, by, at, now, asks };
+  const prompts = steps.flatMap((step) => (step.state === "asks" ? [promptText(step)] : []));
+  return { id, plan, by, at, now, asks: prompts };
 }
 
-export function askedText({ text, because }: Pick<RunStepView, "text" | "because">): string {
+export function promptText({ text, because }: Pick<RunStepView, "text" | "because">): string {
   return because === "" || text.includes(because) ? text : `${text}: ${because}`;
 }
 
@@ -68,6 +68,6 @@ export function stepText(step: RunStepView): string {
   const took = at === null || endedAt === null ? "" : `, ${describeSpan(Math.max(0, endedAt - at))}`;
   const who = region === "" || state === "open" ? "" : ` (${region}${took})`;
   return state === "asks"
-    ? `waits for an operator: ${askedText(step)}`
+    ? `waits for an operator: ${promptText(step)}`
     : `${text}${who}${because && `: ${because}`}`;
 }

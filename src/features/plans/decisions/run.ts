@@ -59,14 +59,14 @@ export type Effect =
 
 const withinMs: SpanMs = 600_000;
 /** Another agent may be able to do it or to measure it, or is just starting. */
-const nobodyAfterMs: SpanMs = 15_000;
+const unclaimedAfterMs: SpanMs = 15_000;
 /** A command's effect may take this long to show. */
 const showsWithinMs: SpanMs = 30_000;
 
 /**
  * How often a step reports to operators what it is waiting for. Each report is a write to the control store.
  */
-const tellEveryMs: SpanMs = 10_000;
+const reportEveryMs: SpanMs = 10_000;
 
 /** The text is part of the stored format: agents before 0.4.0 write it without the code, and compare it. */
 export const alreadyDone = { code: "already-done", because: "the condition was already met" } as const;
@@ -134,21 +134,27 @@ function measuring(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   if (paused !== "") return write(run, step, { state: "ready", because: paused }, facts);
   if (why === "") return write(run, step, { state: "done", because: "" }, facts);
   // The agent that measures it knows the reason, so it goes first.
-  const limitMs = (step.withinMs ?? withinMs) + (isMeasured ? 0 : nobodyAfterMs);
+  const limitMs = (step.withinMs ?? withinMs) + (isMeasured ? 0 : unclaimedAfterMs);
   if (isLost || limitMs <= facts.seenForMs(id))
-    return asking(run, step, "failed", isMeasured ? why : "no agent could check the condition", facts);
+    return promptOperator(
+      run,
+      step,
+      "failed",
+      isMeasured ? why : "no agent could check the condition",
+      facts,
+    );
   const now = run.progress[id] as StepProgress;
   const quietMs = now.waitsFor ? Math.abs(facts.wall - now.waitsFor.at) : facts.seenForMs(id);
-  if (!isMeasured || why === now.waitsFor?.because || quietMs < tellEveryMs) return null;
-  const told = { ...now, waitsFor: { because: why, at: facts.wall } };
-  return { kind: "write", run: { ...run, progress: { ...run.progress, [id]: told } } };
+  if (!isMeasured || why === now.waitsFor?.because || quietMs < reportEveryMs) return null;
+  const update = { ...now, waitsFor: { because: why, at: facts.wall } };
+  return { kind: "write", run: { ...run, progress: { ...run.progress, [id]: update } } };
 }
 
 function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   const { act } = step;
   const isWanted = run.progress[step.id]?.state === "ready";
-  if (act.kind === "person") return asking(run, step, "person", act.text, facts);
-  if (act.kind === "approval") return asking(run, step, "approval", act.text, facts);
+  if (act.kind === "person") return promptOperator(run, step, "person", act.text, facts);
+  if (act.kind === "approval") return promptOperator(run, step, "approval", act.text, facts);
   // RUN-7
   const paused = run.isBack ? "" : whyPaused(act, facts.view);
   if (paused !== "") return isWanted ? null : write(run, step, { state: "ready", because: paused }, facts);
@@ -157,7 +163,7 @@ function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   if (!("maintenance" in act) && whyNotDone(act, facts.view) === "")
     return write(run, step, { state: "ordered", ...alreadyDone }, facts);
   if (act.kind === "approve" && !isWanted)
-    return asking(run, step, "approval", `the failover of ${act.dataStore}`, facts);
+    return promptOperator(run, step, "approval", `the failover of ${act.dataStore}`, facts);
   return performing(run, step, facts);
 }
 
@@ -167,7 +173,9 @@ function performing(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   const why = facts.whyNotHere(step.act);
   if (why === "")
     return { kind: "perform", run: withProgress(run, step.id, { state: "begun", because: "" }, facts), step };
-  return nobodyAfterMs <= facts.seenForMs(step.id) ? asking(run, step, "failed", why, facts) : null;
+  return unclaimedAfterMs <= facts.seenForMs(step.id)
+    ? promptOperator(run, step, "failed", why, facts)
+    : null;
 }
 
 /** RUN-2 */
@@ -182,7 +190,7 @@ function settling(run: Run, step: PlanStep, now: StepProgress, facts: RunFacts):
   if (step.until !== undefined && facts.seenForMs(step.id) < showsWithinMs) return null;
   const [region] = now.by.split("/");
   const because = `the agent of ${region} stopped during this step, so its outcome is unknown`;
-  return asking(run, step, "unknown", because, facts);
+  return promptOperator(run, step, "unknown", because, facts);
 }
 
 /** Returns an empty string if the step is done, or null if that cannot be determined. */
@@ -232,16 +240,20 @@ export function withEffect(run: Run, step: PlanStep, by: string, effect: Effect,
 
 /** RUN-3, unless its author wants the run rolled back or stopped. */
 function failed(run: Run, step: PlanStep, because: string, facts: Pick<RunFacts, "self" | "wall">): Run {
-  const asks = withProgress(run, step.id, { state: "asks", question: "failed", because }, facts);
+  const awaitingOperator = withProgress(run, step.id, { state: "asks", question: "failed", because }, facts);
   if (step.otherwise === "stop" && !run.isBack)
-    return { ...asks, ended: { how: "stopped", at: facts.wall, because } };
+    return { ...awaitingOperator, ended: { how: "stopped", at: facts.wall, because } };
   return step.otherwise === "undo" && !run.isBack
-    ? rolledBack(asks, `the plan's failure policy, since ${step.id} failed: ${because}`, facts.wall)
-    : asks;
+    ? rolledBack(
+        awaitingOperator,
+        `the plan's failure policy, since ${step.id} failed: ${because}`,
+        facts.wall,
+      )
+    : awaitingOperator;
 }
 
 /** RUN-3 */
-function asking(
+function promptOperator(
   run: Run,
   step: PlanStep,
   question: NonNullable<StepProgress["question"]>,
@@ -252,34 +264,34 @@ function asking(
   return write(run, step, { state: "asks", question, because }, facts);
 }
 
-type Told = Pick<StepProgress, "state" | "because" | "code" | "question">;
+type ProgressUpdate = Pick<StepProgress, "state" | "because" | "code" | "question">;
 
-function write(run: Run, step: PlanStep, told: Told, facts: RunFacts): RunMove {
-  return { kind: "write", run: withProgress(run, step.id, told, facts) };
+function write(run: Run, step: PlanStep, update: ProgressUpdate, facts: RunFacts): RunMove {
+  return { kind: "write", run: withProgress(run, step.id, update, facts) };
 }
 
 export function withProgress(
   run: Run,
   id: string,
-  told: Told,
+  update: ProgressUpdate,
   { self, wall }: Pick<RunFacts, "self" | "wall">,
 ): Run {
   const before = run.progress[id];
   const next: StepProgress = {
     ...{ by: self, tries: before?.tries ?? 1, at: before?.at ?? wall },
     // Any agent may measure the result, so keep the name of the one that performed the step.
-    ...(before && told.state !== "begun" && { by: before.by }),
-    ...told,
-    ...(told.because === "" &&
+    ...(before && update.state !== "begun" && { by: before.by }),
+    ...update,
+    ...(update.because === "" &&
       before &&
-      told.state === "done" && { because: before.because, ...(before.code && { code: before.code }) }),
-    ...((told.state === "done" || told.state === "skipped") && { endedAt: wall }),
+      update.state === "done" && { because: before.because, ...(before.code && { code: before.code }) }),
+    ...((update.state === "done" || update.state === "skipped") && { endedAt: wall }),
   };
   return { ...run, progress: { ...run.progress, [id]: next } };
 }
 
 /** Adds steps that roll back the started steps in reverse order. */
-export function rolledBack(run: Run, said: string, wall: WallMs): Run {
+export function rolledBack(run: Run, message: string, wall: WallMs): Run {
   const isDoing = ({ id }: PlanStep) => run.progress[id]?.state === "begun";
   const back: PlanStep[] = [];
   let before = run.steps.filter(isDoing).map(({ id }) => id);
@@ -301,7 +313,12 @@ export function rolledBack(run: Run, said: string, wall: WallMs): Run {
     .filter((step) => !isOver(run.progress[step.id]) && !isDoing(step))
     .reduce(
       (next, { id }) =>
-        withProgress(next, id, { state: "skipped", because: `rolled back by ${said}` }, { self: "", wall }),
+        withProgress(
+          next,
+          id,
+          { state: "skipped", because: `rolled back by ${message}` },
+          { self: "", wall },
+        ),
       run,
     );
   return { ...skipped, isBack: true, steps: [...run.steps, ...back] };

@@ -72,7 +72,7 @@ function actWords(act: StepAction, reason: string): StepDescription {
       return {
         text: `Hand ${dataStore} over to ${toRegion ?? "another region"}`,
         command: `holdfast switchover ${dataStore}${toRegion === null ? "" : ` --to ${toRegion}`} --reason ${reason}`,
-        until: ledText(dataStore, toRegion, from),
+        until: primaryText(dataStore, toRegion, from),
         undo: `holdfast failback ${dataStore}${from === null ? "" : ` --to ${from}`} --reason ${reason}`,
         who: who("switchover"),
       };
@@ -81,7 +81,7 @@ function actWords(act: StepAction, reason: string): StepDescription {
       return {
         text: `Approve the failover of ${act.dataStore}`,
         command: `holdfast approve ${act.dataStore} --reason ${reason}`,
-        until: ledText(act.dataStore, null, act.from),
+        until: primaryText(act.dataStore, null, act.from),
         undo: null,
         who: who("approve"),
       };
@@ -89,7 +89,7 @@ function actWords(act: StepAction, reason: string): StepDescription {
       return {
         text: `Give ${act.dataStore} back to ${act.toRegion}`,
         command: `holdfast failback ${act.dataStore} --to ${act.toRegion} --reason ${reason}`,
-        until: ledText(act.dataStore, act.toRegion, null),
+        until: primaryText(act.dataStore, act.toRegion, null),
         undo: `holdfast switchover ${act.dataStore} --reason ${reason}`,
         who: who("failback"),
       };
@@ -133,7 +133,7 @@ function actWords(act: StepAction, reason: string): StepDescription {
     case "wait":
       return {
         text: waitText(act.for),
-        command: lookCommand(act.for),
+        command: checkCommand(act.for),
         until: conditionText(act.for),
         undo: null,
         who: who("see"),
@@ -143,7 +143,7 @@ function actWords(act: StepAction, reason: string): StepDescription {
   }
 }
 
-function ledText(dataStore: string, to: string | null, from: string | null): string {
+function primaryText(dataStore: string, to: string | null, from: string | null): string {
   return `${to ?? (from === null ? "a region" : `a region other than ${from}`)} has the primary of ${dataStore}, and accepts writes`;
 }
 
@@ -175,7 +175,7 @@ function quoted(text: string): string {
 /**
  * Returns the command with which an operator checks the condition, or an empty string if this host has none.
  */
-function lookCommand(condition: Condition): string {
+function checkCommand(condition: Condition): string {
   switch (condition.kind) {
     case "prometheus": {
       const place = `${withoutCredentials(condition.url).replace(/\/+$/, "")}/api/v1/query`;
@@ -207,7 +207,7 @@ function waitText(condition: Condition): string {
 export function conditionText(condition: Condition): string {
   switch (condition.kind) {
     case "led-elsewhere":
-      return ledText(condition.dataStore, null, condition.from);
+      return primaryText(condition.dataStore, null, condition.from);
     case "back":
       return `the agent of ${condition.region} reports, its standbys stream, and its services respond`;
     case "served":

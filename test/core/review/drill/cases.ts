@@ -2,7 +2,7 @@
 import type { DrainView, StatusView } from "../../../../src/core/model/status.ts";
 import type { DataStore } from "../../../../src/core/model/topology.ts";
 import type { DrillRefusal } from "../../../../src/core/review/drill-admission.ts";
-import type { CourseFacts } from "../../../../src/core/review/drill-course.ts";
+import type { DrillProgressFacts } from "../../../../src/core/review/drill-course.ts";
 import { emptyTimeline, type IncidentRecord } from "../../../../src/core/review/incident.ts";
 import {
   crash,
@@ -17,7 +17,7 @@ import {
   withStore,
 } from "./world.ts";
 
-export const facts: CourseFacts = {
+export const facts: DrillProgressFacts = {
   ...{ topology, view, order: crash, boot: "first" },
   ...{ isInjector: false, elapsedMs: 0, incidents: [] },
 };
@@ -41,7 +41,7 @@ const notStreaming = { members: store.members.map((one) => ({ ...one, streaming:
 const silent = withRegion("east", { agentAlive: false });
 
 export const admissions: Readonly<
-  Record<string, readonly [Partial<CourseFacts>, DrillRefusal["code"] | null]>
+  Record<string, readonly [Partial<DrillProgressFacts>, DrillRefusal["code"] | null]>
 > = {
   "a crash, all is well": [{}, null],
   "errors, all is well": [{ order: errors }, null],
@@ -86,7 +86,7 @@ const elsewhere = { ...view, region: "east" };
 const notBack = { ...crashed, view: withStore({ epoch: 4, ...notStreaming }), incidents: [failover(900)] };
 
 /** The step, or the code and outcome of a stop. */
-export const steps: Readonly<Record<string, readonly [Partial<CourseFacts>, string]>> = {
+export const steps: Readonly<Record<string, readonly [Partial<DrillProgressFacts>, string]>> = {
   "the region's agent injects": [{}, "inject"],
   "another agent does not": [{ view: elsewhere }, "continue"],
   "a restarted agent does not": [{ boot: "second" }, "not-injected unproven"],

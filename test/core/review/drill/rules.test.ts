@@ -65,7 +65,7 @@ const mutants: readonly (readonly [string, string])[] = [
   ["elapsedMs < order.forMs", "true"],
   ["hostOf(view) === hostOf(order) && !isInjector", "false"],
   ['if (lack !== null) return stop("redundancy"', 'if (false) return stop("redundancy"'],
-  ["held && !passingBrakes", "false && !passingBrakes"],
+  ["held && !transientSafeguards", "false && !transientSafeguards"],
   ["Math.min(order.forMs, limitMs)", "order.forMs"],
   ["Math.min(order.forMs, limitMs)", "limitMs"],
   ["isInjector ? 0 : graceMs", "isInjector ? 0 : Infinity"],

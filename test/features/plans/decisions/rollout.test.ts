@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Run } from "../../../../src/core/model/run.ts";
-import { answered } from "../../../../src/features/plans/decisions/answers.ts";
+import { applyResponse } from "../../../../src/features/plans/decisions/answers.ts";
 import { inSequence } from "../../../../src/features/plans/decisions/region-plans.ts";
 import { nextMove, type RunFacts } from "../../../../src/features/plans/decisions/run.ts";
 import { viewRun } from "../../../../src/features/plans/decisions/run-view.ts";
@@ -76,12 +76,12 @@ test("a step that waits says what for, in few writes, and a person may skip it b
   assert.equal(after(told, { trial: "on" }, few(4), 11_000), told);
   assert.equal(viewRun(after(told, { trial: "on" }, "", 12_000)).steps[0]?.because, "");
   const given = { step: "bake", by: "lead", why: "it is a hotfix", at: 1 };
-  assert.equal(answered(told, { ...given, answer: "done" }), "the step bake accepts skip");
+  assert.equal(applyResponse(told, { ...given, answer: "done" }), "the step bake accepts skip");
   assert.equal(
-    answered(told, { ...given, step: "all", answer: "skip" }),
+    applyResponse(told, { ...given, step: "all", answer: "skip" }),
     "the step all is not waiting for an operator",
   );
-  const skipped = answered(told, { ...given, answer: "skip" }) as Run;
+  const skipped = applyResponse(told, { ...given, answer: "skip" }) as Run;
   assert.deepEqual(statesOf(after(skipped, { trial: "on" }, few(4))), ["skipped", "begun"]);
 });
 
@@ -89,6 +89,9 @@ test("a version whose step was skipped after its order is taken back with the re
   const ordered = { state: "ordered", by: "east/1", tries: 1, at: 1, because: "" } as const;
   const run = { ...runWith("done"), progress: { ...runWith("done").progress, all: ordered } };
   const given = { step: "all", by: "lead", why: "an edge is late", at: 1 };
-  const back = answered(answered(run, { ...given, answer: "skip" }) as Run, { ...given, answer: "undo" });
+  const back = applyResponse(applyResponse(run, { ...given, answer: "skip" }) as Run, {
+    ...given,
+    answer: "undo",
+  });
   assert.deepEqual((back as Run).steps[2]?.act, { kind: "undrain", ...there });
 });

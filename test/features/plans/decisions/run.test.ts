@@ -4,7 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { PlanStep, StepAction } from "../../../../src/core/model/plan.ts";
 import type { Run, RunResponse } from "../../../../src/core/model/run.ts";
-import { answered, answersTo } from "../../../../src/features/plans/decisions/answers.ts";
+import { allowedResponses, applyResponse } from "../../../../src/features/plans/decisions/answers.ts";
 import { inSequence } from "../../../../src/features/plans/decisions/region-plans.ts";
 import {
   isOver,
@@ -140,9 +140,9 @@ class World {
 
   answer(choose: (may: readonly RunResponse[]) => RunResponse | undefined): boolean {
     for (const { id } of this.run.steps) {
-      const answer = choose(answersTo(this.run, id));
+      const answer = choose(allowedResponses(this.run, id));
       if (answer === undefined) continue;
-      const next = answered(this.run, { step: id, answer, by: "lead", why: "", at: 1 });
+      const next = applyResponse(this.run, { step: id, answer, by: "lead", why: "", at: 1 });
       this.run = typeof next === "string" ? assert.fail(next) : next;
       return true;
     }
@@ -269,12 +269,12 @@ test("what is taken back is taken back last first, and a run that is stopped sta
   assert.deepEqual([world.sights.leader, world.sights.drained], ["west", {}]);
   assert.equal(undoOf({ id: "x", after: [], act: served }, world.run), null);
 
-  const stopped = answered(runOf(), { step: "", answer: "stop", by: "lead", why: "false alarm", at: 2 });
+  const stopped = applyResponse(runOf(), { step: "", answer: "stop", by: "lead", why: "false alarm", at: 2 });
   assert.equal(
     typeof stopped === "string" ? stopped : stopped.ended?.because,
     "stopped by lead: false alarm",
   );
-  const unasked = answered(runOf(), { step: "stop", answer: "again", by: "lead", why: "", at: 2 });
+  const unasked = applyResponse(runOf(), { step: "stop", answer: "again", by: "lead", why: "", at: 2 });
   assert.match(typeof unasked === "string" ? unasked : "", /is not waiting for an operator/);
 });
 

@@ -119,7 +119,7 @@ test("a provider that wants a secret of every client gets it from the agent, and
     const say = (line: string) => {
       browsing = browse(line.replace(/^Open /, ""), "sre@example.com");
     };
-    const body = await logInAtProvider({ ...place, how: "browser", say });
+    const body = await logInAtProvider({ ...place, how: "browser", report: say });
     await browsing;
     return await west.send("POST", "/v1/login", { "content-type": "application/json" }, body);
   };
