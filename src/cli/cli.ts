@@ -1,4 +1,4 @@
-/** The command line: one file a command, one line a command here. */
+/** The CLI's entry point: loads and runs the requested command. */
 import { Command, CommanderError, Help, Option } from "commander";
 import { version } from "../core/model/version.ts";
 import { commands, registerIn } from "./command-groups.ts";
@@ -24,10 +24,10 @@ const program = new Command("holdfast")
   .configureOutput({
     writeOut: (text) => void process.stdout.write(wrapProse(text, process.stdout.columns ?? 80)),
   })
-  // Commands inherit it: a wrong command line ends with 2, not with commander's 1.
+  // Commands inherit this, so that a usage error exits with 2 instead of commander's 1.
   .exitOverride();
 
-// In place: the lab starts this process again with the same arguments.
+// Modified in place, because the lab restarts this process with the same arguments.
 process.argv.splice(2, Number.POSITIVE_INFINITY, ...withoutNoun(process.argv.slice(2)));
 const [requested = "", next = ""] = process.argv.slice(2);
 // Otherwise `upgrade` would take the option --to of its subcommand.
@@ -41,10 +41,10 @@ if (suggestion !== null) {
   );
   process.exit(exit.usage);
 }
-// The completion of a shell knows all of them.
+// Shell completion needs all commands.
 await registerIn(program, (name) => !isKnown || name === requested || requested === "completion");
 addNoun(requested === "help" ? next : requested);
-// After the commands were added, which would inherit it.
+// Set after the commands are added, so that they do not inherit it.
 program.configureHelp({ formatHelp: () => overview(program.description()) });
 addVersionOption(program.commands);
 guardRepeatedOptions(program);
@@ -52,7 +52,7 @@ program.hook("preAction", async (_program, command) => {
   const hasDirectories = command.options.some(({ long }) =>
     /^--(state-dir|secrets-dir|topology)$/.test(long ?? ""),
   );
-  // Loaded only then: other commands must start quickly.
+  // Imported lazily, so that other commands start quickly.
   if (hasDirectories) (await import("./topology/host-directories.ts")).applyHostDirectories(command);
 });
 
@@ -67,7 +67,7 @@ function addNoun(noun: string): void {
       .description(program.commands.find((one) => one.name() === commandOf(word))?.description() ?? "");
 }
 
-/** Of every command: `holdfast fencer --version` is what one types who wonders what a unit runs. */
+/** Adds `--version` to every command, so that `holdfast fencer --version` shows what a unit runs. */
 function addVersionOption(all: readonly Command[]): void {
   for (const command of all) {
     command.addOption(new Option("--version").hideHelp());
@@ -82,7 +82,7 @@ function addVersionOption(all: readonly Command[]): void {
 process.stdout.on("error", onOutputError);
 process.stderr.on("error", () => undefined);
 
-/** A command without readers has nothing left to do. A process that serves goes on, also with a full disk for its log. */
+/** Exits when output cannot be written. Servers keep running, even if their log's disk is full. */
 function onOutputError(error: NodeJS.ErrnoException): void {
   if (isServer) return;
   // `holdfast schema | head`: the reader has seen enough.
@@ -97,6 +97,6 @@ try {
   if (hasFailed && isServer) process.exit();
 } catch (error) {
   if (!(error instanceof CommanderError)) throw error;
-  // Help and version are no errors; commander has said the rest.
+  // Help and version are not errors. Commander has already printed any other message.
   exitWith(error.exitCode === 0 ? exit.ok : exit.usage);
 }

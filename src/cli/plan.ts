@@ -1,4 +1,4 @@
-/** The plan of `holdfast apply`, for people and as JSON. */
+/** The plan of `holdfast apply`, as text and as JSON. */
 
 import { localEtcdMember, membersOnlyIn } from "../agent/process/local-etcd-member.ts";
 import { placementChanges } from "../agent/status/placement-changes.ts";
@@ -24,17 +24,17 @@ import { processesIn } from "./setup/processes.ts";
 
 export interface Plan {
   readonly changes: readonly Change[];
-  /** Why it cannot be applied; empty: it can. */
+  /** The reasons why it cannot be applied, if any. */
   readonly refused: readonly string[];
-  /** What gets worse with it. */
+  /** The guarantees that it weakens. */
   readonly costs: readonly string[];
   /** The services whose requests go elsewhere, with the latency to expect. */
   readonly placement: readonly string[];
-  /** What stays although it is taken back. */
+  /** The effects that a rollback does not undo. */
   readonly lasting: readonly string[];
-  /** Packages and folders that hosts lack for it: their members go without. */
+  /** Packages and directories that hosts lack. Their members run without them. */
   readonly missing: readonly string[];
-  /** Commands for hosts whose processes cannot take the change while they run. */
+  /** Commands for hosts whose processes cannot apply the change while running. */
   readonly byHand: readonly ManualSteps[];
 }
 
@@ -44,7 +44,7 @@ interface ManualSteps {
   readonly because: string;
 }
 
-/** `lacks`: of all hosts that have said so. */
+/** `unmet` has the unmet requirements that hosts have reported. */
 export function planOf(
   before: Topology,
   after: Topology,
@@ -75,7 +75,7 @@ export function planOf(
   };
 }
 
-/** What a whole host needs. */
+/** Returns the manual steps that affect a whole host. */
 function hostWork(before: Topology, after: Topology): readonly ManualSteps[] {
   const { joining, leaving } = hostChanges(before, after);
   const membersOf = (region: string) =>
@@ -102,7 +102,7 @@ function hostWork(before: Topology, after: Topology): readonly ManualSteps[] {
   ];
 }
 
-/** A member of etcd moves between hosts that keep running. */
+/** Returns the manual steps to move an etcd member between running hosts. */
 function etcdWork(before: Topology, after: Topology): readonly ManualSteps[] {
   return [
     ...membersOnlyIn(after, before).map(({ name }) => ({

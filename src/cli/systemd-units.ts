@@ -1,8 +1,8 @@
 /**
- * Systemd units, filled with the paths of this installation.
+ * Generates systemd units with this installation's paths.
  *
- * The first line of each carries a digest of the rest. It tells a unit that a person has changed from one that an older
- * version of Holdfast wrote.
+ * A unit's first line has a digest of the rest, which distinguishes a manually edited unit from one that an
+ * older version wrote.
  */
 
 import { createHash } from "node:crypto";
@@ -18,7 +18,7 @@ export const unitNames = ["fencer", "agent", "edge", "backup", "etcd"] as const;
 export type UnitName = (typeof unitNames)[number];
 
 export interface UnitPaths {
-  /** null: each host says it in /etc/holdfast/region. */
+  /** If null, each host reads its region from /etc/holdfast/region. */
   readonly region: string | null;
   readonly topology: string;
   readonly stateDir: string;
@@ -29,7 +29,7 @@ export interface UnitPaths {
 
 export const edgeUser = "holdfast-edge";
 
-/** Of Node. */
+/** The arguments for Node that start the edge. */
 export const edgeArguments = (config: string) => [programFile("src/edge/main.ts"), "--config", config];
 
 export interface Unit {
@@ -78,10 +78,10 @@ export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
   });
 }
 
-/** Where systemd reads the units of a host's owner. */
+/** The directory for an administrator's units. */
 export const unitDirectory = "/etc/systemd/system";
 
-/** Files of all units in the folder that Holdfast wrote, also of those that a person changed since. */
+/** Lists the unit files that Holdfast wrote, including those edited since. */
 export function installedUnits(directory: string): readonly string[] {
   const files = existsSync(directory) ? readdirSync(directory) : [];
   return files.filter(
@@ -91,7 +91,7 @@ export function installedUnits(directory: string): readonly string[] {
   );
 }
 
-/** What the installed units say of their host, so that it gets the same ones after an upgrade. */
+/** Reads the host's settings from its installed units, so that an upgrade preserves them. */
 export function installedPaths(directory: string): Partial<UnitPaths> {
   const file = ["agent", "edge", "fencer"]
     .map((name) => join(directory, `holdfast-${name}.service`))
@@ -130,7 +130,7 @@ function markOf(file: string, text: string): string {
 
 export type Installed = "absent" | "current" | "outdated" | "changed";
 
-/** `changed`: not, or not any more, what Holdfast wrote. */
+/** `changed` means that the file differs from what Holdfast wrote. */
 export function findInstalled({ file, text }: Unit, directory: string): Installed {
   const path = join(directory, file);
   if (!existsSync(path)) return "absent";
@@ -140,7 +140,7 @@ export function findInstalled({ file, text }: Unit, directory: string): Installe
   return first === markOf(file, rest.join("\n")) ? "outdated" : "changed";
 }
 
-/** A folder on the way to what the units start that their user may not enter, such as the home of the person who installed it. */
+/** Finds a parent directory of the programs that the units' user cannot enter, such as the installing user's home. */
 export function findInaccessibleDirectory(): string | null {
   for (const path of [process.execPath, packageDirectory])
     for (let directory = dirname(path); directory !== "/"; directory = dirname(directory))
@@ -148,7 +148,7 @@ export function findInaccessibleDirectory(): string | null {
   return null;
 }
 
-/** What was changed by hand is kept beside it; systemd reads no file of that name. */
+/** Keeps a manually edited unit as a backup, under a name that systemd ignores. */
 export function installUnit(unit: Unit, directory: string): void {
   const path = join(directory, unit.file);
   if (findInstalled(unit, directory) === "changed") writeFileSync(`${path}.old`, readFileSync(path));

@@ -1,4 +1,4 @@
-/** Small parts that several pages share: marks with a shape and a colour, ages, commands to copy. */
+/** Shared components: status icons, relative times, and commands to copy. */
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type Content, html } from "./html.ts";
@@ -12,17 +12,17 @@ const marks: Readonly<Record<Tone, readonly [name: string, shape: string]>> = {
   quiet: ["unknown", "M5 8h6"],
 };
 
-/** A mark that does not depend on colour, with a word for screen readers. */
+/** An icon that does not depend on colour, with a label for screen readers. */
 export function StatusIcon({ tone, title }: { readonly tone: Tone; readonly title?: string }): VNode {
   return html`<svg class="mark ${tone}" viewBox="0 0 16 16" role="img" aria-label=${title ?? marks[tone][0]}>
     <circle cx="8" cy="8" r="7.2" /><path d=${marks[tone][1]} />
   </svg>`;
 }
 
-/** Parts of the page that are drawn again together, and the hook by which one joins them. */
+/** Returns a function that re-renders a group of components, and the hook that subscribes to it. */
 export function redrawn(): readonly [all: () => void, useRedraw: (textOf?: () => string) => void] {
   const parts = new Set<() => void>();
-  // With `textOf` only when that has changed.
+  // With `textOf`, the component re-renders only when that text changes.
   const useRedraw = (textOf?: () => string) => {
     const [, set] = useState<unknown>(textOf);
     const latest = useRef(textOf);
@@ -38,12 +38,12 @@ export function redrawn(): readonly [all: () => void, useRedraw: (textOf?: () =>
 
 const [tick, useSeconds] = redrawn();
 
-/** Draws again each second, all parts at the same moment. */
+/** Re-renders all subscribed components together, once a second. */
 export { tick, useSeconds };
 
 let aheadMs = 0;
 
-/** By the clock of the agent, which dates all that is shown: that of this browser may be wrong. */
+/** Returns the time by the agent's clock, which produced all timestamps. The browser's clock may be wrong. */
 export function agentNow(): number {
   return Date.now() + aheadMs;
 }
@@ -52,7 +52,7 @@ export function setAgentClock(saidAt: number): void {
   aheadMs = saidAt - Date.now();
 }
 
-/** `at`: since 1970. Draws itself again when its words change. */
+/** Shows the age of the Unix time `at`, and re-renders when the text changes. */
 export function Ago({ at }: { readonly at: number }): VNode {
   useSeconds(() => agoOf(at));
   return html`<time datetime=${new Date(at).toISOString()} title=${timeOf(at)}>${agoOf(at)}</time>`;
@@ -91,7 +91,7 @@ export function Command({ line }: { readonly line: string }): VNode {
   return html`<span class="command"><code>${line}</code> <${Copy} line=${line} /></span>`;
 }
 
-/** `isAlone`: for a command that would be too long to show beside others. */
+/** `isAlone` is for a command that is too long to show beside others. */
 export function Copy({ line, isAlone }: { readonly line: string; readonly isAlone?: true }): VNode {
   const [isCopied, setCopied] = useState(false);
   const copy = async () => {
@@ -114,7 +114,7 @@ function selectText(line: string): void {
   area.remove();
 }
 
-/** A word of the command line, in quotes if it needs them. */
+/** Quotes a shell argument if necessary. */
 export function quoted(word: string): string {
   return /^[\w.,:/@=-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }

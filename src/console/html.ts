@@ -4,7 +4,7 @@ import { type ComponentChildren, h, type VNode } from "preact";
 
 export type Content = ComponentChildren;
 
-/** Its types describe a module of another kind than the one that browsers get. */
+/** The package's types describe another module format than the one that browsers get. */
 const htm = htmOfNpm as unknown as { bind(create: typeof h): typeof html };
 
 export const html: (strings: TemplateStringsArray, ...values: unknown[]) => VNode = htm.bind(h);

@@ -1,4 +1,4 @@
-/** What began and ended in the last hour, the newest first. What a region took with it is one line. */
+/** The last hour's events, newest first. The consequences of a region's failure share one line. */
 import type { VNode } from "preact";
 import type { Urgency } from "../core/model/notification.ts";
 import { withoutCommand } from "../core/model/primitives/describe.ts";
@@ -11,7 +11,7 @@ import { memo } from "./memo.ts";
 export const tones: Readonly<Record<Urgency, Tone>> = { page: "bad", look: "warn", note: "quiet" };
 
 export const LastHour = memo(function Changes({ recent }: { readonly recent: RecentView | null }): VNode {
-  // A fault appears once it has lasted, with the time when it began.
+  // A fault appears only after it has persisted, but with its start time.
   const changes = gatheredChanges(recent?.changes ?? [])
     .toReversed()
     .toSorted((a, b) => b.at - a.at);

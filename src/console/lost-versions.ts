@@ -12,7 +12,7 @@ import { useQuery } from "./use-query.ts";
 
 export function LostVersions(): VNode | null {
   const { answer, problem } = useQuery<readonly LostVersion[]>("/v1/lost-versions");
-  // Two regions may have written the same.
+  // Two regions may have written identical values.
   const open = (answer ?? []).filter(
     (one) => one.settled === "" && differing(one, one.values) !== differing(one, one.instead),
   );

@@ -1,4 +1,4 @@
-/** Frees a region of requests and primaries, so that its hosts can be switched off, and brings it back: as `holdfast maintenance` does. */
+/** Starts and finishes a region's maintenance, as `holdfast maintenance` does. */
 
 import type { VNode } from "preact";
 import { describeNames } from "../core/model/primitives/describe.ts";
@@ -41,7 +41,7 @@ export function beginMaintenance(view: StatusView, region: string): Action {
   };
 }
 
-/** One a second. */
+/** Attempts are one second apart. */
 const triesMax = 30;
 
 /** Returns null if nothing is left to allow, or it would not help. */

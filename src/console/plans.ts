@@ -1,4 +1,4 @@
-/** Plans: how to leave each region and to return to it, to read before it is needed. */
+/** Shows the runbooks for evacuating each region and returning to it. */
 import type { VNode } from "preact";
 import type { PlanCase, PlanStepView, PlansView, PlanView } from "../core/model/plan.ts";
 import { runbookFileName } from "../core/model/plan.ts";

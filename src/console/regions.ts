@@ -1,4 +1,4 @@
-/** The regions as a table: what each does, what its loss would do, and how to take it out. */
+/** The table of regions: their roles, the impact of losing each, and their actions. */
 
 import type { VNode } from "preact";
 import { livenessOf } from "../core/model/liveness.ts";
@@ -116,9 +116,9 @@ function agentText(region: RegionView, oldMs: number): { readonly tone: Tone; re
   if (life === "hidden") return { tone: "quiet", text: "not known while the control store does not respond" };
   if (life === "new") return { tone: "quiet", text: "its agent has never started" };
   if (life === "silent") return { tone: "bad", text: `silent for ${age}` };
-  // A figure that goes up and down between two heartbeats says nothing.
+  // The age normally fluctuates between heartbeats, so it is shown only when it is high.
   if (life === "late" || oldMs > 0) return { tone: "quiet", text: `last heard ${age} ago` };
-  // What it sees of other regions is said there.
+  // Observations of other regions appear in their rows.
   const bad = Object.entries(sees).filter(
     ([place, observation]) => observation === "down" && place.endsWith(`/${name}`),
   ).length;

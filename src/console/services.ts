@@ -1,4 +1,4 @@
-/** All services: where they are served, what is wrong, and at which level they run. */
+/** The list of services, with their regions, problems and degradation levels. */
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
@@ -14,7 +14,7 @@ import { html } from "./html.ts";
 import { memo } from "./memo.ts";
 import { useQuery } from "./use-query.ts";
 
-/** More than a screen, and few enough to be drawn at once. */
+/** More than a screenful, but few enough to render quickly. */
 const shownFirst = 50;
 
 export function Services({ view, focus }: { readonly view: StatusView; readonly focus: string }): VNode {
@@ -61,7 +61,7 @@ export function Services({ view, focus }: { readonly view: StatusView; readonly 
   <//>`;
 }
 
-/** The same for each service without any, so that its row is not drawn again. */
+/** A shared empty array, so that unchanged rows do not re-render. */
 const none: readonly never[] = [];
 
 function ofService<T extends { readonly service: string }>(

@@ -1,4 +1,4 @@
-/** Incidents and drills of each month, in few numbers. */
+/** Monthly totals of incidents and drills. */
 import type { VNode } from "preact";
 import type { TrendMonth, TrendsView } from "../core/model/review/trends.ts";
 import { describeBudget, describeSpread } from "../core/review/trends.ts";

@@ -43,7 +43,7 @@ export interface BeaconsOptions {
  */
 export type Silence = (region: RegionName) => SpanMs | null;
 
-/** Older rows say nothing about the present. */
+/** Older rows are stale. */
 const rowMaxAgeMs = 5000;
 /** Longer round trips are not measured. */
 const sentKept = 64;
@@ -54,7 +54,7 @@ const beacon = z.object({
   from: z.string(),
   boot: z.string(),
   number: z.number().int().nonnegative(),
-  /** The last beacon of the receiver that the sender heard, and how long ago. */
+  /** The last beacon that the sender received from each agent, and its age. */
   heard: z.record(z.string(), z.object({ number: z.number(), boot: z.string(), agoMs: z.number() })),
   hears: z.record(z.string(), z.object({ lostPercent: z.number(), roundTripMs: z.number().nullable() })),
   /** The agent stops cleanly, such as for an upgrade. */
@@ -78,7 +78,7 @@ export class Beacons {
     this.#options = options;
   }
 
-  /** If it cannot listen, there is no matrix, and all else works. `complain` gets the reason. */
+  /** If the socket cannot listen, `onError` gets the reason. Only the link matrix is then unavailable. */
   start(at: Address, onError: (because: string) => void): void {
     const socket = createSocket(at.host.includes(":") ? "udp6" : "udp4");
     this.#socket = socket;

@@ -37,7 +37,7 @@ export interface ProbingOptions {
   readonly signal: AbortSignal;
 }
 
-/** Most probes per second in normal operation: each takes some 0.2 ms of CPU time, so a fiftieth of a core. */
+/** The maximum probe rate in normal operation. A probe takes about 0.2 ms of CPU time, so this is 2% of a core. */
 const probesPerSecond = 100;
 /**
  * Most first probes, and probes after a change, per second: a twentieth of a core. More would disturb a

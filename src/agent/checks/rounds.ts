@@ -16,8 +16,9 @@ import { withGateObservation } from "./gate-observation.ts";
 export interface InspectionSchedule {
   readonly everyMs: number;
   /**
-   * Pause while the member has not changed for `calmAfterMs`. Longer: an idle agent needs less CPU time, but notices a hung member, or a
-   * standby that stops streaming, later. The end of PostgreSQL closes a connection, which the agent notices at once.
+   * The interval once the member has not changed for `idleAfterMs`. A longer one saves CPU time, but delays
+   * the detection of a hung member or a standby that stops streaming. An exit of PostgreSQL closes a
+   * connection, which the agent notices at once.
    */
   readonly idleEveryMs: number;
 }

@@ -26,7 +26,7 @@ function versionOf(reported: { readonly version?: string | undefined } | undefin
 /** A takeover that waited for this agent has begun by then. */
 const justBackMs = 30_000;
 
-/** `gone`: hosts from which neither records nor beacons arrive. */
+/** `gone` lists the hosts from which neither records nor beacons arrive. */
 export function viewRegion(
   state: AgentState,
   region: Region,

@@ -3,7 +3,7 @@ import type { MemberReport } from "../../core/model/record.ts";
 
 type Reports = ReadonlyMap<string, MemberReport | undefined>;
 
-/** `leader`: the report of the primary. `all`: all reports by member. */
+/** `leader` is the primary's report, and `all` has every report by member. */
 export function slotsText(
   report: MemberReport | undefined,
   leader: MemberReport | undefined,

@@ -50,7 +50,7 @@ interface Found {
   readonly entry: AuditEntry;
 }
 
-/** Reads backwards until there are enough. */
+/** Reads the log backwards until it has enough entries. */
 async function newest(connection: Connection, options: ListOptions): Promise<readonly Found[]> {
   const { last, since, who = "", act = "", on } = options;
   const from = since === undefined ? 0 : Date.now() - since;
@@ -96,7 +96,7 @@ function formatEntry(
   const { says, confirmedBy, because, incident, request } = evidence;
   const name = says === undefined ? who : `${says} (${who})`;
   const colour = outcome === "done" ? "green" : outcome === "refused" ? "red" : "yellow";
-  // The primary's agent may still refuse such an order. What it does is an entry of its own.
+  // The primary's agent may still refuse such an order, and logs its decision separately.
   const word =
     outcome === "done" && how !== "rule" && orders.has(act.split(" ")[0] ?? "") ? "ordered" : outcome;
   const more = [
@@ -111,7 +111,7 @@ function formatEntry(
   return `${new Date(at).toISOString()}  ${paint(colour, word.padEnd(7))} ${paint("bold", visible(name))}: ${visible(what)}`;
 }
 
-/** Regions write at different moments: what is missing in one may be on its way there. */
+/** Regions write at different times, so a missing entry may still be in transit. */
 const attemptsMax = 5;
 const againAfterMs = 1000;
 

@@ -179,7 +179,7 @@ async function runBackup(options: TakeOptions): Promise<void> {
   giveToOwnerOf(options.secretsDir, folder);
 }
 
-/** After root has written there: the next backup is taken by the timer, which runs as the owner of the secrets. */
+/** Restores ownership after a backup by root, because the timer takes the next backup as the owner of the secrets. */
 function giveToOwnerOf(owned: string, directory: string): void {
   const owner = statSync(owned, { throwIfNoEntry: false });
   if (owner !== undefined && isRoot()) chownTree(directory, owner);
@@ -206,7 +206,7 @@ async function test(wanted: string, options: TestOptions): Promise<void> {
       signal,
     );
     await note(folder, { kind: "backup-tested", ...result, rowsOf: undefined });
-    // Only what this command has written: anything may lie beside a backup.
+    // Change only what this command wrote: the directory may contain unrelated files.
     for (const path of [backup.folder, `${folder}/journal.jsonl`]) giveToOwnerOf(folder, path);
     if (options.json) printJson(result);
     else process.stdout.write(`${describeTest(backup, result, paintFor(process.stdout))}\n`);

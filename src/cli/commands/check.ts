@@ -45,7 +45,7 @@ export function register(program: Command): void {
     .option("--json", "print findings as JSON")
     .action((file: string, options: Options, { args }: Command) => {
       const own = requireTopology(file, { ...options, isStrict: true });
-      // A file that is named may be the next topology. That of the host may be older than what was applied.
+      // An explicit file may be a future topology. The host's default file may be older than the applied one.
       const running = args.length === 0 ? runningTopology(file) : null;
       const isOutdated = running !== null && running.topology.digest !== own.topology.digest;
       const loaded = isOutdated ? { ...running, file: "the running topology" } : own;
@@ -112,7 +112,7 @@ function report(
   ].join("\n");
 }
 
-/** Both ways to fail side by side, step by step. */
+/** Compares the recovery steps of both failure modes. */
 function table(
   { silence, crash }: { readonly silence: Recovery; readonly crash: Recovery },
   paint: Paint,

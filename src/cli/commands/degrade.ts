@@ -17,7 +17,7 @@ interface Options extends ConnectOptions {
   readonly wait: boolean;
 }
 
-/** A table is published and applied in milliseconds; a store that elects takes a second or two. */
+/** A table is published and applied in milliseconds. A leader election in the control store takes a second or two. */
 const waitMaxMs = 10_000;
 
 export function register(program: Command): void {

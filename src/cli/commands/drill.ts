@@ -1,4 +1,4 @@
-/** `holdfast drill`: inject faults into the installation or a running demo, and file what was rehearsed. */
+/** `holdfast drill`: inject faults into the installation or a running demo, and file the results. */
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Argument, type Command, Option } from "commander";

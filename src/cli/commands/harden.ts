@@ -98,7 +98,7 @@ async function run({ configDir, undo, ...given }: Options): Promise<void> {
     const obstacles = harden(topology, region, host);
     if (obstacles.length > 0) return refuse(obstacles);
   }
-  // They depend on where the secrets are now.
+  // The units depend on the new location of the secrets.
   const units = currentUnits();
   for (const unit of units) {
     const isCurrent = findInstalled(unit, unitDirectory) === "current";

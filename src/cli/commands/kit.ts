@@ -1,4 +1,4 @@
-/** `holdfast kit`: write down what a restore from nothing needs besides the archive. */
+/** `holdfast kit`: export what a restore on new hosts needs besides the archive. */
 import { dirname, join } from "node:path";
 import { type Command, Option } from "commander";
 import { withLocalData } from "../../agent/process/host-checks/requirements.ts";

@@ -1,4 +1,4 @@
-/** `holdfast lab`: three regions with networks of their own on this machine, what can happen to them, and a verdict. */
+/** `holdfast lab`: run three regions in network namespaces, inject faults, and judge the results. */
 
 import { join, resolve } from "node:path";
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";

@@ -1,4 +1,7 @@
-/** `holdfast maintenance`: free a region of everything, so that its hosts can be switched off, and bring it back. */
+/**
+ * `holdfast maintenance`: move traffic and primaries out of a region so that its hosts can stop, and return
+ * it to service.
+ */
 import type { Command } from "commander";
 import { hostScope, scopeView } from "../../core/model/scope.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";

@@ -1,4 +1,4 @@
-/** `holdfast plan`: what to do in an outage, step by step: to read, to try, and to carry out. */
+/** `holdfast plan`: print, check and run runbooks. */
 import { Argument, type Command } from "commander";
 import { runResponses } from "../../core/model/run.ts";
 import { agentCommand } from "../connect.ts";

@@ -1,4 +1,4 @@
-/** `holdfast reseed`: replace the damaged copy of a standby with a new copy of the primary. */
+/** `holdfast reseed`: replace a standby's damaged data with a new clone of the primary. */
 
 import type { Command } from "commander";
 import { agentCommand, connect } from "../connect.ts";

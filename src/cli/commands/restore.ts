@@ -1,4 +1,4 @@
-/** `holdfast restore`: a data store as it was at a moment, from its archive. */
+/** `holdfast restore`: point-in-time recovery of a data store from its archive. */
 import { join, resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { archivedStores } from "../../core/archive/archived-stores.ts";
@@ -165,7 +165,7 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   await withTimeLimit(options.within, `the restore of ${store.name}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
     restore({ topology, store, to, options, signal }, directory),
   );
-  // From here on Ctrl-C ends the command, and nothing else.
+  // From here on, Ctrl-C stops only this command, and the restore continues.
   if (options.inPlace && !options.plan && !process.exitCode) await requestInPlace(store, to, options);
 }
 

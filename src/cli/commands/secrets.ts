@@ -153,7 +153,7 @@ export async function change(
     return;
   }
   let after = await awaitPropagation(allAgents, pendingIn);
-  // Accepted everywhere: now it can be used.
+  // Every region accepts the new secret, so it can be used.
   if (act === "rotate" && after.some(({ view }) => view?.staged.includes(name))) {
     await requestChange(connection, act, name, after);
     after = await awaitPropagation(allAgents);
@@ -185,7 +185,7 @@ async function requestChange(
   const hasPasswords = (view: SecretsView) => view.secrets.some((secret) => secret.name === "holdfast");
   const mayMeetWitness = isPassword && survey.some(({ view }) => view !== null && !hasPasswords(view));
   const { because } = await connection.ask(async (client) => {
-    // With this code the next agent is asked.
+    // This code makes the client try the next agent.
     if (mayMeetWitness && !hasPasswords(await client.secrets()))
       throw new HoldfastError(
         "HOLDFAST_AGENT_UNREACHABLE",

@@ -1,4 +1,4 @@
-/** `holdfast slo`: rules for Prometheus, or documents of OpenSLO, from the objectives of the topology, and objectives from OpenSLO. */
+/** `holdfast slo`: export the topology's objectives as Prometheus rules or OpenSLO, or import them from OpenSLO. */
 import type { Command } from "commander";
 import { openSlo, prometheusRules } from "../../core/config/slo.ts";
 import { importOpenSlo } from "../../core/config/slo-import.ts";

@@ -45,7 +45,7 @@ export function register(program: Command): void {
     });
 }
 
-/** An agent that has lost the control store may be the one that is cut off: then another one knows more. */
+/** Prefers an agent that reaches the control store, because one that does not may be isolated. */
 async function bestStatus(connection: Connection): Promise<StatusView> {
   const first = await connection.ask((client) => client.status());
   if (!first.isStoreLost) return first;

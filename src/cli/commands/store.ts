@@ -100,7 +100,7 @@ async function run(fromFile: string, toFile: string, options: Options): Promise<
     from: source,
     to: { name: place, store: options.dryRun && isNew ? null : await places.open(to) },
     members: new Map(to.dataStores.map(({ name, members }) => [name, members.map((one) => one.name)])),
-    // A living agent writes at each beat; one that has not for this long is silent for the others as well.
+    // A live agent writes at each heartbeat. After this time, other agents also consider it silent.
     quietMs: Math.max(timing(from.profile).silentMs, timing(to.profile).silentMs),
     dryRun: options.dryRun ?? false,
     id: makeId(),

@@ -1,4 +1,4 @@
-/** `holdfast trust`: TLS between processes: who has which certificate, until when, and how all get one. */
+/** `holdfast trust`: list and issue the certificates for TLS between processes. */
 
 import { join } from "node:path";
 import type { Command } from "commander";

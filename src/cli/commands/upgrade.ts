@@ -83,7 +83,7 @@ function formatRow({ agent, beside, state, leads, isSilent }: UpgradeRow, to: st
   return `${state === "upgraded" ? "✓" : "·"} ${which}${state === "half" ? ` (not all on ${to})` : ""}${role}${isSilent ? "; its agent is silent" : ""}`;
 }
 
-/** Agents of 0.1.0 know no drains: then the primary alone is handed over. */
+/** Agents of 0.1.0 cannot drain, so with them the steps only move the primary. */
 function stepsFor(
   { region, scope = region, leads, isSilent }: UpgradeRow,
   all: readonly UpgradeRow[],

@@ -1,4 +1,4 @@
-/** `holdfast whoami`: in whose name commands run, and what they may do. */
+/** `holdfast whoami`: show the current user and their permissions. */
 import type { Command } from "commander";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { describeIdentity } from "../login/identity.ts";

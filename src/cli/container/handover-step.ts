@@ -1,4 +1,7 @@
-/** What a container that was told to stop does next. Maintenance is the turn that hosts of all clusters take, one at a time. */
+/**
+ * Decides the next step of a stopping container. Hosts of all clusters take turns by entering maintenance one
+ * at a time.
+ */
 
 import { isInScope, type Scope } from "../../core/model/scope.ts";
 import {

@@ -17,7 +17,7 @@ import { isRestarting, nextHandoverStep, nextUpgradeStep, restartMarker } from "
 export interface Handover {
   readonly connection: Connection;
   readonly host: string;
-  /** Why etcd would lose its majority without the scope; empty: it would not. */
+  /** Resolves with why etcd would lose its majority without the scope, or with "" if it would not. */
   readonly storeNeeds: (scope: Scope) => Promise<string>;
   readonly log: (text: string) => void;
 }

@@ -78,7 +78,8 @@ function mayReplace(volume: string, name: string, mounted: string, lastMounted: 
   const isAlsoChangedByAgents = [passwordsFile, rolesFile].includes(name) || name.startsWith("etcd-");
   if (isAlsoChangedByAgents) return lastMounted === digest(own);
   if (lastMounted !== undefined) return true;
-  // Without a record, the mount is newer unless somebody has edited the volume's copy. A wrong guess must not lose an archive key.
+  // Without a record, the mount is newer unless the volume's file was edited. A wrong guess must not lose an
+  // archive key.
   const archiveKeys = own.match(/\b(AGE-SECRET-KEY-|age1)\S+/g) ?? [];
   return !wasEdited(join(volume, name)) && archiveKeys.every((key) => mounted.includes(key));
 }

@@ -19,7 +19,7 @@ import { filesIn } from "../setup/host.ts";
 import { agentAccess, type Handover } from "./handover.ts";
 import { isRestarting } from "./handover-step.ts";
 
-/** Of digests of topology texts. */
+/** Topologies are identified by the digest of their text. */
 export interface MountHistory {
   /** The last mounted topology that needs no further action. */
   readonly settled: string;

@@ -32,7 +32,7 @@ import { noSandboxWarning } from "../setup/postgres-policy.ts";
 /** An agent that takes longer is also too slow to extend a lease (LEASE-6). */
 const agentTimeoutMs = 2000;
 
-/** Names of the topology that mean this host alone. Its processes listen there, and no other host reaches them. */
+/** Reports host names that resolve to a loopback address, where other hosts cannot reach this host's processes. */
 export async function nameLines(topology: Topology): Promise<readonly Diagnostic[]> {
   const hidden = await unreachableNames(peerFacingHosts(topology));
   return hidden.map(({ host, address }) =>
@@ -44,7 +44,7 @@ export async function nameLines(topology: Topology): Promise<readonly Diagnostic
   );
 }
 
-/** Round trips to an agent, and its clock at the beginning and at the end. */
+/** Measures the round trip to an agent, and its clock offset before and after. */
 export async function agentLines(
   { profile }: Topology,
   { name, agent }: Host,
@@ -80,7 +80,7 @@ export async function agentLines(
   const ratio = (b.againstMonotonicMs - a.againstMonotonicMs) / overMs;
   const errorRatio = (a.errorMs + b.errorMs) / overMs;
   const percent = (share: number) => `${Number((share * 100).toPrecision(2))} %`;
-  // A busy agent tells the next second a little late, which the error does not know of.
+  // A busy agent reports the start of a second slightly late, which the error bound does not include.
   const offset =
     Math.abs(b.offsetMs) + b.errorMs < 80
       ? "the same time, within 0.1 s"
@@ -106,7 +106,7 @@ export async function agentLines(
   ];
 }
 
-/** One result for each folder: several members may use the same one before their own exist. */
+/** Returns one result per directory. Members may share a parent before their own directories exist. */
 export async function diskLines(
   { dataStores, edges, store }: Topology,
   regions: LocalRegions,

@@ -48,7 +48,7 @@ const verdicts = z.object({
 
 const most = { problems: 5, objectives: 20, events: 20, text: 300 } as const;
 
-/** A text: why there is nothing to file in it. */
+/** Returns the drills, or an error message. */
 export function drillsIn(text: string): readonly DrillBody[] | string {
   let value: unknown;
   try {

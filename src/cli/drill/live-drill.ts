@@ -94,7 +94,7 @@ function misplacedOption(kind: Kind, options: InjectOptions): string | undefined
 
 type Target = Pick<FaultBody, "fault" | "region">;
 
-/** A string says what is wrong with the options. */
+/** Returns an error message if the options are invalid. */
 function crashIn({ dataStores }: StatusView, options: InjectOptions): Target | string {
   const store = chosen(dataStores, options.dataStore, "--data-store");
   if (typeof store === "string") return store;
@@ -118,7 +118,7 @@ function requestFaultIn(
   return { fault: { kind, service: service.name, percent, delayMs }, region };
 }
 
-/** The named one, or the only one. */
+/** Selects the named item, or the only one if no name is given. */
 function chosen<T extends { readonly name: string }>(
   all: readonly T[],
   name: string | undefined,

@@ -53,7 +53,7 @@ export async function run(names: readonly string[], options: RunOptions): Promis
     return reportError(`this machine cannot run it: ${[...new Set(missing)].join("; ")}`, exit.unreachable);
   enterOwnNamespaces();
   const results: Played[] = [];
-  // After each scenario, so that a crash of this machine loses one at most.
+  // Saved after each scenario, so that a crash of this machine loses at most one result.
   const keep = (one: Played) => {
     results.push(one);
     if (options.json) writeJson(resolve(options.json), results);

@@ -1,4 +1,4 @@
-/** What all restores share: the place that has a moment, the plan in words, and its progress. */
+/** Shared by all restores: chooses the archive destination, and prints the plan and its progress. */
 
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -28,13 +28,13 @@ interface Chosen {
   readonly store: DataStore;
   readonly place: ReturnType<typeof openDestination>;
   readonly plan: RestorePlan;
-  /** Of the last trial restore, if an agent tells them. */
+  /** The rates of the last restore test, if an agent reports them. */
   readonly rates: RestoreRates;
   /** No member runs on this host. */
   readonly isAlone: boolean;
 }
 
-/** The first place that can, unless one is named. */
+/** Chooses the named destination, or the first that covers the recovery target. */
 export async function chooseDestination(job: RestoreJob) {
   const { store, options, signal } = job;
   const { places = [] } = store.archive ?? {};
@@ -54,16 +54,16 @@ export async function chooseDestination(job: RestoreJob) {
   throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", failures.join("; "));
 }
 
-/** A folder of another region may be mounted on this host too, or have been copied to it. */
+/** Another region's directory may be mounted on this host too, or have been copied to it. */
 export const isMounted = (place: ArchiveDestination, store: DataStore, here: RegionName) =>
   place.to.kind === "folder" &&
   !hasSameLocalPath(here, place, store) &&
   existsSync(join(place.to.path, store.name));
 
-/** null: this host was set up for no region. */
+/** Returns null if this host belongs to no region. */
 export const localRegion = ({ topology }: ArchiveOptions) => regionOf(dirname(fileFor(topology)));
 
-/** Empty: this host reaches it. */
+/** Returns "" if this host can reach the destination. */
 export function unreachableReason(
   one: ArchiveDestination,
   store: DataStore,
@@ -89,7 +89,7 @@ export function openLocally(one: ArchiveDestination, store: DataStore, options: 
 /** The newest writes are archived within this time. */
 const archivedWithinMs = 30_000;
 
-/** An archive that ends before the moment must not look like one in which nothing was written since. */
+/** An archive that ends before the recovery target must not be mistaken for that of an idle database. */
 async function provenPlan({ topology, store, to, options, signal }: RestoreJob, from: ArchiveDestination) {
   const place = openLocally(from, store, options);
   const giveUpAt = performance.now() + archivedWithinMs;
@@ -112,7 +112,7 @@ async function provenPlan({ topology, store, to, options, signal }: RestoreJob, 
   }
 }
 
-/** Resolves with the moment, for people. */
+/** Resolves with the recovery target as display text. */
 export function printPlan(store: DataStore, { place, plan, rates }: Chosen, into: string): string {
   const { backup, segments, segmentBytes, to, stop } = plan;
   const walBytes = segments.length * segmentBytes;

@@ -95,7 +95,7 @@ function reportPartial(): void {
 
 type Owners = Pick<FoundTable, "owner" | "databaseOwner">;
 
-/** As its owner where the secrets have that password, through the edge of this host first. */
+/** Returns connection URLs, the local edge first. They log in as the owner if the secrets have its password. */
 async function edgeUrls(
   topology: Topology,
   store: DataStore,
@@ -118,7 +118,7 @@ async function edgeUrls(
     );
   const passwords = readClientPasswords(secretsDir);
   const role = [owner, databaseOwner].find((one) => passwords.has(one)) ?? defaultRole;
-  // After a rotation only one of its two logins may be in force.
+  // After a rotation, only one of the role's two logins may be valid.
   const logins = [role, secondLoginOf(role)]
     .filter((one) => passwords.has(one))
     .map((one) => `${encodeURIComponent(one)}:${encodeURIComponent(passwords.get(one) ?? "")}`);

@@ -1,4 +1,4 @@
-/** Waits for what a command of the set-up has started, and says what it waits for. */
+/** Waits for the components that a setup command has started, and prints its progress. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { HostDirectories } from "./host.ts";
@@ -9,7 +9,7 @@ const pollEveryMs = 200;
 const reportAfterMs = 1000;
 
 export interface WaitOptions {
-  /** For all parts together. */
+  /** The total timeout for all components. */
   readonly withinMs: number;
   readonly host: HostDirectories;
   readonly report: (text: string) => void;
@@ -17,7 +17,10 @@ export interface WaitOptions {
 
 export type AwaitComponent = <T>(part: string, poll: () => Promise<T | null>) => Promise<T>;
 
-/** The time for all parts begins now. Each rejects with HOLDFAST_AGENT_UNREACHABLE if it has not come by then. */
+/**
+ * Starts the shared timeout. Each wait rejects with HOLDFAST_AGENT_UNREACHABLE if its component is not up in
+ * time.
+ */
 export function awaitComponents({ withinMs, host, report }: WaitOptions): AwaitComponent {
   const until = performance.now() + withinMs;
   return async (part, poll) => {

@@ -1,6 +1,4 @@
-/**
- * This host's member of etcd: its settings, and how it comes into a cluster that runs.
- */
+/** Configures this host's etcd member, and adds it to a running cluster. */
 import { existsSync, readFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { dirname } from "node:path";
@@ -32,7 +30,7 @@ import { etcdVersionOf } from "./programs.ts";
 /** Another host may be joining at the same time. */
 const addWithinMs = 60_000;
 
-/** The first member is a cluster of its own, which the others join: so the first host works before there is a second one. */
+/** The first member starts as a single-node cluster, so that the first host works before others join. */
 export function writeFirstMember(configDir: string, own: LocalEtcdMember): void {
   const { etcd } = filesIn(configDir);
   if (!existsSync(etcd)) writeSettings(etcd, own, [own], "new");
@@ -121,7 +119,7 @@ async function mayBeMember(cluster: EtcdCluster, { peer }: LocalEtcdMember): Pro
 
 const pollEveryMs = 50;
 
-/** MEMBER-1. Rejects if etcd has no data by then, or not enough of it. */
+/** MEMBER-1. Rejects if the learner has not caught up in time. */
 export async function promoteLearner(
   host: HostDirectories,
   topology: Topology,

@@ -1,4 +1,4 @@
-/** Waits for the agents of a new installation, and tells how far they are. */
+/** Waits for the agents of a new installation, and reports their progress. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
@@ -14,7 +14,7 @@ export interface Followed {
   readonly isEnough: boolean;
 }
 
-/** `say` gets each new sentence about what is still missing, once the agent of the region `own` is heard. */
+/** Reports each change in what is still missing, once the agent of the region `own` is up. */
 export async function follow(
   topology: Topology,
   own: string,
@@ -45,7 +45,7 @@ export function isProtected(view: Pick<StatusView, "dataStores" | "regions">): b
   return copied.some(({ takeover }) => takeover !== undefined && takeover.needs !== "repair");
 }
 
-/** Hosts whose agents have not been heard of. */
+/** Returns the hosts whose agents have not reported. */
 export function absentAgents(view: Pick<StatusView, "regions">): readonly string[] {
   return hostViews(view).flatMap(({ name, agentAlive }) => (agentAlive ? [] : [name]));
 }

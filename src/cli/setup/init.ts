@@ -1,4 +1,4 @@
-/** The steps of `holdfast init`. Each leaves alone what exists, so that the command can be repeated after an interruption. */
+/** The steps of `holdfast init`. Each is idempotent, so the command can be retried after an interruption. */
 
 import { lookup } from "node:dns/promises";
 import { existsSync } from "node:fs";
@@ -70,7 +70,7 @@ export interface InitArguments extends HostArguments {
   readonly start: boolean;
 }
 
-/** For the agent, the control store, the edge and the port for invited hosts together. */
+/** The total timeout for the agent, the control store, the edge and the invitation listener. */
 const startupTimeoutMs = 60_000;
 
 type InitOptions = InitArguments & HostOptions;
@@ -135,7 +135,7 @@ export async function init(given: InitArguments): Promise<void> {
   const trust = trustDirectoryOf(files.secrets);
   if (!requestsCertificates(trust)) await makeTrust(trust, topology.name);
   if (isNew) hardenNewHost(topology, region, options);
-  // Before the topology: a run that is interrupted in between must still know whose etcd it is.
+  // Written before the topology, so that a retry after an interruption knows that Holdfast manages this etcd.
   if (member !== null) await makeEtcdAuthority(files.secrets, topology);
   if (!isNew) printStep("kept", files.topology);
   else {
@@ -209,7 +209,7 @@ async function regionHere(topology: Topology): Promise<string | null> {
   return null;
 }
 
-/** In a terminal also follows how they join. */
+/** Invites the other hosts. In a terminal, it also shows their progress. */
 async function inviteOthers(
   topology: Topology,
   own: string,

@@ -97,7 +97,7 @@ export async function inviteOne(region: string, options: HostDirectories): Promi
   );
 }
 
-/** All agents must count the same votes, so a region comes into the topology of all hosts before its own host does. */
+/** All agents must count the same voters, so a region must be in every host's topology before its own host joins. */
 function unknownHostMessage(topology: Topology, region: string): string {
   const { hosts } = topology.regions.find(({ name }) => name === region) ?? {};
   if (hosts) return `${region} lists hosts: invite one of ${hosts.map(({ name }) => name).join(", ")}`;

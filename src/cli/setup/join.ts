@@ -1,4 +1,4 @@
-/** The steps of `holdfast join`. Each leaves alone what exists, so that the command can be repeated after an interruption. */
+/** The steps of `holdfast join`. Each is idempotent, so the command can be retried after an interruption. */
 
 import { existsSync, rmSync } from "node:fs";
 import { join as pathOf } from "node:path";
@@ -146,7 +146,7 @@ async function knownHost(token: Token | undefined, given: JoinArguments): Promis
       `${files.topology} already exists, and ${files.region} does not name the region of this host: write REGION=NAME into that file to keep this configuration, or move ${configDir} away to join as a new host. Nothing was changed.`,
       exit.refused,
     );
-  // The host that made the token may be gone, and this one needs nothing more of it.
+  // The inviting host may be gone, and is no longer needed.
   const seen = token && (await callInviter(token, { guest: makeId(), step: "look" }).catch(() => null));
   if (seen?.kind === "seen" && seen.region !== region)
     fail(
@@ -211,7 +211,7 @@ function refused(response: JoinResponse): never {
   );
 }
 
-/** Prints the text while the work takes long. */
+/** Prints the text if the work is slow. */
 async function whileWaiting<T>(text: string, work: Promise<T>): Promise<T> {
   const report = () => {
     printStep("waiting", text);

@@ -103,7 +103,7 @@ export function publicOnlyKeyFiles({ dataStores }: Pick<Topology, "dataStores">)
   return [...files].filter((file) => !/^\s*AGE-SECRET-KEY-/im.test(readTextFile(file)));
 }
 
-/** `regions`: with new addresses, which take the place of the old ones everywhere. */
+/** `regions` has new addresses, which replace the old ones everywhere. */
 export function readKit(path: string, regions: readonly StarterRegion[]): Kit {
   let kit: Kit;
   try {
@@ -129,7 +129,7 @@ function withAddresses(text: string, regions: readonly StarterRegion[]): string 
       return old === undefined || old === host ? [] : [[old, host]];
     }),
   );
-  // In one go: a region may get the address that another one had.
+  // Replace in one pass, because a region may get another's former address.
   const names = [...moved.keys()].map((host) => host.replace(/[.[\]]/g, "\\$&"));
   if (names.length === 0) return text;
   const whole = new RegExp(`(?<![\\w.:-])(${names.join("|")})(?![\\w-]|\\.\\w)`, "g");

@@ -1,4 +1,4 @@
-/** The lines that tell what a command of the set-up has done. */
+/** Prints the completed steps of a setup command. */
 import { paintFor } from "../output/paint.ts";
 
 export type StepVerb =

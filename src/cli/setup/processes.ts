@@ -35,13 +35,13 @@ export interface HostProcess {
   readonly isWanted?: () => boolean;
   /** Defaults to the host's user. */
   readonly account?: ServiceUser;
-  /** Runs before each start, which follows also if it fails. */
+  /** Runs before each start. The process starts even if this fails. */
   readonly prepare?: HostProcess;
 }
 
 /**
- * In the order of their start. A witness needs no fencer and no edge, and some regions have no agent: restarting those would never
- * end.
+ * Returns the processes in start order. It omits those that the region lacks, such as a witness's fencer,
+ * which would restart forever.
  */
 export function processesIn(topology: Topology, region: string): readonly Exclude<ProcessName, "etcd">[] {
   return [
@@ -116,7 +116,10 @@ export function commandsOf(
     : processes;
 }
 
-/** Node cannot give a child supplementary groups, so setpriv switches the account. Of the edge, only the preparation gets them. */
+/**
+ * Node cannot give a child supplementary groups, so setpriv switches the account. The edge gets them only for
+ * its preparation step.
+ */
 function withSecretsGroup(one: HostProcess, runner: ServiceUser): HostProcess {
   if (one.prepare) return { ...one, prepare: withSecretsGroup(one.prepare, runner) };
   const { uid, gid } = one.account ?? runner;

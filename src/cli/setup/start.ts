@@ -31,7 +31,7 @@ export function isHostRunning({ configDir, stateDir }: HostDirectories): boolean
   return serviceManagerOf(configDir) === "systemd" && existsSync(`${unitDirectory}/holdfast-agent.service`);
 }
 
-/** Leaves alone what runs. Returns a sentence that says how it was started. */
+/** Starts the processes that are not running. Returns a sentence that says how. */
 export function startHost(topology: Topology, region: string, host: HostOptions): string {
   setTiming(filesIn(host.configDir).etcd, topology.profile.name);
   const names: readonly UnitName[] = [

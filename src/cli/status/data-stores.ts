@@ -157,6 +157,6 @@ function formatLease({ leaseLeftMs, primary, fitted }: DataStoreView): string {
   // LEASE-6. While the store is silent a majority of agents promises the holder to wait.
   if (leaseLeftMs === 0 && primary !== null)
     return "control store silent, lease extended by the other agents";
-  // Others wait a little longer than it lasts, because clocks drift.
+  // Other agents wait slightly longer than the lease, to allow for clock drift.
   return `lease ${describeSpan(Math.min(leaseLeftMs, fitted?.leaseMs ?? leaseLeftMs))}`;
 }

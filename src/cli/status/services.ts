@@ -61,7 +61,7 @@ function serviceRow(
     unreached.length === 0 ? "" : `; ${view.region} does not reach it in ${unreached.join(", ")}`;
   const placed = placement ? `; ${placement.text}` : "";
   const where = `${mode}${but}, ${from}${formatDown(failed, isDown)}${unsure}${placed}${results ? `; ${describeResults(results)}` : ""}`;
-  // An agent of the version before says nothing of levels.
+  // Older agents report no degradation levels.
   if (!levels) return { mark, name, text: where };
   const at = level === 0 ? `level 0 of ${levels}` : `level ${level} of ${levels} (${levelName})`;
   const until =

@@ -1,4 +1,4 @@
-/** Checks the zone files that exist on this host, as the edges that answer from them would. */
+/** Checks the zone files on this host, as the edges that serve them would. */
 import { surveyZoneFile } from "../../adapters/client.ts";
 import type { Problem, SourceSpan } from "../../core/config/decoding/problem.ts";
 import type { Topology } from "../../core/model/topology.ts";

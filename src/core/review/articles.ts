@@ -1,11 +1,14 @@
-/** Which records answer which article, in our words: the texts themselves are what counts. */
+/**
+ * Maps compliance articles to the records that address them. The summaries are ours: only the original texts
+ * are authoritative.
+ */
 import type { EvidenceItem } from "./evidence.ts";
 
 export interface Article {
   readonly of: string;
   readonly asks: string;
   readonly kinds: readonly EvidenceItem["kind"][];
-  /** What to look at in them. */
+  /** What an auditor should check in those records. */
   readonly see: string;
 }
 

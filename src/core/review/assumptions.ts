@@ -1,4 +1,4 @@
-/** What the topology takes for granted, beside what was measured of it. */
+/** Compares the topology's assumptions with measurements. */
 
 import { describeNames, describeSize, describeSpan } from "../model/primitives/describe.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
@@ -11,7 +11,10 @@ import { peakDemand } from "./demand.ts";
 import { crashesIn, silencesIn, unaidedMs } from "./incident.ts";
 import { type ProofFacts, recentMax } from "./proofs.ts";
 
-/** As `holdfast check` computes them: a write until another region sees it, and the worst recovery of each kind. */
+/**
+ * The estimates of `holdfast config check`: the time until another region sees a write, and the worst
+ * recovery time of each kind.
+ */
 export interface Computed {
   readonly roundTripMs: SpanMs;
   readonly silenceMs: SpanMs;
@@ -58,7 +61,7 @@ function recoveries({ computed, incidents, topology }: AssumedFacts): readonly A
   });
 }
 
-/** A write goes to the leader of the control store, and from there to whoever watches. */
+/** A write travels to the control store's leader, and from there to its watchers. */
 function links({ view, topology, computed: { roundTripMs } }: AssumedFacts): readonly Assumption[] {
   const known = (view.links ?? []).flatMap((link) => link.roundTripMs ?? []);
   if (known.length === 0 || topology.store.kind === "embedded") return [];
@@ -88,12 +91,12 @@ function demands({ topology, demand, now }: AssumedFacts): readonly Assumption[]
 }
 
 const monthMs: SpanMs = 30 * 86_400_000;
-/** Growth is read from so many months, and carried on for as many. */
+/** Growth is measured over this many months, and projected equally far. */
 const months = 3;
 
-/** The last months' growth, carried on in a straight line: a rate that compounds makes much of one good week. */
+/** Extrapolates recent growth linearly, because a compound rate would exaggerate one good week. */
 function growth({ topology, view, demand, extents, now }: AssumedFacts): readonly Assumption[] {
-  // The first days of all do not have a whole week behind them.
+  // The first recorded days lack a full week of history.
   const from = Math.max(now - months * monthMs, (extents[0]?.at ?? 0) + 6 * 86_400_000);
   const [first, last] = [extents.find(({ at }) => from <= at), extents.at(-1)];
   if (!first || !last || last.at - first.at < monthMs / 2) return [];
@@ -134,7 +137,7 @@ function growth({ topology, view, demand, extents, now }: AssumedFacts): readonl
   ];
 }
 
-/** A slow dependency has no room for a bad day, and one that several services need stops all of them. */
+/** A slow dependency has no latency headroom, and a shared one can stop several services. */
 function dependencies({ topology, view }: AssumedFacts): readonly Assumption[] {
   const all = topology.services.flatMap(({ name: service, dependencies = [] }) =>
     dependencies.map((one) => ({ service, ...one })),
@@ -184,7 +187,7 @@ function traffic({ topology, view }: AssumedFacts): readonly Assumption[] {
   return off.length === 0 ? found : [...found, { what, says: "yes", is, holds: true, advice: "" }];
 }
 
-/** The core knows no `URL`. */
+/** The `URL` class is unavailable in the core. */
 function hostOf(url: string): string {
   return /^[a-z]+:\/\/(?:[^/@]*@)?([^/:?#]+|\[[^\]]+\])/i.exec(url)?.[1]?.toLowerCase() ?? url;
 }

@@ -14,7 +14,7 @@ import { conditionsOf } from "./conditions.ts";
 
 export interface Change {
   readonly at: WallMs;
-  /** `began` and `ended` are of a condition; `happened`: it has no duration. */
+  /** `began` and `ended` refer to a condition. `happened` is an event without a duration. */
   readonly kind: "began" | "ended" | "happened";
   /** CONDITION-1, or `primary/orders`, `region-state/eu-west`. */
   readonly key: string;
@@ -36,7 +36,10 @@ export interface Watched {
 }
 
 const reportAfterMs: SpanMs = 3000;
-/** A region that is back is heard some 5 s before the others find its services well, which looks like a broken link. */
+/**
+ * A returning region's agent is seen about 5 s before its services pass health checks, which resembles a
+ * broken link.
+ */
 const linkReportAfterMs: SpanMs = 15_000;
 
 export function watch(
@@ -87,7 +90,7 @@ export function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: strin
     const { name, primary } = store;
     const copy = memberAndWalCopyViews(store).find((member) => key === `not-streaming/${member.name}`);
     if (primary === null || isStoreLost) return key === `unprotected/${name}` || copy !== undefined;
-    // It is stopped, or rejoins.
+    // The standby is stopped or rejoining.
     return copy !== undefined && !copy.streaming && copy.name !== primary.member;
   });
 }

@@ -1,11 +1,11 @@
-/** The last day of a check, in slots of some minutes: how often it ran, how often it failed, and how slow it was. */
+/** A check's last day, in slots of a few minutes: runs, failures and latency. */
 import type { CheckSlot } from "../model/review/checks.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 
 const slotMs: SpanMs = 5 * 60_000;
 const slotsMax = 288;
 
-/** The oldest first. */
+/** Adds a run to the slots, which are sorted oldest first. */
 export function withRun(
   slots: readonly CheckSlot[],
   at: WallMs,
@@ -23,6 +23,6 @@ export function withRun(
     slowestMs: Math.max(known.slowestMs, Math.round(tookMs)),
   };
   const before = isSame ? slots.slice(0, -1) : slots;
-  // The clock may have been set back: slots of the future would stay for ever.
+  // Drop future slots, which would never expire after the clock was set back.
   return [...before.filter((one) => begin - slotsMax * slotMs < one.at && one.at < begin), slot];
 }

@@ -1,4 +1,4 @@
-/** Requests that edges have counted: what customers ask for at most, and what each region has carried. */
+/** Derives peak demand, and the load that each region has served, from the edges' request counts. */
 
 import type { RegionName, StoreName } from "../model/id.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
@@ -11,19 +11,19 @@ const hourMs: SpanMs = 3_600_000;
 const dayMs: SpanMs = 24 * hourMs;
 /** Four weeks: each hour of the week four times. */
 const hoursMax = 672;
-/** A service that needs less was not used for a week. */
+/** The window for peak demand, which covers the weekly cycle. */
 const weekMs: SpanMs = 7 * dayMs;
 /** 13 months. */
 const daysMax = 396;
-/** Three changes a day, for as long as a proof counts. */
+/** Enough for three changes a day while a proof is valid. */
 const changesMax = 100;
 
 type Rates = Readonly<Record<string, number>>;
 
-/** Edge -> what it has counted since it started. */
+/** Maps each edge to its counters since startup. */
 export type EdgeCounts = ReadonlyMap<string, Pick<TrafficCounts, "requests">>;
 
-/** Who fails more often does not carry it. */
+/** Load served at a higher error rate does not count as proven capacity. */
 const failedShareMax = 0.01;
 
 export function ratesBetween(
@@ -34,11 +34,11 @@ export function ratesBetween(
   const responses = new Map<RegionName, { answered: number; failed: number }>();
   for (const [edge, { requests }] of after) {
     const earlier = before.get(edge);
-    // It did not answer then: what it has counted since it started is not of this span.
+    // The edge missed the previous poll, so its counters cover more than this interval.
     if (earlier === undefined) continue;
     for (const { service, region, answered, failed } of requests) {
       const row = earlier.requests.find((one) => one.service === service && one.region === region);
-      // An edge that has started again counts from zero.
+      // A restarted edge counts from zero.
       const known = row && row.answered <= answered ? row : { answered: 0, failed: 0 };
       const sum = responses.get(region) ?? { answered: 0, failed: 0 };
       responses.set(region, {
@@ -57,7 +57,7 @@ export function ratesBetween(
   };
 }
 
-/** Bytes a second. Who was not there before has written nothing meanwhile. */
+/** Returns bytes per second. An entry without an earlier sample counts as no growth. */
 export function growthOf(before: Rates, after: Rates, spanMs: SpanMs): Rates {
   const growth = Object.entries(after).map(([name, end]) => {
     const bytes = Math.max(0, end - (before[name] ?? end));
@@ -66,10 +66,16 @@ export function growthOf(before: Rates, after: Rates, spanMs: SpanMs): Rates {
   return Object.fromEntries(growth);
 }
 
-/** Counts of ten seconds. A burst of held requests, or a short outage elsewhere, raises one of them. */
+/**
+ * The number of ten-second samples in the median. A burst of held requests, or a short outage elsewhere,
+ * raises only one.
+ */
 export const steadyCounts = 3;
 
-/** The median of the last counts; no requests while they are too few, or regions went or came. `last` ends with `newest`. */
+/**
+ * Returns the median of `last`, which ends with `newest`. It reports no requests if samples are too few, or
+ * the available regions changed.
+ */
 export function steady(last: readonly DemandHour[], newest: DemandHour): DemandHour {
   if (last.length < steadyCounts || last.some(({ away }) => away !== newest.away))
     return { ...newest, asked: 0, carried: {} };
@@ -82,10 +88,10 @@ export function steady(last: readonly DemandHour[], newest: DemandHour): DemandH
   return { ...newest, asked: median(({ asked }) => asked), carried: Object.fromEntries(carried) };
 }
 
-/** Less than this is not worth a write. */
+/** A smaller increase is not worth a write. */
 const significantRatio = 1.05;
 
-/** `known`: of the hour that was written last. */
+/** `known` is the most recently stored hour. */
 export function isWorthRecording(
   { at, away, asked, carried, wrote }: DemandHour,
   known: DemandHour,
@@ -100,7 +106,7 @@ export function isWorthRecording(
   );
 }
 
-/** The record after one more count. `holds`: sizes that were measured now. */
+/** Adds a sample to the record. `holds` has the data sizes that were just measured. */
 export function recorded(
   known: DemandRecord | null,
   { version, topology, since }: DemandRecord["runs"],
@@ -129,7 +135,7 @@ export function recorded(
   };
 }
 
-/** The busiest moment of an hour is what is kept of it. */
+/** Keeps the peak of each hour. */
 export function withDemand(
   known: readonly DemandHour[],
   { at, away, asked, carried, wrote }: DemandHour,
@@ -143,7 +149,7 @@ export function withDemand(
     carried: larger(before?.carried, carried),
     wrote: larger(before?.wrote, wrote),
   };
-  // The clock may have been set back: hours of the future would stay for ever.
+  // Drop future hours, which would never expire after the clock was set back.
   const kept = known.filter((one) => begin - hoursMax * hourMs < one.at && one.at <= begin && one !== before);
   return [...kept, hour].slice(-2 * hoursMax);
 }
@@ -153,22 +159,22 @@ function larger(known: Rates = {}, now: Rates): Rates {
   return Object.fromEntries(names.map((name) => [name, Math.max(known[name] ?? 0, now[name] ?? 0)]));
 }
 
-/** At all edges together, in the busiest hour of the week that ends then. */
+/** Returns the request rate of all edges in the busiest hour of the week before `end`. */
 export function peakDemand(records: readonly DemandRecord[], end: WallMs): number {
   const recent = records.flatMap(({ hours }) => hours.filter(({ at }) => end - weekMs < at && at <= end));
   return most(recent, ({ asked }) => asked);
 }
 
-/** The whole installation on one day. */
+/** The installation's load and data size on one day. */
 export interface Extent {
   readonly at: WallMs;
   /** The sum of each region's busiest moment in the week up to that day, so that a Sunday compares with a Monday. */
   readonly rps: number;
-  /** Of all data stores, as each was measured last. */
+  /** The sum of each data store's last measured size. */
   readonly bytes: number;
 }
 
-/** The oldest first. */
+/** Returns one entry per day, oldest first. */
 export function extentsOf(records: readonly DemandRecord[]): readonly Extent[] {
   const all: readonly DemandDay[] = records.flatMap(({ days = [] }) => days);
   const byDay = [...groupBy(all, ({ at }) => String(at)).values()]
@@ -184,7 +190,7 @@ export function extentsOf(records: readonly DemandRecord[]): readonly Extent[] {
 
 const sumOf = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0);
 
-/** What the region has answered well in its busiest hour. */
+/** Returns the highest request rate that the region has served successfully. */
 export function peakServed(records: readonly DemandRecord[], region: RegionName): number {
   return most(
     records.flatMap(({ hours }) => hours),
@@ -192,7 +198,10 @@ export function peakServed(records: readonly DemandRecord[], region: RegionName)
   );
 }
 
-/** Bytes a second that copies of these data stores have to receive at most, and bytes that they have. null: not measured yet. */
+/**
+ * Returns the peak replication rate in bytes per second, and the size of these data stores. Null means not
+ * measured yet.
+ */
 export function replicationLoad(
   records: readonly DemandRecord[],
   dataStores: readonly StoreName[],
@@ -204,7 +213,10 @@ export function replicationLoad(
   return bytes === 0 ? null : { perSecond, bytes };
 }
 
-/** Edges add up within an hour, but only while the same regions are away: clients of those come to other edges, and would count twice. */
+/**
+ * Sums the edges' rates within an hour, but only for the same unavailable regions: their clients move to
+ * other edges, and would count twice.
+ */
 function most(hours: readonly DemandHour[], rpsOf: (hour: DemandHour) => number): number {
   const sums = new Map<string, number>();
   for (const hour of hours) {

@@ -37,7 +37,10 @@ type Target = Pick<FaultBody, "fault" | "region">;
 
 const refuse = (code: DrillRefusal["code"], because: string): DrillRefusal => ({ code, because });
 
-/** null: it may start. Evaluated when the drill is ordered, and again by the agent that injects the fault. */
+/**
+ * Returns null if the drill may start. Evaluated when the drill is ordered, and again by the agent that
+ * injects the fault.
+ */
 export function refuseDrill(target: Target, facts: DrillFacts): DrillRefusal | null {
   const { fault, region } = target;
   const { view } = facts;
@@ -93,7 +96,7 @@ function refuseRequests(fault: RequestFault, region: RegionName, facts: DrillFac
   return null;
 }
 
-/** DRILL-1. null: nothing is missing. */
+/** DRILL-1. Returns null if no redundancy is missing. */
 export function missingRedundancy({ fault, region }: Target, { topology, view }: DrillFacts): string | null {
   if (view.isStoreLost || view.silentStoreMembers?.length)
     return "the control store, or one of its members, does not respond";
@@ -110,7 +113,7 @@ export function missingRedundancy({ fault, region }: Target, { topology, view }:
   return failing ? `requests to ${fault.service} fail in ${failing.region}` : null;
 }
 
-/** null: the data store has a primary, every replica streams, and one of them would take over by itself. */
+/** Returns null if the data store has a primary, every replica streams, and one would take over automatically. */
 export function missingReplica(name: StoreName, { dataStores }: StatusView): string | null {
   for (const store of dataStores.filter((one) => (one.partOf ?? one.name) === name)) {
     const { primary, takeover, stalled } = store;

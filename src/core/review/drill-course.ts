@@ -30,11 +30,11 @@ import type { IncidentRecord } from "./incident.ts";
 
 export interface DrillProgressFacts extends DrillFacts {
   readonly order: FaultOrder;
-  /** Of this agent. */
+  /** This agent's boot ID. */
   readonly boot: string;
   /** Whether this agent has injected the fault, and has run with the same topology since. */
   readonly isInjector: boolean;
-  /** Since this agent first saw the order or, once it is injected, the injection. */
+  /** The time since this agent first saw the order or, once the fault is injected, the injection. */
   readonly elapsedMs: SpanMs;
   readonly incidents: readonly IncidentRecord[];
 }
@@ -48,9 +48,9 @@ const injectWithinMs: SpanMs = 10_000;
 const graceMs: SpanMs = 2000;
 /** Faulty requests in 10 s with which a missing evacuation counts against Holdfast. */
 const enoughRequests = 40;
-/** These brakes often hold only until the comparison has more samples. */
+/** These safeguards often apply only until the comparison has more samples. */
 const transientSafeguards: readonly string[] = ["one-client", "one-route", "database", "backlog"];
-/** These brakes would also hold in a real failure, however long ago the last move was. */
+/** These safeguards would also apply in a real failure, however long ago the last evacuation was. */
 const permanentSafeguards: readonly string[] = ["sovereignty", "capacity", "surge"];
 
 export function stopped(code: StopCode, outcome: FaultResult["outcome"], because: string): FaultResult {

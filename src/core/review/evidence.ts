@@ -1,7 +1,8 @@
 /**
- * What auditors ask for: the records of the control store that are finished in, one form for all of them out.
+ * Converts the control store's finished records into one evidence format for auditors.
  *
- * - PROOF-OF-1. A finished record is kept in the audit as it is, so that nobody can change it later, or leave it out.
+ * - PROOF-OF-1. A finished record is copied unchanged into the audit log, so that it cannot be altered or
+ *   omitted later.
  */
 
 import type { AuditDraft, AuditEntry } from "../model/access/audit.ts";
@@ -18,13 +19,13 @@ import type { IncidentRecord } from "./incident.ts";
 import { reviewOf } from "./review.ts";
 import { changesDuring } from "./trends.ts";
 
-/** Of entries that keep a record. Their `why` is its key. */
+/** The action of audit entries that preserve a record. Their `why` is the record's key. */
 export const keepsEvidence = "keep evidence";
 
 export interface EvidenceItem {
   readonly id: string;
   readonly kind: "incident" | "switchover" | "drill" | "plan" | "restore";
-  /** Only of a drill: whether it ran in a demo or lab. */
+  /** Set only for drills: whether it ran in a demo or lab. */
   readonly isSimulated?: boolean;
   readonly at: WallMs;
   readonly lastedMs: SpanMs | null;
@@ -41,11 +42,11 @@ export interface EvidenceItem {
   readonly findings: readonly ReviewAction[];
   /** Versions of Holdfast and of the topology at that time. */
   readonly versions: string;
-  /** Numbers of the entries of the audit that have its records. */
+  /** The numbers of the audit entries that contain its records. */
   readonly entries: readonly number[];
 }
 
-/** A finished record, as the audit keeps it; null: it is none, or not finished. */
+/** Converts a record for the audit log. Returns null if it is unfinished, or not evidence. */
 export function evidenceIn(key: string, value: string): Pick<AuditDraft, "why" | "evidence"> | null {
   const keep = (why: string, record: string) => ({ why, evidence: { record } });
   switch (splitKey(key)[0]) {
@@ -58,9 +59,9 @@ export function evidenceIn(key: string, value: string): Pick<AuditDraft, "why" |
     case "run": {
       const run = read<Run>(value);
       if (!run?.ended) return null;
-      // Requests of its steps may have a login or a key with them, which is nothing for an auditor.
+      // The steps' HTTP requests may contain credentials, which auditors must not see.
       const redacted = { ...run, steps: undefined, keyId: undefined, signature: undefined };
-      // Once all others are forgotten, a run may get the id of an earlier one.
+      // A run may reuse an ID after all earlier runs were pruned.
       return keep(`${key}/${run.at}`, JSON.stringify(redacted));
     }
     case "request": {
@@ -90,7 +91,7 @@ interface Kept<T> {
   readonly entry: AuditEntry;
 }
 
-/** What began from `from` until before `until`, the oldest first. */
+/** Returns the items that began in [`from`, `until`), oldest first. */
 export function evidenceOf(
   entries: readonly AuditEntry[],
   { from, until }: { readonly from: WallMs; readonly until: WallMs },
@@ -115,7 +116,7 @@ export function evidenceOf(
     seen: readonly Kept<EvidenceRecord>[],
     changes: readonly Kept<IncidentRecord>[],
   ) => {
-    // People add to the review of an alarm, or to that of a change of primary during it.
+    // Operators may annotate the alert's review, or that of a change of primary during the alert.
     const ids = new Set([id, ...changes.map(({ record }) => record.id)]);
     const added = of<ReviewRecord>("review").filter(({ key }) => ids.has(splitKey(key)[1]));
     return reviewed(id, seen, changes, added, runs, acts);
@@ -138,7 +139,7 @@ export function evidenceOf(
     .toSorted((a, b) => a.at - b.at);
 }
 
-/** What people did just before an outage belongs to it. */
+/** Operator actions this long before an outage are included in it. */
 const beforeMs: SpanMs = 60_000;
 
 function reviewed(
@@ -288,7 +289,7 @@ function objective(
   return { label, unit, atMost, measured: Math.round(measured), met: measured <= atMost };
 }
 
-/** Of the strictest service at that time; empty: there was none. */
+/** Returns the strictest service's RTO at that time, or an empty list if there was none. */
 function rtoOf({ entry: { evidence } }: Kept<unknown>): readonly SpanMs[] {
   return typeof evidence.rtoMs === "number" ? [evidence.rtoMs] : [];
 }

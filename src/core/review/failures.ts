@@ -1,4 +1,4 @@
-/** The kinds of failure that a team should have rehearsed, with the drills that play them, and when each was played last. */
+/** The kinds of failure that a team should drill, their drills, and when each last ran. */
 import { type DrillRecord, isSimulated } from "../model/review/drill.ts";
 import type { WallMs } from "../model/time.ts";
 
@@ -8,9 +8,9 @@ export interface FailureKind {
   readonly title: string;
   /** Faults of `holdfast demo`, which runs everywhere. */
   readonly faults: readonly string[];
-  /** Scenarios of `holdfast lab`, which takes networks, disks and clocks away as well. The first is the one to begin with. */
+  /** Lab scenarios, which also inject network, disk and clock faults. The first is the recommended one. */
   readonly scenarios: readonly string[];
-  /** How to drill it on the installation. Absent: it can only be simulated. */
+  /** How to drill it on the installation. Absent if it can only be simulated. */
   readonly realDrill?: string;
 }
 
@@ -144,11 +144,14 @@ export const failureKinds: readonly FailureKind[] = [
 
 export interface DrillCoverage {
   readonly kind: FailureKind;
-  /** The newest drill that proves something; null: there is none. */
+  /** The latest conclusive drill, or null. */
   readonly last: DrillRecord | null;
 }
 
-/** What was never rehearsed comes first, then what was not for the longest time. Scenarios that a team wrote itself are a kind of their own. */
+/**
+ * Sorts failures that were never drilled first, then the least recently drilled. Custom scenarios form a
+ * separate kind.
+ */
 export function drillCoverageOf(drills: readonly DrillRecord[]): readonly DrillCoverage[] {
   const proving = drills.filter(({ outcome }) => outcome !== "unproven");
   const known = new Set(failureKinds.flatMap(({ faults, scenarios }) => [...faults, ...scenarios]));
@@ -173,7 +176,7 @@ export function isDue({ last }: DrillCoverage, now: WallMs): boolean {
   return last === null || drillValidityMs < now - last.at;
 }
 
-/** Runs a drill, and files what came of it. `;`, because one that misses its objectives is worth filing too. */
+/** Returns the command that runs a drill and files its result. It uses `;`, so that a failed drill is filed too. */
 export function drillCommand(failure: string): string {
   const isFault = failureKinds.some(({ faults }) => faults.includes(failure));
   const run = isFault ? `demo --once --fault ${failure}` : `test lab run ${failure}`;
@@ -185,7 +188,7 @@ export function verdictText(drill: DrillRecord): string {
   return `${outcomeText[drill.outcome] ?? drill.outcome}${isSimulated(drill) ? " (simulated)" : ""}`;
 }
 
-/** For people. */
+/** The display text of each outcome. */
 export const outcomeText: Readonly<Record<DrillRecord["outcome"], string>> = {
   met: "objectives met",
   missed: "objectives missed",

@@ -1,4 +1,7 @@
-/** What one failure would bring now: how long writes pause, what is lost, what is left to the others, and when that was shown last. */
+/**
+ * Forecasts each single failure: the write pause, the data loss, the load on the survivors, and when it was
+ * last tested.
+ */
 
 import type { UsersRecord } from "../model/access/users.ts";
 import { type Diagnostic, diagnostic, type Severity } from "../model/diagnostic.ts";
@@ -37,10 +40,10 @@ export interface ForecastFacts extends ProofFacts {
 
 export type GradedForecast = Omit<Forecast, "grade"> & { readonly findings: readonly Diagnostic[] };
 
-/** As much more than ever before may still be an ordinary day. */
+/** Load up to this multiple of the proven peak is normal variation. */
 const loadMax = 1.2;
 
-/** `name`: of the region, or of what several regions share. */
+/** `name` identifies the region, or a failure domain that several regions share. */
 export function lossOf(
   facts: ForecastFacts,
   key: string,
@@ -123,14 +126,14 @@ export function lossOf(
             ...(isStop || affectedStores.length === 0 ? [] : [lossText(facts.topology, affectedStores)]),
             ...(isStop ? [] : latencyAfterLoss(facts.topology, facts.view, lost)),
             ...(load === null ? [] : [`load of the other regions at ${percent}`]),
-            // What was survived earlier proves nothing of a loss that would stop writes now.
+            // An earlier recovery is no evidence if the same loss would stop writes now.
             ...(isStop ? [] : [proofText(facts, { at: provenAt, ...drill }, prefix) + byAny]),
           ].join(", ")}`,
     findings: found,
   };
 }
 
-/** The loss of the host and of the zone of a primary. That of its region has a forecast of its own. */
+/** Forecasts the loss of a primary's host and zone. The loss of its region has a separate forecast. */
 export function nearLossesOf(
   facts: ForecastFacts,
   { name, survival = [] }: DataStoreView,
@@ -152,7 +155,7 @@ export function nearLossesOf(
     });
 }
 
-/** What happens to the primary of a data store while its region lives. */
+/** Forecasts a crash and a switchover of the primary while its region stays up. */
 export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView): readonly GradedForecast[] {
   const crashes = crashesIn(facts.incidents, facts.topology);
   const moves = facts.incidents.filter(
@@ -166,7 +169,7 @@ export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView
   const move = pauseOf(moves, name, facts.topology);
   return [
     toForecast("crash", `PostgreSQL of ${name} crashes now`, crash, drillProof(facts, "database", crashes)),
-    // Nothing computes how long one would take.
+    // A switchover's duration can only be measured, not estimated.
     ...(move
       ? [
           toForecast(
@@ -196,7 +199,7 @@ export function grayFailures(facts: ForecastFacts): readonly GradedForecast[] {
   return [judgedBy(facts, "gray-failure", proof, `a region fails or delays requests: ${what}`)];
 }
 
-/** What regions share with one another, and need only for some things. */
+/** Forecasts the loss of shared dependencies that only some functions need. */
 export function outsideLosses(facts: ForecastFacts): readonly GradedForecast[] {
   const writes = facts.view.dataStores.every(({ primary }) => primary !== null)
     ? "writes continue"
@@ -213,7 +216,7 @@ export function outsideLosses(facts: ForecastFacts): readonly GradedForecast[] {
   ];
 }
 
-/** People with a token of their own need nobody else to log in. */
+/** Users with their own token can log in without the identity provider. */
 function providerLoss({ people: { accounts }, now }: ForecastFacts): GradedForecast {
   const able = accounts.filter(
     ({ kind, role, tokens }) =>
@@ -235,12 +238,12 @@ function providerLoss({ people: { accounts }, now }: ForecastFacts): GradedForec
   };
 }
 
-/** Whether processes find one another, or clients find regions, by names. */
+/** Whether processes or clients depend on DNS. */
 function usesDns({ regions, dnsZones }: Topology): boolean {
   return dnsZones !== undefined || regions.some(({ agent }) => agent && !/^[\d.]+$|:/.test(agent.host));
 }
 
-/** Domains whose name servers are all in these regions. */
+/** Returns the domains whose DNS servers are all in these regions. */
 function unservedDomains({ dnsZones = [], edges }: Topology, lost: readonly RegionName[]): readonly string[] {
   const isLost = (edge: string) => edges.some(({ name, region }) => name === edge && lost.includes(region));
   return dnsZones.flatMap(({ domain, servers, secondaries = [] }) =>
@@ -262,7 +265,7 @@ function loadWithout(
   return carried === 0 ? { loadRps: null, load: null } : { loadRps, load: loadRps / carried };
 }
 
-/** The strictest of the services that write there. */
+/** Returns the strictest objective of the services that use these data stores. */
 function objectiveOf({ services }: Topology, affectedStores: readonly DataStoreView[]): SpanMs {
   const writing = services.filter(({ dataStores }) =>
     affectedStores.some(({ name }) => dataStores.includes(name)),
@@ -270,12 +273,13 @@ function objectiveOf({ services }: Topology, affectedStores: readonly DataStoreV
   return Math.min(...writing.map(({ objectives }) => objectives.rtoMs));
 }
 
-/** Until an agent has seen a crash, or has stopped the writes of its primary for a planned change. */
+/** The time that an agent needs to detect a crash, or to stop writes for a switchover. */
 const noticeMs: SpanMs = 100;
 
 /**
- * A chronicle begins with the last renewal that was seen, and writes went on after it: until the crash or the planned change, or on average
- * for half the time to the next renewal. One that names its request begins with the pause.
+ * Estimates the write pause. An incident timeline starts at the last observed renewal, but writes continued
+ * until the crash or switchover, or on average for half a renewal interval. A timeline that names its request
+ * starts at the pause.
  */
 function pauseIn(incident: IncidentRecord, topology: Topology): readonly SpanMs[] {
   const [writableMs, { ttdMs }] = [unaidedMs(incident), measured(incident.chronicle)];
@@ -288,7 +292,7 @@ function pauseIn(incident: IncidentRecord, topology: Topology): readonly SpanMs[
 
 interface Pause {
   readonly medianMs: SpanMs;
-  /** 0: it is computed. */
+  /** The number of measurements, or 0 for an estimate. */
   readonly of: number;
 }
 
@@ -312,7 +316,7 @@ function pauseText(pauseMs: SpanMs, count: number): string {
   return count === 0 ? `${text} by computation (never measured here)` : text;
 }
 
-/** What the best copy lacks at this moment. */
+/** Describes the writes that the best standby currently lacks. */
 function lossText({ dataStores }: Topology, affectedStores: readonly DataStoreView[]): string {
   const rpoMs = Math.max(0, ...affectedStores.map(({ takeover }) => takeover?.lossMaxMs ?? 0));
   if (rpoMs > 0) return `at most the last ${describeSpan(rpoMs)} of writes lost`;

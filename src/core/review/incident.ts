@@ -1,8 +1,9 @@
 /**
- * A finished change of primary in, an incident out: what happened when, by one agent's clock, with the reasons.
+ * Builds the incident record of a finished change of primary: events, reasons, and times by one agent's
+ * clock.
  *
- * Instants are milliseconds after `impactAt`, the first thing this agent knows of the fault (for silence: the last
- * renewal that it saw, so that every figure is an upper bound).
+ * Times are milliseconds after `impactAt`, this agent's earliest evidence of the fault. For a silent primary
+ * that is the last observed renewal, so every figure is an upper bound.
  */
 import type { Epoch, MemberName, RegionName, StoreName } from "../model/id.ts";
 import { leaseProfiles } from "../model/profile.ts";
@@ -21,23 +22,23 @@ export interface IncidentRecord {
   readonly writtenBy: RegionName;
   readonly impactAt: WallMs;
   readonly chronicle: IncidentTimeline;
-  /** Why it was decided, after a failure also how the last lease ended: evidence for P8. */
+  /** The reason for the decision and, after a failure, how the last lease ended. This is evidence for P8. */
   readonly because: string;
   readonly steps: readonly IncidentStep[];
   readonly status: "running" | "declared" | "paused";
-  /** For how many standbys each commit waited when clients were admitted. */
+  /** The number of standbys that each commit waited for when clients were admitted. */
   readonly redundancy: number;
-  /** For so long after `impactAt` the old primary hung or had a full disk, and kept its lease. Absent: it did not. */
+  /** How long after `impactAt` the old primary kept its lease while it hung or had a full disk, if it did. */
   readonly stuckMs?: SpanMs;
-  /** Of a planned change: who asked for it, and why, stands there. */
+  /** For a planned change, the ID of the request, which has the operator and the reason. */
   readonly request?: string;
-  /** It has waited for a person. */
+  /** Set if the failover waited for an operator's approval. */
   readonly isApproved?: true;
-  /** It began with restored data. Its `kind` is `switchover`, which all versions know. */
+  /** Set if the new primary started from restored data. `kind` is then `switchover`, which all versions know. */
   readonly isRestore?: true;
 }
 
-/** Null: has not happened (yet). */
+/** A time is null if the event has not happened. */
 export interface IncidentTimeline {
   readonly t0Impact: SpanMs;
   readonly t1Detected: SpanMs | null;
@@ -69,7 +70,7 @@ export const emptyTimeline: IncidentTimeline = {
   t8Mitigated: null,
 };
 
-/** TTD, TTA, the recovery time achieved: spans between marks; null where a mark is missing. */
+/** Returns TTD, TTA and the achieved recovery time. Each is null if a timestamp is missing. */
 export function measured(chronicle: IncidentTimeline): {
   readonly ttdMs: SpanMs | null;
   readonly ttaMs: SpanMs | null;
@@ -85,7 +86,7 @@ export function measured(chronicle: IncidentTimeline): {
   };
 }
 
-/** Until writes were back, without what a person took to decide; null: not known. */
+/** Returns the time until writes resumed, excluding the wait for approval, or null if unknown. */
 export function unaidedMs({ chronicle, isApproved }: IncidentRecord): SpanMs | null {
   const { writableMs, ttaMs } = measured(chronicle);
   if (!isApproved || writableMs === null) return writableMs;
@@ -94,7 +95,7 @@ export function unaidedMs({ chronicle, isApproved }: IncidentRecord): SpanMs | n
 
 type Profile = Pick<Topology, "profile">;
 
-/** Failovers for which a lease had to end (LEASE-1): the region of the primary was silent. */
+/** Returns the failovers that waited for the lease to expire (LEASE-1), because the primary's region was silent. */
 export function silencesIn(
   incidents: readonly IncidentRecord[],
   topology: Profile,
@@ -102,7 +103,7 @@ export function silencesIn(
   return incidents.filter((one) => isFailover(one) && isSilence(one, topology));
 }
 
-/** Those of which the agent beside the primary told the others. */
+/** Returns the failovers in which the primary's agent reported a crash. */
 export function crashesIn(
   incidents: readonly IncidentRecord[],
   topology: Profile,
@@ -110,14 +111,14 @@ export function crashesIn(
   return incidents.filter((one) => isFailover(one) && !isSilence(one, topology));
 }
 
-/** One after a stuck primary says nothing of how long a crash or a silence takes. */
+/** Excludes failovers from a stuck primary, whose duration does not predict that of a crash or a silent region. */
 const isFailover = ({ kind, from, to, stuckMs }: IncidentRecord) =>
   kind === "failover" && from !== to && !stuckMs;
-/** How long a fitted lease was is not known afterwards; a crash is told before the shortest one ends. */
+/** A fitted lease's duration is not recorded, but a crash is reported before the shortest lease expires. */
 export const isSilence = ({ chronicle }: Pick<IncidentRecord, "chronicle">, { profile }: Profile) =>
   (profile.name === "fitted" ? leaseProfiles.fast : profile).leaseMs <= (measured(chronicle).ttdMs ?? 0);
 
-/** For people. A failover to the member that led before is none: it started again, alone or after everybody was down. */
+/** Returns the display title. A failover to the previous primary is a restart, of that member or of all members. */
 export function titleOf({
   kind,
   dataStore,
@@ -138,13 +139,13 @@ const statusTexts: Readonly<Record<string, string>> = {
   ended: "over",
 };
 
-/** The status of an incident of any kind, for people. */
+/** Returns the display text of an incident's status. */
 export const statusText = (status: string): string => statusTexts[status] ?? status;
 
-/** At most this many steps are kept: a failover takes some twelve; a flapping one must not fill the store. */
+/** A failover has about twelve steps. The limit keeps a flapping one from filling the store. */
 const stepsMax = 100;
 
-/** Steps that each change of primary has, for people. */
+/** The display text of the steps that every change of primary has. */
 const stepTexts: Readonly<Record<string, string>> = {
   claim: "the primary of the next epoch was chosen",
   promote: "PostgreSQL was promoted",
@@ -155,12 +156,12 @@ const stepTexts: Readonly<Record<string, string>> = {
   declare: "the change was complete",
 };
 
-/** What readers of a review need: what moved on, and what went wrong. */
+/** Whether a step shows progress or a failure, and so belongs in a review. */
 function isSignificant({ name, outcome }: Pick<IncidentStep, "name" | "outcome">): boolean {
   return outcome !== "succeeded" || name in stepTexts;
 }
 
-/** Without what was tried again at once and failed again. */
+/** Omits immediate retries that failed again. */
 export function significantSteps(steps: readonly IncidentStep[]): readonly IncidentStep[] {
   return steps.filter(isSignificant).filter(({ name, outcome }, at, all) => {
     const before = all[at - 1];

@@ -4,7 +4,7 @@ import type { RegionName } from "../model/id.ts";
 import type { StatusView } from "../model/status.ts";
 import { membersAndWalCopy, type Topology } from "../model/topology.ts";
 
-/** As for the placement of services. */
+/** The same threshold as for service placement. */
 const farFromMs = 8;
 
 /** One phrase for each data store whose services span a distance. */

@@ -1,4 +1,7 @@
-/** When something was shown last, by a drill or by a real failure, how long that counts, and what shows it again. */
+/**
+ * Tracks when a drill or a real failure last proved a recovery, how long that proof is valid, and how to
+ * renew it.
+ */
 
 import { type Diagnostic, diagnostic } from "../model/diagnostic.ts";
 import type { RegionName, StoreName } from "../model/id.ts";
@@ -18,34 +21,34 @@ export interface ProofFacts {
   readonly incidents: readonly IncidentRecord[];
   readonly drills: readonly DrillRecord[];
   readonly demand: readonly DemandRecord[];
-  /** Of `demand`. */
+  /** Derived from `demand`. */
   readonly extents: readonly Extent[];
   readonly now: WallMs;
 }
 
 export interface Proof {
-  /** 0: never. */
+  /** The time of the proof, or 0 if there is none. */
   readonly at: WallMs;
-  /** What shows it again, if that is too long ago or went wrong. */
+  /** Advice on renewing a proof that has expired or failed. */
   readonly lacks: readonly Diagnostic[];
   readonly drill?: NonNullable<Forecast["drill"]>;
 }
 
-/** A change seldom matters: a proof from before it counts for one more week. */
+/** Most changes are harmless, so an earlier proof stays valid for one more week. */
 const afterChangeMs: SpanMs = 7 * 86_400_000;
-/** So much more data or demand is a change. */
+/** Growth of data or demand by this factor counts as a change. */
 const grownRatio = 1.5;
-/** Below these any machine copes, and a little more is many times as much. */
+/** Growth below these values is ignored: any machine copes, and ratios of small numbers are noisy. */
 const small = { rps: 10, bytes: 100 * 2 ** 20 } as const;
-/** The newest measurements say most of the next one. */
+/** The most recent measurements are the best predictors. */
 export const recentMax = 5;
 
 /** The failover that a drill causes begins within this time of the drill. */
 const sameEventMs: SpanMs = 60_000;
 
 /**
- * `kind`: of `failureKinds`. `real`: failures of this kind that the installation has met. `only`: how the drills that count begin.
- * A simulated drill counts only for a failure that cannot be drilled on the installation.
+ * `kind` is one of `failureKinds`, `real` lists the actual failures of that kind, and `only` filters drills
+ * by prefix. A simulated drill counts only for a failure that cannot be drilled on the installation.
  */
 export function drillProof(
   facts: ProofFacts,
@@ -85,14 +88,14 @@ function canLosePrimary({ mode, dataStores }: Topology, kind: string): boolean {
   );
 }
 
-/** That others can take its writes: here, and not on another machine. */
+/** Returns the proof that the data store can fail over in this installation. Simulations do not count. */
 export function failoverProof(facts: ProofFacts, name: StoreName, lost: readonly RegionName[]): Proof {
   const store = facts.topology.dataStores.find((one) => one.name === name);
   const isLost = (member: string | null) => lost.includes((store && member && regionOf(store, member)) || "");
   const left = facts.incidents.filter((one) => one.dataStore === name && isLost(one.from) && !isLost(one.to));
   const at = Math.max(0, ...left.map(({ impactAt }) => impactAt));
   if (!isOld(facts, at)) return { at, lacks: [] };
-  // Left to themselves, agents may choose a neighbour, or a region that fails together with this one.
+  // Without a target, agents may choose a neighbour, or a region in the same failure domain.
   const far = store?.members.find(({ promotable, region }) => promotable && !lost.includes(region));
   const to = store && far && (lost.length > 1 || hasMultiHostRegion(store)) ? ` --to ${far.region}` : "";
   const lack = diagnostic(
@@ -105,7 +108,7 @@ export function failoverProof(facts: ProofFacts, name: StoreName, lost: readonly
   return { at, lacks: [lack] };
 }
 
-/** `lead`: the words before the date. */
+/** `prefix` precedes the date. */
 export function provenText(facts: ProofFacts, at: WallMs, prefix = "proven"): string {
   if (at === 0) return "never proven";
   const change = changeAfter(facts, at);
@@ -130,7 +133,7 @@ export function isOld(facts: ProofFacts, at: WallMs): boolean {
   return drillValidityMs < facts.now - at || (change !== undefined && afterChangeMs < facts.now - change.at);
 }
 
-/** The first one: later changes do not give a proof more time. */
+/** Returns the first change after `at`, because later changes do not extend a proof's validity. */
 function changeAfter({ demand, extents }: ProofFacts, at: WallMs) {
   const [then, last] = [extents.findLast((day) => day.at <= at), extents.at(-1)];
   const grown = (what: "rps" | "bytes", text: string) => {

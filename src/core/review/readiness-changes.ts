@@ -1,8 +1,8 @@
-/** What has changed between an earlier review of readiness and this one, a sentence each. */
+/** Describes the changes since an earlier readiness review, one sentence each. */
 import { describeSize, describeSpan } from "../model/primitives/describe.ts";
 import type { ReadinessView } from "../model/review/readiness.ts";
 
-/** Less is what two measurements of the same thing differ by. */
+/** A smaller difference is measurement noise. */
 const changedRatio = 1.2;
 
 export function changesSince(before: ReadinessView, now: ReadinessView): readonly string[] {
@@ -23,7 +23,7 @@ export function changesSince(before: ReadinessView, now: ReadinessView): readonl
 
 interface Figure {
   readonly text: string;
-  /** Absent: a word. */
+  /** Absent if the item is not numeric. */
   readonly value?: number;
 }
 

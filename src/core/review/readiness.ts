@@ -53,7 +53,7 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
   const assumptions = assumptionsOf(facts);
   const failing = assumptions.filter(({ holds }) => !holds);
   const wrong = currentProblems(facts);
-  // A drain of one region shows what the others can, and most of the rest with it.
+  // Draining one region proves the capacity of the others, and renews most other proofs too.
   const heaviest = Math.max(...judged.map(({ load }) => load ?? 0));
   const pauses = judged.flatMap(({ key, pauseMs }) => (key.startsWith("region/") ? [pauseMs] : []));
   const standbys = standbysOf(facts, pauses.includes(null) ? null : Math.max(0, ...pauses.map(Number)));
@@ -61,7 +61,7 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
     ...judged.flatMap(({ findings, load }) =>
       findings.filter(
         ({ code, severity }) =>
-          // What is wrong now explains what a loss would bring, but hides nothing that is worse.
+          // A current problem explains a bad forecast, but must not hide a more severe finding.
           (compareSeverity(severity, worstOf(wrong)) < 0 || code !== "outlook") &&
           (load === heaviest || code !== "load"),
       ),
@@ -165,7 +165,10 @@ function lowest(findings: readonly Diagnostic[]): Grade {
   return severityNames[worstOf(findings)].grade;
 }
 
-/** A drill or a planned change costs a moment, the loss of a host needs preparation, and a drain is worth most at the busiest hour. */
+/**
+ * Ordered by effort: a drill or switchover is quick, a host loss needs preparation, and a drain should wait
+ * for peak load.
+ */
 const efforts = ["rehearse", "move", "rehearse/region", "standby", "load"];
 const effortOf = ({ key }: Diagnostic) =>
   efforts.findLastIndex((effort) => `${key}/`.startsWith(`${effort}/`));
@@ -173,7 +176,7 @@ const effortOf = ({ key }: Diagnostic) =>
 /** These result from operators' actions, and are not faults. */
 const operatorCodes = ["emergency-access", "second-person", "plan-asks", "degraded", "drill"];
 
-/** What is wrong now, whichever failure comes next. */
+/** Returns the current problems, which matter in any failure. */
 function currentProblems({ view, certificateLateMs, now }: ReadinessFacts): readonly Diagnostic[] {
   const all = conditionsOf(view);
   const conditions = all.filter(

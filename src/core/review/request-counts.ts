@@ -12,7 +12,7 @@ export function countsOf({ planes: each }: RoutersView): RequestCounts {
   };
 }
 
-/** An edge that has started again counts from zero. */
+/** A restarted edge counts from zero. */
 export function difference(before: RequestCounts, after: RequestCounts): RequestCounts {
   const since = (a: number, b: number) => (b >= a ? b - a : b);
   return {

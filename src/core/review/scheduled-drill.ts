@@ -1,4 +1,4 @@
-/** Moves of primaries that Holdfast makes to prove that it can: when one may begin, and what came of it. */
+/** Scheduled switchover drills: when one may start, and its result. */
 
 import { lostBySwitchover } from "../model/planned-change.ts";
 import type { DrillBody } from "../model/review/drill.ts";
@@ -16,7 +16,7 @@ export function isQuietHour({ hour }: DrillSchedule, now: WallMs): boolean {
   return Math.floor(now / hourMs) % 24 === hour;
 }
 
-/** A failover, or a change that a person wanted, has proven the same. */
+/** A recent failover or manual switchover makes the drill unnecessary. */
 export function isScheduledDrillDue(
   { everyMs }: DrillSchedule,
   incidents: readonly Pick<IncidentRecord, "impactAt">[],
@@ -25,7 +25,7 @@ export function isScheduledDrillDue(
   return incidents.length > 0 && incidents.every(({ impactAt }) => everyMs <= now - impactAt);
 }
 
-/** Why none may begin; empty: all is well, and the loss of any one region would stop nothing. */
+/** Returns why no drill may start, or "" if the installation is healthy and would survive the loss of any region. */
 export function scheduledDrillRefusal(
   view: StatusView,
   { customers, now, byMorning }: SituationView,
@@ -50,7 +50,7 @@ export function scheduledDrillRefusal(
   );
 }
 
-/** `rtoMs`: of the strictest service; not finite: there is none. */
+/** `rtoMs` is the strictest service's RTO, and is not finite if there is no service. */
 export function drillOfRun(
   { at, by, steps, progress, ended }: Run,
   incidents: readonly IncidentRecord[],

@@ -1,4 +1,4 @@
-/** What each region is ready for: how soon it serves after a loss elsewhere, when that was shown, and what it costs. */
+/** Each region's readiness as a standby: how soon it can serve, when that was tested, and what it costs. */
 import { type Diagnostic, diagnostic } from "../model/diagnostic.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import { percentile } from "../model/primitives/percentile.ts";
@@ -12,7 +12,7 @@ import { isOld, type ProofFacts, provenText, recentMax } from "./proofs.ts";
 export interface StandbyFacts extends ProofFacts {
   readonly view: Pick<StatusView, "archives" | "dataStores">;
   readonly runs: readonly Pick<Run, "plan" | "at" | "ended">[];
-  /** As `holdfast plan run` takes them. */
+  /** The names that `holdfast plan run` accepts. */
   readonly planNames: readonly string[];
 }
 
@@ -21,18 +21,18 @@ export interface GradedStandby {
   readonly findings: readonly Diagnostic[];
 }
 
-/** What has to happen before a region serves. */
+/** A step that must finish before a region can serve. */
 interface Part {
   readonly name: string;
-  /** null: never measured. */
+  /** Null if it was never measured. */
   readonly tookMs: SpanMs | null;
-  /** 0: never. */
+  /** 0 if it was never tested. */
   readonly provenAt: WallMs;
-  /** What proves it. */
+  /** How to test it. */
   readonly advice: string;
 }
 
-/** `pauseMs`: of writes, when the region of a primary is lost; null: they stop until a person acts. */
+/** `pauseMs` is the write pause after the loss of a primary's region, or null if recovery needs an operator. */
 export function standbysOf(facts: StandbyFacts, pauseMs: SpanMs | null): readonly GradedStandby[] {
   const all = facts.topology.regions.map((region) => {
     const mode = modeOf(facts, region);
@@ -40,7 +40,7 @@ export function standbysOf(facts: StandbyFacts, pauseMs: SpanMs | null): readonl
       ...(mode === "witness" ? [] : [mode === "archive" ? restore(facts) : takeover(facts, region, pauseMs)]),
       ...(region.standby?.plan === undefined ? [] : [start(facts, region.standby.plan)]),
     ];
-    // Nobody knows how long it takes to set services up without a plan.
+    // Without a plan, the time to start the services is unknown.
     const isTimed = mode !== "witness" && (mode !== "pilot-light" || parts.length > 1);
     const spans = parts.flatMap(({ tookMs }) => tookMs ?? []);
     const servesAfterMs = isTimed && spans.length === parts.length ? spans.reduce((a, b) => a + b, 0) : null;
@@ -76,7 +76,7 @@ export function standbysOf(facts: StandbyFacts, pauseMs: SpanMs | null): readonl
 
 const span = (ms: SpanMs) => describeSpan(Math.round(ms / 10) * 10);
 
-/** A mode that is declared is a promise, and needs its proofs. */
+/** Reports the proofs that a declared standby mode still needs. */
 function findingsOf(
   facts: ProofFacts,
   region: string,
@@ -104,7 +104,7 @@ function modeOf({ topology }: ProofFacts, { name, role, standby }: Region): Stan
   return role === "active" ? role : "hot";
 }
 
-/** Proven when each data store that it may lead was led from there. */
+/** A takeover is proven once the region has been primary for each data store that it can take over. */
 function takeover(
   { topology, view, incidents, now }: StandbyFacts,
   region: Region,
@@ -130,7 +130,7 @@ function takeover(
   return { name: "takeover", tookMs, provenAt: at, advice };
 }
 
-/** Each data store comes from its fastest place, all at the same time. */
+/** Assumes that all data stores are restored in parallel, each from its fastest archive destination. */
 function restore({ view: { archives = [] } }: StandbyFacts): Part {
   const stores = [...new Set(archives.map(({ dataStore }) => dataStore))].map((name) => {
     const places = archives.filter(({ dataStore }) => dataStore === name);
@@ -150,7 +150,7 @@ function restore({ view: { archives = [] } }: StandbyFacts): Part {
   };
 }
 
-/** A run in which a person skipped a step proves nothing. */
+/** A run in which an operator skipped a step is no proof. */
 function start({ planNames, runs }: StandbyFacts, plan: string): Part {
   const matchesPlan = (name: string) => name.split(" ")[0] === plan;
   const done = runs

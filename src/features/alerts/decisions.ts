@@ -1,12 +1,13 @@
 /**
- * Which agent sends notifications, and when alerts are posted. One agent speaks for all:
- * the first region of the failover plan that is alive.
- * `core/review/alert.ts` decides what it says.
+ * Decides which agent sends notifications, and when alerts are posted. The sender is the first live region of
+ * the failover plan. `core/review/alert.ts` decides the content. The control store records each notification,
+ * so that another agent can continue if the sender dies.
  *
- * - The record in the control store says who was told what, so that another agent goes on when the speaker dies.
- * SPEAKER-2. Without the control store the first region speaks that a majority of the agents can be heard from. A region that hears no
- *     majority is probably cut off itself: others speak about it, and it speaks only after a minute.
- * SPEAKER-3. A region that has failed to deliver a message for a while, such as one without a way out, leaves it to the next.
+ * SPEAKER-2. Without the control store, the sender is the first region that receives beacons from a majority
+ *   of agents. Any other region is probably isolated and reported by the others, so it sends only after a
+ *   minute.
+ *
+ * SPEAKER-3. A region whose deliveries keep failing, such as one without outbound access, yields to the next.
  */
 
 import { alertJson } from "../../core/model/diagnostic-json.ts";
@@ -21,14 +22,17 @@ import type { AlertFacts } from "../../core/review/alert-text.ts";
 
 const postEveryMs = 30_000;
 const cutOffForMs = 60_000;
-/** After so long without the control store an agent has to look again before it speaks of what stands. */
+/** After losing the control store for `longAwayMs`, an agent observes for `settleMs` before it reports conditions. */
 const [longAwayMs, settleMs] = [10_000, 3_000];
-/** Four beacons. What a link loses is counted over ten seconds, and a region that is cut off would still hear the others. */
+/**
+ * Four beacon intervals. Packet loss is averaged over ten seconds, so by that measure an isolated region
+ * would still seem connected.
+ */
 const silentAfterMs = 2_000;
 
 /** An agent's contact with the control store. */
 export interface Contact {
-  /** null: it has contact. */
+  /** Null while the agent has contact. */
   readonly lostAt: InstantMs | null;
   readonly settledAt: InstantMs;
 }
@@ -43,7 +47,7 @@ interface SenderFacts extends Contact {
   readonly view: StatusView;
   readonly alarm: AlertRecord | undefined;
   readonly now: InstantMs;
-  /** Since the last beacon of a region. */
+  /** Returns the time since a region's last beacon. */
   readonly silenceMs: (region: RegionName) => SpanMs;
 }
 
@@ -67,7 +71,7 @@ export function isSender(self: RegionName, facts: SenderFacts): boolean {
   return isMajority ? plan.find((name) => reachable.has(name)) === self : cutOffForMs <= now - lostAt;
 }
 
-/** What Alertmanager gets: firing alerts, and those resolved since `posted`. null: nothing is due. */
+/** Returns the firing alerts and those resolved since `posted`, for Alertmanager, or null if no post is due. */
 export function alertsToPost(
   posted: readonly Alert[],
   postedMsAgo: SpanMs,
@@ -82,7 +86,7 @@ export function alertsToPost(
   return [...alerts, ...resolved.map((alert) => ({ ...alert, until: now }))];
 }
 
-/** The alarm with all its conditions long over. */
+/** Returns the alert with all its conditions marked as resolved long ago. */
 export function expired(alert: AlertRecord): AlertRecord {
   const conditions = Object.entries(alert.conditions).map(([key, one]) => [key, { ...one, until: 0 }]);
   return { ...alert, conditions: Object.fromEntries(conditions) };

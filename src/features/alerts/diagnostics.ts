@@ -1,4 +1,4 @@
-/** What the status says of the open alarm, and of notifiers that cannot be reached. */
+/** Adds the open alert and unreachable notifiers to the status. */
 import type { Topology } from "../../core/model/topology.ts";
 import { headView } from "../../core/review/alert-text.ts";
 import type { Alerting } from "./controller.ts";

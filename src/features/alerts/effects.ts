@@ -15,10 +15,13 @@ import { alertsToPost } from "./decisions.ts";
 import { consoleLink } from "./links.ts";
 
 const firstRetryMs = 1_000;
-/** A mail server that takes a message for some of its people now takes it for the others later, often after five minutes. */
+/**
+ * A mail server that accepts a message for only some recipients accepts the others later, often after five
+ * minutes.
+ */
 const [restWithinMs, restEveryMs] = [3_600_000, 60_000];
 
-/** `note`: saves the outcome of a delivery in the record of that alarm. */
+/** `note` saves the outcome of a delivery in the alert's record. */
 export function createDelivery(
   { clock, log, signal }: Runtime,
   topology: Topology,
@@ -28,7 +31,7 @@ export function createDelivery(
 ) {
   const { notifiers = [] } = topology;
   const broken = new Map<string, string>();
-  /** Notifier -> id of the notice that is under way. */
+  /** Maps each notifier to the ID of the notification being sent. */
   const sending = new Map<string, string>();
   let posted: { readonly at: InstantMs; readonly alerts: readonly Alert[] } = { at: 0, alerts: [] };
   let isPosting = false;
@@ -40,7 +43,10 @@ export function createDelivery(
     at: clock.wall(),
   });
 
-  /** Repeats until it arrives, the alarm has another message, or another agent may have taken over, unless some people have it. */
+  /**
+   * Retries until the notification is delivered or superseded. It also stops when another agent may have
+   * taken over, unless delivery was partial.
+   */
   const send = async (notifier: Notifier, notice: NotificationMessage, number: number): Promise<void> => {
     const channel = channels.get(notifier.name);
     if (channel?.kind !== "messenger" || sending.get(notifier.name) === notice.id) return;

@@ -1,8 +1,9 @@
 /**
- * Links with which a receiver of a message acknowledges its alarm, without logging in. Each agent serves them, so one of another region
- * works when the region is gone that sent the message.
+ * Links that let a recipient acknowledge an alert without logging in. Every agent serves them, so another
+ * region's link works after the sender's region has failed.
  *
- * A link names the alarm and the receiver, and is sealed with the token that all agents share. It can do nothing else.
+ * A link names the alert and the notifier, and is signed with the agents' shared token. It permits nothing
+ * else.
  */
 
 import { createHmac, timingSafeEqual } from "node:crypto";
@@ -18,16 +19,16 @@ export interface LinkedAlert {
 }
 
 export interface AlertLinks {
-  /** One for each agent that is alive. */
+  /** Returns one link for each live agent. */
   of(linked: LinkedAlert, view: StatusView): readonly AlertLink[];
-  /** null: this path is none, or is forged. */
+  /** Returns null if the path is not an alert link, or is forged. */
   read(path: string): LinkedAlert | null;
 }
 
 const start = "/alarm/";
 const sealDigits = 32;
 
-/** `tokens`: the first seals, all are accepted. */
+/** The first of `tokens` signs new links, and all are accepted. */
 export function createAlertLinks(topology: string, tokens: () => readonly string[]): AlertLinks {
   const sealOf = ({ alarm, notifier }: LinkedAlert, token: string) =>
     createHmac("sha256", token)

@@ -1,6 +1,6 @@
 /**
- * The page behind the link of a message: what is wrong, and a button that acknowledges it. A look at the page changes
- * nothing, because mail programs open links by themselves. The service of a receiver posts to `/alarm/NOTIFIER`.
+ * The page that a notification links to. It shows the alert and a button to acknowledge it. A GET changes
+ * nothing, because mail clients prefetch links. Paging services post their webhooks to `/alarm/NOTIFIER`.
  */
 
 import type { NotifierName } from "../../core/model/id.ts";
@@ -22,14 +22,14 @@ interface Options {
   readonly topology: string;
   readonly channels: ReadonlyMap<NotifierName, OpenChannel>;
   readonly view: () => StatusView;
-  /** For the audit. */
+  /** Writes an entry to the audit log. */
   readonly note: (note: AuditNote) => Promise<void>;
 }
 
 const takenWithinMs = 2_500;
 const nameMax = 100;
 
-/** Resolves with null: this request is not for it. */
+/** Returns a handler, which resolves with null for requests to other pages. */
 export function createAlertPage({ clock, links, notifying, topology, channels, view, note }: Options) {
   const linesOf = ({ conditions }: AlertRecord): readonly string[] => {
     const now = view();
@@ -40,19 +40,19 @@ export function createAlertPage({ clock, links, notifying, topology, channels, v
     });
     return [now.servedBy, ...lines];
   };
-  /** Resolves with why not; empty: it is done. `name`: as typed, or as the receiver's service says it. */
+  /** Resolves with an error message, or "" on success. `name` comes from the form or the webhook. */
   const acknowledge = async (alert: string, notifier: NotifierName, name: string, { signal }: Request) => {
     const by = name === "" ? notifier : `${name} (${notifier})`;
     const within = clock.timeout(takenWithinMs, signal);
     const because = await notifying().acknowledge(by, within);
     if (because !== "") return because;
-    // DOOR-2: the link proves who got the message, and not who opened it.
+    // DOOR-2: the link proves who received the notification, not who opened it.
     const evidence = { rule: "acknowledge", link: alert, ...(name !== "" && { says: name }) };
     const act = { act: "acknowledge", on: "", outcome: "done", why: "", epoch: 0 } as const;
     await note({ ...act, who: notifier, how: "shared-token", evidence });
     return "";
   };
-  /** null: it is not from the service of a receiver. */
+  /** Handles a paging service's webhook. Resolves with null if the request is not one. */
   const handleWebhook = async (request: Request, notifier: NotifierName): Promise<Response | null> => {
     const channel = channels.get(notifier);
     if (request.method !== "POST" || channel?.kind !== "messenger" || !channel.messenger.parseWebhook)
@@ -69,7 +69,7 @@ export function createAlertPage({ clock, links, notifying, topology, channels, v
     if (webhook.kind === "refused") return new Response(`${webhook.because}\n`, { status: 403 });
     if (webhook.kind === "acknowledged" && alert?.acknowledged === null) {
       const because = await acknowledge(alert.id, notifier, webhook.by.slice(0, nameMax), request);
-      // It sends it again.
+      // The paging service retries the webhook.
       if (because !== "") return new Response(`${because}\n`, { status: 503 });
     }
     return new Response(null, { status: 204 });
@@ -82,7 +82,7 @@ export function createAlertPage({ clock, links, notifying, topology, channels, v
     const linked = links.read(pathname);
     if (linked === null) return page(404, "This link is not valid", []);
     const alert = notifying().last();
-    // While the control store is away, only the region knows of an alarm that has sent the message.
+    // While the control store is unavailable, only the region that sent the notification knows the alert.
     if (alert?.id !== linked.alarm)
       return page(410, "This alert is not open in this region", [
         "The alert is closed, or has not reached this region: open the link of another region.",

@@ -1,4 +1,4 @@
-/** Reads the record of who was told of a fault. Fields that a newer version adds are kept. */
+/** Reads the record of an alert and its notifications. Fields that a newer version adds are kept. */
 import { z } from "zod";
 import type { AlertRecord } from "../../core/model/notification.ts";
 import { readAs } from "../../host/files/read-as.ts";
@@ -41,5 +41,5 @@ const alertRecordSchema = z.looseObject({
   ),
 });
 
-/** null: it is damaged, or of a version with another form. */
+/** Returns null if the record is corrupt or has an incompatible format. */
 export const readAlertRecord = (text: string) => readAs<AlertRecord>(alertRecordSchema, text);

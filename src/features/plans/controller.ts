@@ -18,7 +18,7 @@ export interface RunsOptions extends RecordParts, Omit<EffectParts, "clock">, Re
   readonly region: RegionName;
   readonly boot: string;
   readonly measurements: Pick<Measurements, "whyNot" | "isHopeless">;
-  /** Plans that start by themselves now. */
+  /** Returns the plans that are due to start automatically. */
   readonly due: () => readonly DuePlan[];
 }
 
@@ -77,7 +77,8 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
     async *observe(tasks) {
       records.forgetGone();
       for (const key of steps.keys()) if (!records.get(key.split("/", 1)[0] ?? "")) steps.delete(key);
-      // Others still know the previous agent of this region, which has stopped: they would take this one's steps for abandoned.
+      // Other agents still see this region's previous agent, which has stopped, so they would consider this
+      // one's steps abandoned.
       if (state().agents[region]?.record.boot !== boot) return;
       await records.saveMarks();
       await startDue();
@@ -89,7 +90,7 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
       for (const id of new Set(runs.map((run) => run.id))) {
         const seen = records.get(id);
         const run = seen?.record.run;
-        // A step that has waited in between starts its time again.
+        // A step's timer restarts after the step has waited.
         if (run) for (const step of Object.keys(run.progress)) seenFor(run, step);
         let status: StatusView | undefined;
         const lazyView = () => (status ??= view());

@@ -17,7 +17,10 @@ const everyMs: SpanMs = 1000;
 const neededAfterMs: SpanMs = 3000;
 /** A need is new after this time without one. */
 const quietPeriodMs: SpanMs = 10_000;
-/** Any other, as after a restart of the agent or in a new installation, counts after this time, and only if requests fail. */
+/**
+ * Any other need, such as one found after an agent restart or in a new installation, counts after this time,
+ * and only if requests fail.
+ */
 const inheritedAfterMs: SpanMs = 30_000;
 /** An older run covers no further need, since the region may have been scaled down again. */
 const runCoversMs: SpanMs = 3_600_000;

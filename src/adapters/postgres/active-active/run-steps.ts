@@ -21,7 +21,7 @@ const changeMaxMs: SpanMs = 86_400_000;
 const asDefiner = "security definer set search_path = pg_catalog, pg_temp";
 
 export interface Change {
-  /** As the topology names it. */
+  /** The table's name in the topology. */
   readonly table: string;
   /** PL/pgSQL of the superuser, which may `return` if nothing is left to do. */
   readonly before: string;

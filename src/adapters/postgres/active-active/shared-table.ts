@@ -98,7 +98,7 @@ function textOf(table: SharedTable, column: SharedColumn, alias: string): string
 /** All columns as one JSON object of texts. */
 export function valuesOf(table: SharedTable, alias: string): string {
   const pairs = table.columns.map((column) => `${quoteText(column.name)}, ${textOf(table, column, alias)}`);
-  // PostgreSQL takes a hundred arguments at most.
+  // A PostgreSQL function accepts at most 100 arguments.
   const pieces = Array.from({ length: Math.ceil(pairs.length / 40) }, (_, at) =>
     pairs.slice(40 * at, 40 * at + 40),
   );
@@ -137,7 +137,10 @@ export const historyOf = (
 ) => `(select coalesce(sum(hashtextextended(id collate "C", 0)), 0)::text from ${schema}.alterations
   where tab = ${name} and is_made and not starts_with(statement, ${quoteText(rowsUnaffected)}))`;
 
-/** Whether the table still has the columns that are known of it, with the same meaning. A row without a new one would be taken for the whole row. */
+/**
+ * Whether the table's columns still match the cached definition. Otherwise a row that lacks a new column
+ * would be considered complete.
+ */
 export const hasKnownColumns = ({ name, sql, shape, history = "0" }: SharedTable): string =>
   shape === undefined
     ? "true"
@@ -152,7 +155,10 @@ export const largeRowBytes = 128 * 2 ** 10;
 const smallType =
   /^(smallint|integer|bigint|real|double precision|boolean|uuid|date|interval|time(stamp)?(\(\d\))? with(out)? time zone|(numeric|character( varying)?)\(\d{1,3}(,\d+)?\))$/;
 
-/** SQL for the approximate size of the row of `alias`, which reads no value that is stored out of line. null: it is always small. */
+/**
+ * SQL for the approximate size of the row of `alias`, without reading out-of-line values. Returns null if
+ * rows are always small.
+ */
 export function bytesOf({ columns }: SharedTable, alias: string): string | null {
   const sizes = columns
     .filter(({ type }) => !smallType.test(type))

@@ -1,4 +1,4 @@
-/** Questions about the status that several diagnostics ask. */
+/** Predicates on the status that several diagnostics share. */
 
 import type { Severity } from "../../model/diagnostic.ts";
 import type { HostName, RegionName } from "../../model/id.ts";
@@ -7,13 +7,13 @@ import type { StatusView } from "../../model/status.ts";
 import { hostViews } from "../../model/status.ts";
 import { majorityOf } from "../../model/voters.ts";
 
-/** What people have planned wakes nobody: the hosts of a region in maintenance may be off. */
+/** Planned work does not page: the hosts of a region in maintenance may be off. */
 export function unlessPlanned({ regions }: StatusView, region: RegionName, severity: Severity): Severity {
   const drains = [...hostViews({ regions }), ...regions].find(({ name }) => name === region)?.drains ?? [];
   return drains.some(({ maintenance }) => maintenance !== undefined) ? "notice" : severity;
 }
 
-/** A region that does not may be the one that is cut off, while the others go on. */
+/** A region that reaches no majority may itself be isolated, while the others keep serving. */
 export function reachesMajority({ regions }: StatusView): boolean {
   const voters = regions.filter(({ hasAgent, isExcluded }) => hasAgent !== false && !isExcluded);
   return voters.length === 0 || majorityOf(voters) <= voters.filter(({ agentAlive }) => agentAlive).length;

@@ -1,4 +1,4 @@
-/** What is wrong with data stores, their members and their archives. */
+/** Diagnoses data stores, their members and their archives. */
 
 import { stalledReplicationKey } from "../../model/database/active-active.ts";
 import { lostWritesAdvice } from "../../model/database/loss.ts";
@@ -22,7 +22,7 @@ import {
 import type { SpanMs } from "../../model/time.ts";
 import { isSilent, reachesMajority, unlessPlanned } from "./condition.ts";
 
-/** A person has confirmed that it goes on without a copy for that time. */
+/** Whether an operator has confirmed that the primary runs without a standby during maintenance. */
 function isPlannedAlone({ members }: DataStoreView, { regions }: StatusView): boolean {
   return hostViews({ regions }).some(
     ({ name, drains = [] }) =>
@@ -31,7 +31,7 @@ function isPlannedAlone({ members }: DataStoreView, { regions }: StatusView): bo
   );
 }
 
-/** All that it lacks is in regions that people work on. */
+/** Whether all missing redundancy is in regions under maintenance. */
 function isPlannedLack(store: DataStoreView, view: StatusView): boolean {
   const worked = hostViews(view)
     .filter((one) => isInMaintenance(one) && one.hasAgent !== false)
@@ -57,7 +57,8 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
         `to watch its progress: holdfast upgrade postgres ${name}`,
       ),
     );
-  // Before the first lease there was never a primary to lose, and after "holdfast release" others run it.
+  // Before the first lease there is no primary to lose, and after "holdfast release" the data store is
+  // unmanaged.
   else if (lacksPrimary({ primary, phase }) && !isUnserved(store, view))
     found.push(
       diagnostic(
@@ -86,7 +87,8 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
         name,
         "error",
         `writes to ${name} are held`,
-        // Otherwise the lease was not renewed in time: it is in a moment, or another region takes over.
+        // Otherwise the lease was not renewed in time. Either a renewal follows shortly, or another region
+        // takes over.
         store.durable.acknowledgements === 0 || takeover?.lossMaxMs
           ? "bring back its standbys: they are too far behind"
           : "",
@@ -149,7 +151,7 @@ function commitsAlone({ isRpoZero, durable, members, primary }: DataStoreView, v
   return isRpoZero === true && durable.acknowledgements === 0 && hasStandby;
 }
 
-/** A silent region that brings back all that the data store lacks. */
+/** Finds a silent region whose return would restore the data store's redundancy. */
 function missingWith(store: DataStoreView, view: StatusView): RegionName | undefined {
   if (!memberAndWalCopyViews(store).every((copy) => isSilent(view, hostOf(copy)) || isWhole(copy, store)))
     return undefined;
@@ -183,7 +185,8 @@ export function memberConditions(
       });
     });
   const isStandby = member.role === "standby" || member.state === "hung";
-  // Without a primary there is nothing to stream from, and another condition says so. A new one was a standby when its agent spoke last.
+  // Another condition reports a missing primary. A new primary may still be a standby in its agent's last
+  // report.
   if (isStandby && !member.streaming && primary !== null && primary.member !== name)
     found.push(
       diagnostic(
@@ -198,13 +201,13 @@ export function memberConditions(
   return found;
 }
 
-/** The replay that it lets go on may cancel the statement itself. */
+/** The resumed replay may cancel the statement that resumed it. */
 const resumeMayFail = 'a "conflict with recovery" error from the next command is harmless';
 
-/** What is wrong, which is the title of an alarm, and what to do about it. */
+/** Splits a diagnostic into the problem, which becomes the alert's title, and the advice. */
 function splitAdvice(name: string, { code, text, params }: Diagnostic): readonly [string, string] {
   const [wrong = text, ...remedy] = text.split(/; (?=to end it, |make room |start its consumer)/);
-  // Whether a service reads from a standby on its own is not known here.
+  // A service may read directly from the standby, which is not known here.
   return code === "replay-held"
     ? [
         `${name}: reads from it return old data: ${wrong}`,
@@ -217,7 +220,7 @@ function splitAdvice(name: string, { code, text, params }: Diagnostic): readonly
     : [`${name}: ${wrong}`, remedy.join("; ")];
 }
 
-/** While everything else runs, nothing shows that the next loss would leave one copy. */
+/** Reports a broken WAL copy, which would otherwise go unnoticed until the next failure. */
 export function walCopyConditions(
   { name, walCopy, primary }: DataStoreView,
   view: StatusView,
@@ -242,7 +245,7 @@ export function walCopyConditions(
   );
 }
 
-/** Others go on without the copies a moment later, or another region takes over. */
+/** Applies only to strict data stores. Any other soon continues without its standbys, or fails over. */
 function isMissingStandbys(store: DataStoreView, view: StatusView): boolean {
   const { isStrict, stalled, durable } = store;
   return (
@@ -263,11 +266,11 @@ function isFull({
   return role === "primary" && connectionsMax <= connectionsTaken;
 }
 
-/** By then it is no change of primary. */
+/** A change of primary does not delay archiving for this long. */
 const archiveLateMs: SpanMs = 60_000;
-/** A folder or bucket has failed at least twice in a row by then: WAL is shipped every five seconds. */
+/** WAL is uploaded every five seconds, so by then a destination has failed at least twice in a row. */
 const destinationLateMs: SpanMs = 15_000;
-/** The most that users of an archive would accept to lose. */
+/** An archive lag above this is an unacceptable data loss, and pages. */
 const archivePageMs: SpanMs = 900_000;
 
 export function archiveConditions(view: StatusView): readonly Diagnostic[] {

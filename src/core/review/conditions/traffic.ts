@@ -1,4 +1,4 @@
-/** What the requests of users show: errors, regions that are worse than others, and evacuations. */
+/** Diagnoses user traffic: errors, regions that perform worse than others, and evacuations. */
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import type { StatusView } from "../../model/status.ts";

@@ -20,7 +20,7 @@ export function unprotectedIn({ dataStores }: StatusView, scope: Scope) {
     .map((store) => ({ store, because: `${store.name}: ${store.takeover?.text ?? "there is no primary"}` }));
 }
 
-/** What the agents have yet to restore by themselves, one sentence each. */
+/** Describes each automatic repair that is still pending. */
 export function recoveryNeeds(view: StatusView, scope: Scope): readonly string[] {
   const stores = unprotectedIn(view, scope).filter(({ store }) => isRecovering(view, store));
   const late = hostViews(view).filter(
