@@ -121,7 +121,12 @@ function labelOf(names: readonly string[]): string {
 }
 
 const styles: Readonly<Record<Liveness, string>> = {
-  ...{ heard: "alive", late: "unknown", silent: "silent", hidden: "unknown", new: "silent", none: "unknown" },
+  heard: "alive",
+  late: "unknown",
+  silent: "silent",
+  hidden: "unknown",
+  new: "silent",
+  none: "unknown",
 };
 
 function roleOf({ dataStores }: StatusView, region: RegionView): string {

@@ -82,8 +82,12 @@ export function stopAction({ id, plan }: Pick<RunView, "id" | "plan">, answer: "
 }
 
 const tones: Readonly<Record<string, Tone>> = {
-  ...{ done: "good", "taken-back": "warn", "with-exceptions": "warn", stopped: "bad" },
-  ...{ asks: "bad", skipped: "warn" },
+  done: "good",
+  "taken-back": "warn",
+  "with-exceptions": "warn",
+  stopped: "bad",
+  asks: "bad",
+  skipped: "warn",
 };
 
 /** On the first page: what is under way, and what waits for a user. */

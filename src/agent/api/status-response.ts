@@ -139,7 +139,9 @@ const dataStore = z.looseObject({
     .array(
       z.looseObject({
         id: text,
-        ...{ member: text, region: text, epoch: wholeNumber },
+        member: text,
+        region: text,
+        epoch: wholeNumber,
         transactions: wholeNumber
           .optional()
           .describe("absent, like the next four fields, until the member has rejoined"),
@@ -262,7 +264,9 @@ const service = z.looseObject({
 
 const todos = z.array(
   z.looseObject({
-    ...{ key: text, text, advice: text.describe("the recommended action; empty: it is part of the text") },
+    key: text,
+    text,
+    advice: text.describe("the recommended action; empty: it is part of the text"),
     urgency: openEnum("page", "look", "note").optional(),
     effects: z
       .array(z.looseObject({ key: text, text, subject: text }))
@@ -330,7 +334,9 @@ export const statusResponse = z.looseObject({
     .nullable(),
   alarm: z
     .looseObject({
-      ...{ id: text, openedAt: millis, acknowledgedBy: text.nullable() },
+      id: text,
+      openedAt: millis,
+      acknowledgedBy: text.nullable(),
       lapsedBy: text.optional().describe("the user who acknowledged the alert before it escalated"),
       text: text.optional().describe("the subject of the alert"),
       since: millis.optional().describe("when the condition began or, once it is resolved, when it ended"),

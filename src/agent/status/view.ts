@@ -309,9 +309,14 @@ function viewWalCopy(
     state.dataStores[dataStore.name]?.lease?.record.durable.standbys.find(({ member }) => member === name) ??
     {};
   return {
-    ...{ name, ...hostLocationOf(place), state: report?.state ?? "unknown", role: "none" },
+    name,
+    ...hostLocationOf(place),
+    state: report?.state ?? "unknown",
+    role: "none",
     remarks: silentAgentRemark(state, host, now),
-    ...{ position: report?.position ?? 0, epoch: report?.epoch ?? 0, sealed: report?.seal != null },
+    position: report?.position ?? 0,
+    epoch: report?.epoch ?? 0,
+    sealed: report?.seal != null,
     lagBytes: report ? Math.max(0, head - Math.max(report.position, flushed)) : null,
     streaming: isStreaming(state, dataStore, holder, name) && wasSeenAlive(state, host),
     freePercent: report?.freePercent ?? null,

@@ -47,9 +47,20 @@ async function run(number: string | undefined, options: { readonly json?: string
   try {
     report("three regions of a shop are being started; this takes half a minute");
     demo = await startDemo({
-      ...{ profile: "balanced", mode: "approve", witness: false, store: "embedded", rtoMs: 10_000, rpoMs: 0 },
-      ...{ folder: null, stateFile: resolve(demoStateFile), withLoad: false, version, signal: stop.signal },
-      ...{ withNames: true, rates: { orders: 0, reads: 0 }, say: () => undefined },
+      profile: "balanced",
+      mode: "approve",
+      witness: false,
+      store: "embedded",
+      rtoMs: 10_000,
+      rpoMs: 0,
+      folder: null,
+      stateFile: resolve(demoStateFile),
+      withLoad: false,
+      version,
+      signal: stop.signal,
+      withNames: true,
+      rates: { orders: 0, reads: 0 },
+      say: () => undefined,
       startResolver: async (_, layout) => {
         names = await startDnsServer(layout);
         return names;
@@ -74,7 +85,11 @@ async function run(number: string | undefined, options: { readonly json?: string
       ].join("\n"),
     );
     const done = await practise({
-      ...{ demo, names, outage, say: report, signal: stop.signal },
+      demo,
+      names,
+      outage,
+      say: report,
+      signal: stop.signal,
       onCall: (call) =>
         void lines.on("line", (line) => {
           const who = Number(line.trim()) - 1;

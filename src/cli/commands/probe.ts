@@ -213,7 +213,9 @@ function render(
 ): string {
   const width = Math.max(...endpoints.map(({ what }) => what.length));
   const marks = {
-    ...{ up: paint("green", "●"), suspected: paint("yellow", "●"), down: paint("red", "×") },
+    up: paint("green", "●"),
+    suspected: paint("yellow", "●"),
+    down: paint("red", "×"),
     private: paint("dim", "○"),
   };
   const lines = endpoints.map((seen) => {

@@ -19,8 +19,15 @@ import { topologyForCommand } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
 
 const modes = {
-  ...{ beside: "--beside", inPlace: "--in-place", asFirst: "--as-first", back: "--back" },
-  ...{ table: "--table", schema: "--schema", database: "--database", end: "--end", verify: "--verify" },
+  beside: "--beside",
+  inPlace: "--in-place",
+  asFirst: "--as-first",
+  back: "--back",
+  table: "--table",
+  schema: "--schema",
+  database: "--database",
+  end: "--end",
+  verify: "--verify",
 };
 /** The operator's clock may be ahead of this host's. */
 const aheadMaxMs = 5 * 60_000;

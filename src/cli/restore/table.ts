@@ -55,7 +55,11 @@ export async function copyToPrimary(
     const target = (schema === undefined ? as : named) ?? scope.database;
     const { tables, remarks, isPartial } = await copyScope(
       {
-        ...{ server, scope, folder: directory, binDir: options.pgBin, onProgress: printProgress },
+        server,
+        scope,
+        folder: directory,
+        binDir: options.pgBin,
+        onProgress: printProgress,
         into: await urlsFor(target, scope),
         createFrom: await urlsFor(named !== null && named !== target ? named : "postgres", scope),
       },

@@ -218,7 +218,8 @@ async function inviteOthers(
 ): Promise<void> {
   const { token } = filesIn(options.configDir);
   const awaitPart = awaitComponents({
-    ...{ withinMs: startupTimeoutMs, host: options },
+    withinMs: startupTimeoutMs,
+    host: options,
     report: (text) => printStep("waiting", text),
   });
   const view = options.start ? await untilUp(topology, own, token, awaitPart) : null;
@@ -253,7 +254,9 @@ async function inviteOthers(
   );
   process.stdout.write(
     nextSteps({
-      ...{ store, clusters: clusters.filter(({ isEmpty }) => !isEmpty), invitations },
+      store,
+      clusters: clusters.filter(({ isEmpty }) => !isEmpty),
+      invitations,
       isStarted: options.start,
       until: first.until,
     }),

@@ -63,7 +63,10 @@ function sendRequest<T>(
             ),
       );
     const sent = request({
-      ...{ host: address.host, port: address.port, method: "POST", path: "/join" },
+      host: address.host,
+      port: address.port,
+      method: "POST",
+      path: "/join",
       headers: { "content-type": "application/json", "content-length": Buffer.byteLength(body) },
       // This host knows no CA yet: the token has the certificate's fingerprint, compared before anything is
       // sent.

@@ -53,7 +53,9 @@ function recoveries({ computed, incidents, topology }: AssumedFacts): readonly A
     const longestMs = Math.max(...spans);
     return [
       {
-        ...{ what, says: `after ${span(worstMs)} at worst`, is: `after ${span(longestMs)} at worst` },
+        what,
+        says: `after ${span(worstMs)} at worst`,
+        is: `after ${span(longestMs)} at worst`,
         holds: longestMs <= worstMs,
         advice: "holdfast doctor",
       },
@@ -83,7 +85,9 @@ function demands({ topology, demand, now }: AssumedFacts): readonly Assumption[]
   if (declared === 0 || peak === 0) return [];
   return [
     {
-      ...{ what: "requests a second at the busiest hour", says: String(declared), is: String(peak) },
+      what: "requests a second at the busiest hour",
+      says: String(declared),
+      is: String(peak),
       holds: peak <= declared,
       advice: "set demand.requestsPerSecond of the services: drains and degradation use it",
     },
@@ -114,10 +118,8 @@ function growth({ topology, view, demand, extents, now }: AssumedFacts): readonl
       ? []
       : {
           what: `a restore of ${dataStore} from ${place} in ${months} months`,
-          ...{
-            says: `within ${span(restoreWithinMs)}`,
-            is: `${span(restoreMs * bytes.ratio)}, ${bytes.text}`,
-          },
+          says: `within ${span(restoreWithinMs)}`,
+          is: `${span(restoreMs * bytes.ratio)}, ${bytes.text}`,
           holds: restoreMs * bytes.ratio <= restoreWithinMs,
           advice: "give the archive a faster destination, or allow restores more time",
         },
@@ -126,11 +128,15 @@ function growth({ topology, view, demand, extents, now }: AssumedFacts): readonl
     {
       what: `requests a second in ${months} months`,
       says: left === 0 ? "no capacity declared" : `${left} without the largest region`,
-      ...{ is: `${peak}, ${rps.text}`, holds: left === 0 || peak <= left },
+      is: `${peak}, ${rps.text}`,
+      holds: left === 0 || peak <= left,
       advice: "add capacity to the regions, and set their capacity.requestsPerSecond",
     },
     {
-      ...{ what: `data in ${months} months`, says: "no limit", holds: true, advice: "" },
+      what: `data in ${months} months`,
+      says: "no limit",
+      holds: true,
+      advice: "",
       is: `${describeSize(last.bytes * bytes.ratio)}, ${bytes.text}`,
     },
     ...restores,

@@ -145,13 +145,20 @@ export function drillOfOrder(order: FaultOrder, result: FaultResult, version: st
     fault.kind === "primary-crash" ? "Longest time without writes" : "Traffic has left the region";
   const met = recoveredMs !== null && recoveredMs <= (rtoMs ?? 0);
   return {
-    ...{ at, failure: fault.kind, text: faultText(order), isSimulated: false, outcome },
+    at,
+    failure: fault.kind,
+    text: faultText(order),
+    isSimulated: false,
+    outcome,
     problems: outcome === "met" || outcome === "done" ? [] : [because],
     objectives:
       rtoMs === null || outcome === "unproven"
         ? []
         : [{ label, unit: "ms", atMost: rtoMs, measured: recoveredMs, met }],
-    ...{ detectedMs, recoveredMs, version, report: "" },
+    detectedMs,
+    recoveredMs,
+    version,
+    report: "",
     events: [
       { atMs: 0, who: order.by, what: `ordered the drill: ${order.why}` },
       ...(injectedAt === null ? [] : [{ atMs: injectedAt - at, who: region, what: "injected the fault" }]),

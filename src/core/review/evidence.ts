@@ -161,8 +161,13 @@ function reviewed(
   };
   const now = Math.max(...[...changes, ...seen].map(({ entry }) => entry.at));
   const view = reviewOf({
-    ...{ id, evidence, incidents, now, record },
-    ...{ regions: evidence.map(({ region }) => region), runs: runs.map(({ record }) => record) },
+    id,
+    evidence,
+    incidents,
+    now,
+    record,
+    regions: evidence.map(({ region }) => region),
+    runs: runs.map(({ record }) => record),
   });
   if (view === null || first === undefined) return [];
   const { beganAt, endedAt, title, summary = [], withoutWritesMs, timeline, actions, roles = [] } = view;
@@ -173,7 +178,10 @@ function reviewed(
   const did = acts.filter(({ at }) => beganAt - beforeMs <= at && at <= (endedAt ?? now));
   return [
     {
-      ...{ id, kind: isPlanned ? "switchover" : "incident", at: Math.round(beganAt), scenario: title },
+      id,
+      kind: isPlanned ? "switchover" : "incident",
+      at: Math.round(beganAt),
+      scenario: title,
       lastedMs: endedAt === null ? null : Math.round(endedAt - beganAt),
       reason: [...new Set(incidents.map(({ because }) => because))].join("; "),
       scope: [...new Set(incidents.flatMap(({ dataStore, from, to }) => [dataStore, from ?? "", to]))].filter(
@@ -208,12 +216,19 @@ function drilled({ record, entry, key }: Kept<DrillRecord>): EvidenceItem {
   const { id, at, failure, text, outcome, problems, objectives, recoveredMs, events, by, version } = record;
   const simulated = isSimulated(record);
   return {
-    ...{ id, kind: "drill", isSimulated: simulated, at },
+    id,
+    kind: "drill",
+    isSimulated: simulated,
+    at,
     scenario: `${failure}${simulated ? " (simulated)" : ""}: ${text}`,
     reason: simulated
       ? `simulated in a demo or lab, not on this installation, and filed by ${by}`
       : `run on this installation by ${by}`,
-    ...{ lastedMs: recoveredMs, scope: [], objectives, people: [by], findings: [] },
+    lastedMs: recoveredMs,
+    scope: [],
+    objectives,
+    people: [by],
+    findings: [],
     outcome: [outcomeText[outcome] ?? outcome, ...problems].join(": "),
     steps: events.map(({ atMs, who, what }) => ({ at: at + atMs, text: `${who}: ${what}` })),
     ...sourceOf([{ record, entry, key }]),
@@ -233,20 +248,16 @@ function ran(kept: Kept<Run>): EvidenceItem {
     },
   );
   return {
-    ...{
-      id,
-      kind: "plan",
-      at,
-      scenario: `plan ${plan}`,
-      reason: why,
-      scope: region === null ? [] : [region],
-    },
-    ...{
-      lastedMs: ended ? ended.at - at : null,
-      outcome: ended?.because ?? "",
-      objectives: [],
-      findings: [],
-    },
+    id,
+    kind: "plan",
+    at,
+    scenario: `plan ${plan}`,
+    reason: why,
+    scope: region === null ? [] : [region],
+    lastedMs: ended ? ended.at - at : null,
+    outcome: ended?.because ?? "",
+    objectives: [],
+    findings: [],
     people: [`${by}: started it`, ...answers.map((one) => `${one.by}: ${one.answer} ${one.step}`.trim())],
     steps: steps.toSorted((a, b) => a.at - b.at),
     ...sourceOf([kept]),
@@ -257,8 +268,13 @@ function restored(kept: Kept<RestoreTestResult>): EvidenceItem {
   const { at, to, problem, tables, rows } = kept.record;
   const [, dataStore = "", place = ""] = kept.key.split("/");
   return {
-    ...{ id: `restore-${dataStore}-${place}-${at}`, kind: "restore", at, lastedMs: null },
-    ...{ scope: [dataStore, place], people: [], findings: [] },
+    id: `restore-${dataStore}-${place}-${at}`,
+    kind: "restore",
+    at,
+    lastedMs: null,
+    scope: [dataStore, place],
+    people: [],
+    findings: [],
     steps: [{ at: to, text: "the point in time that was restored" }],
     scenario: `trial restore of ${dataStore} from ${place}`,
     reason: "each archive is restored regularly, to a random point in time",
@@ -271,9 +287,16 @@ function restored(kept: Kept<RestoreTestResult>): EvidenceItem {
 function restoredInPlace(kept: Kept<RequestRecord>): EvidenceItem {
   const { id, at, dataStore, by, why, status, detail, restore } = kept.record;
   return {
-    ...{ id, kind: "restore", at, lastedMs: Math.max(0, kept.entry.at - at), reason: why },
-    ...{ scenario: `restore of ${dataStore} in place`, scope: [dataStore ?? ""], findings: [] },
-    ...{ outcome: `${status}: ${detail}`, people: [`${by}: requested it`] },
+    id,
+    kind: "restore",
+    at,
+    lastedMs: Math.max(0, kept.entry.at - at),
+    reason: why,
+    scenario: `restore of ${dataStore} in place`,
+    scope: [dataStore ?? ""],
+    findings: [],
+    outcome: `${status}: ${detail}`,
+    people: [`${by}: requested it`],
     steps: restore?.to ? [{ at: restore.to, text: "the point in time that was restored" }] : [],
     objectives: [objective("Problems found", "count", 0, status === "succeeded" ? 0 : 1)],
     ...sourceOf([kept]),

@@ -116,7 +116,12 @@ export function lossOf(
       lost.map((region) => `holdfast traffic drain ${region} --for 10m --reason rehearsal`).join("; "),
     );
   return {
-    ...{ key, loadRps, load, measured: count, pauseMs: isStop ? null : pauseMs, provenAt: provenAt || null },
+    key,
+    loadRps,
+    load,
+    measured: count,
+    pauseMs: isStop ? null : pauseMs,
+    provenAt: provenAt || null,
     ...drill,
     text:
       severity === "gone"
@@ -163,7 +168,8 @@ export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView
   );
   const toForecast = (key: string, what: string, { medianMs, of }: Pause, proof: Proof) => ({
     ...judgedBy(facts, `${key}/${name}`, proof, `${what}: ${pauseText(medianMs, of)}`),
-    ...{ pauseMs: medianMs, measured: of },
+    pauseMs: medianMs,
+    measured: of,
   });
   const crash = pauseOf(crashes, name, facts.topology) ?? { medianMs: facts.computed.crashMs, of: 0 };
   const move = pauseOf(moves, name, facts.topology);
@@ -232,7 +238,9 @@ function providerLoss({ people: { accounts }, now }: ForecastFacts): GradedForec
     "holdfast auth users add on-call --role operator",
   );
   return {
-    ...{ ...unmeasured, key: "identity-provider", provenAt: null },
+    ...unmeasured,
+    key: "identity-provider",
+    provenAt: null,
     text: `if the identity provider fails now: sessions continue until they expire, and ${who} a token of their own`,
     findings: able.length === 0 ? [lack] : [],
   };

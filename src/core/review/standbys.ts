@@ -66,7 +66,11 @@ export function standbysOf(facts: StandbyFacts, pauseMs: SpanMs | null): readonl
     ].join(", ");
     return {
       standby: {
-        ...{ region: name, mode, pricePerMonth, servesAfterMs, provenAt: provenAt || null },
+        region: name,
+        mode,
+        pricePerMonth,
+        servesAfterMs,
+        provenAt: provenAt || null,
         text: mode === "witness" ? "votes, so that others can take over" : text,
       },
       findings: standby ? findingsOf(facts, name, standby, parts, servesAfterMs) : [],
@@ -141,11 +145,9 @@ function restore({ view: { archives = [] } }: StandbyFacts): Part {
   });
   const tookMs = Math.max(...stores.map((one) => one.tookMs));
   return {
-    ...{
-      name: "restore",
-      tookMs: Number.isFinite(tookMs) ? tookMs : null,
-      advice: 'the agents run trial restores automatically (proveEvery); "holdfast status" shows the result',
-    },
+    name: "restore",
+    tookMs: Number.isFinite(tookMs) ? tookMs : null,
+    advice: 'the agents run trial restores automatically (proveEvery); "holdfast status" shows the result',
     provenAt: stores.length === 0 ? 0 : Math.min(...stores.map(({ at }) => at)),
   };
 }

@@ -8,7 +8,9 @@ export function alertStatus(notifying: Alerting, topology: Topology) {
   return {
     ...(alert && {
       alarm: {
-        ...{ id: alert.id, openedAt: alert.openedAt, acknowledgedBy: alert.acknowledged?.by ?? null },
+        id: alert.id,
+        openedAt: alert.openedAt,
+        acknowledgedBy: alert.acknowledged?.by ?? null,
         ...headView(alert),
       },
     }),

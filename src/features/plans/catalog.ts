@@ -64,7 +64,9 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
   let kept = { text: "", at: Number.NEGATIVE_INFINITY };
 
   const factsOf = (status: StatusView): PlanFacts => ({
-    ...{ topology, view: status, whyNoDrain },
+    topology,
+    view: status,
+    whyNoDrain,
     shortWithout: options.shortWithout(status),
     // A change of primary is timed best by its own record.
     past: { ...stepTimes(options.runs()), ...past },

@@ -67,7 +67,9 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
   };
 
   const tasks = startController<ControllerFacts, StoredRun, StepTask, Effect>(runtime, {
-    ...{ name: "running plans", everyMs: 250, decide: decideRun },
+    name: "running plans",
+    everyMs: 250,
+    decide: decideRun,
     async write(_key, expect, { run }) {
       const outcome = await records.write(run, expect);
       if (outcome.kind === "succeeded" && run.ended)
@@ -95,17 +97,16 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
         let status: StatusView | undefined;
         const lazyView = () => (status ??= view());
         yield {
-          ...{
-            id,
-            seen,
-            tasks,
-            region,
-            isPaused,
-            self: `${region}/${boot}`,
-            view: lazyView,
-            ...measurements,
-          },
-          ...{ now: clock.now(), wall: clock.wall() },
+          id,
+          seen,
+          tasks,
+          region,
+          isPaused,
+          self: `${region}/${boot}`,
+          view: lazyView,
+          ...measurements,
+          now: clock.now(),
+          wall: clock.wall(),
           isGone: (by) => isGone(by, lazyView().isStoreLost),
           whyNotHere: (act) => (run ? localRefusal(effects, run, act) : ""),
           seenForMs: (step) => (run ? seenFor(run, step) : 0),

@@ -96,13 +96,11 @@ export function performTask(
         : await perform(parts, run, step, key);
     const { kind, because } = effect;
     const noted = parts.note({
-      ...{
-        id: `run/${key}`,
-        who: `agent ${parts.region}`,
-        how: "rule",
-        act: `plan step ${step.id}`,
-        epoch: 0,
-      },
+      id: `run/${key}`,
+      who: `agent ${parts.region}`,
+      how: "rule",
+      act: `plan step ${step.id}`,
+      epoch: 0,
       on: "dataStore" in step.act ? step.act.dataStore : (run.region ?? ""),
       outcome: kind === "failed" || kind === "not-begun" ? "refused" : kind,
       why: `${run.plan}, begun by ${run.by}`,

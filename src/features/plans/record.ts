@@ -59,8 +59,17 @@ const record = z.looseObject({
 });
 
 const acts: Readonly<Record<Run["steps"][number]["act"]["kind"], true>> = {
-  ...{ drain: true, undrain: true, switchover: true, approve: true, failback: true, degrade: true },
-  ...{ command: true, request: true, person: true, approval: true, wait: true },
+  drain: true,
+  undrain: true,
+  switchover: true,
+  approve: true,
+  failback: true,
+  degrade: true,
+  command: true,
+  request: true,
+  person: true,
+  approval: true,
+  wait: true,
 };
 
 export interface RecordParts {

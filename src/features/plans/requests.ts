@@ -98,9 +98,20 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
     if (whyNot() !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", whyNot());
     const now: PlanCase = wanted ?? caseOf(view(), found.region);
     const run: Omit<Run, "id"> = {
-      ...{ schema: 1, request, writes: 0, plan, region: found.region },
-      ...{ now, by, why, at: clock.wall(), steps: inCase(found.steps, now) },
-      ...{ progress: {}, answers: [], isBack: false, ended: null },
+      schema: 1,
+      request,
+      writes: 0,
+      plan,
+      region: found.region,
+      now,
+      by,
+      why,
+      at: clock.wall(),
+      steps: inCase(found.steps, now),
+      progress: {},
+      answers: [],
+      isBack: false,
+      ended: null,
     };
     const outcome = await writeFirst(run, signal);
     await records.deleteOldest();

@@ -204,7 +204,9 @@ function open(
     const expandedSteps = inner?.steps ?? [
       {
         ...rest,
-        ...{ id, after: begins, act: actOf(facts, act as BareAct, region) },
+        id,
+        after: begins,
+        act: actOf(facts, act as BareAct, region),
         ...(until && { until: conditionOf(until, region) }),
       },
     ];
@@ -264,7 +266,8 @@ function actOf({ topology, view }: PlanFacts, act: BareAct, region: string | nul
     case "drain":
     case "undrain":
       return {
-        ...{ kind: act.kind, region: act.region ?? region ?? "" },
+        kind: act.kind,
+        region: act.region ?? region ?? "",
         ...(act.service !== null && { service: act.service }),
         ...(act.kind === "drain" && act.percent < 100 && { percent: act.percent }),
         ...(act.kind === "drain" && act.toVersion !== null && { version: act.toVersion }),

@@ -39,7 +39,8 @@ export function verificationSteps({ dataStores }: Topology): readonly Bare[] {
   const checks = [...stores].flatMap(([dataStore, all]) =>
     Object.entries(all).map(
       ([name, check]): Bare => ({
-        ...{ id: `${dataStore}.${name}`, withinMs: checkWithinMs },
+        id: `${dataStore}.${name}`,
+        withinMs: checkWithinMs,
         act: { kind: "wait", for: { kind: "rows", dataStore, ...check } },
       }),
     ),
@@ -118,7 +119,8 @@ export function drillSteps(facts: PlanFacts): readonly PlanStep[] {
   const stores = storesWithPrimary(facts);
   return inSequence([
     ...stores.map(({ dataStore, from }) => ({
-      ...{ id: dataStore, otherwise: "undo" as const },
+      id: dataStore,
+      otherwise: "undo" as const,
       act: { kind: "switchover", dataStore, from, toRegion: null } as const,
     })),
     { ...servedStep, id: "served-there", withinMs: servedThereWithinMs, otherwise: "undo" },

@@ -14,7 +14,11 @@ export function viewRun(run: Run): RunView {
       const now = progress[step.id];
       const { text, command, until } = describeStep(step, run.plan);
       return {
-        ...{ id: step.id, after: step.after, text, command, until },
+        id: step.id,
+        after: step.after,
+        text,
+        command,
+        until,
         state: now?.state ?? "open",
         region: now?.by.split("/")[0] ?? "",
         tries: now?.tries ?? 0,

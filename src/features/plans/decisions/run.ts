@@ -278,7 +278,9 @@ export function withProgress(
 ): Run {
   const before = run.progress[id];
   const next: StepProgress = {
-    ...{ by: self, tries: before?.tries ?? 1, at: before?.at ?? wall },
+    by: self,
+    tries: before?.tries ?? 1,
+    at: before?.at ?? wall,
     // Any agent may measure the result, so keep the name of the one that performed the step.
     ...(before && update.state !== "begun" && { by: before.by }),
     ...update,

@@ -30,7 +30,10 @@ export function viewPlan(facts: PlanFacts, { name, region, effects, steps }: Exp
       const { id, after, only, act } = step;
       const isDone = isStepDone(step, view) && !isEarly(step);
       return {
-        ...{ id, after, ...(only && { only }), ...describeStep(step, name) },
+        id,
+        after,
+        ...(only && { only }),
+        ...describeStep(step, name),
         took: past[pastKey(act)] ?? null,
         problem: isDone ? "" : whyImpossible(facts, act),
         isDone,
