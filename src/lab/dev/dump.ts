@@ -1,9 +1,10 @@
 /** Loads a plain or gzipped SQL dump into the service's database, without psql. */
+import { pipeline } from "node:stream/promises";
 import { gunzipSync } from "node:zlib";
-import type pg from "pg";
+import copyStreams from "pg-copy-streams";
 import { readBounded } from "../../host/files/bounded-file.ts";
 import { openSession } from "../sql-session.ts";
-import { type SqlPart, splitDump } from "./sql-text.ts";
+import { splitDump } from "./sql-text.ts";
 
 /** A longer text does not fit into one string of Node. */
 const bytesMax = 400 * 2 ** 20;
@@ -24,7 +25,8 @@ export async function loadDump(file: string, databaseUrl: string): Promise<reado
   const skipped: string[] = [];
   for (const part of splitDump(text)) {
     try {
-      await (part.rows === undefined ? client.query(part.text) : copyIn(client, part));
+      if (part.rows === undefined) await client.query(part.text);
+      else await pipeline([Buffer.from(part.rows)], client.query(copyStreams.from(part.text)));
     } catch (error) {
       const { code = "", message } = error as { code?: string; message: string };
       const locatedError = `${file}:${part.line}: ${message}`;
@@ -38,28 +40,4 @@ export async function loadDump(file: string, databaseUrl: string): Promise<reado
     }
   }
   return skipped;
-}
-
-/** Implements the COPY IN subprotocol, which `pg` leaves to its caller. */
-function copyIn(client: pg.Client, { text, rows = "" }: SqlPart): Promise<void> {
-  return new Promise((resolve, reject) => {
-    let failed: Error | null = null;
-    const ignore = () => undefined;
-    client.query({
-      submit: (connection: pg.Connection) => connection.query(text),
-      handleCopyInResponse: (connection: { sendCopyFromChunk(chunk: Buffer): void; endCopyFrom(): void }) => {
-        connection.sendCopyFromChunk(Buffer.from(rows));
-        connection.endCopyFrom();
-      },
-      handleError: (error: Error) => {
-        failed = error;
-        reject(error);
-      },
-      handleReadyForQuery: () => failed ?? resolve(),
-      handleCommandComplete: ignore,
-      handleRowDescription: ignore,
-      handleDataRow: ignore,
-      handleEmptyQuery: ignore,
-    } as pg.Submittable);
-  });
 }
