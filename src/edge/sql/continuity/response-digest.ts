@@ -13,6 +13,11 @@ export class ResponseDigest {
     return this.#bytes;
   }
 
+  /** For a response that no replay will be compared with. A recovery must still know that the client has a part of it. */
+  count(text: string): void {
+    this.#bytes += text.length;
+  }
+
   add(text: string): void {
     this.#bytes += text.length;
     this.#buffered += text;

@@ -94,9 +94,9 @@ export class Transaction {
   }
 
   delivered(request: Request, text: string): void {
-    if (this.#journal === null) return;
     this.#deliveredBytes += text.length;
-    if (this.#deliveredBytes > comparedMaxBytes) this.dropJournal();
+    if (this.#journal !== null && this.#deliveredBytes > comparedMaxBytes) this.dropJournal();
+    if (this.#journal === null) request.delivered.count(text);
     else request.delivered.add(text);
   }
 

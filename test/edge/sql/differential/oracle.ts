@@ -114,12 +114,13 @@ async function compare(
 
 /**
  * A statement that was stale when its session moved keeps failing with 0A000. PostgreSQL would run it again after a change of the search
- * path to a table with its original columns.
+ * path to a table with its original columns, or after a migration that was rolled back is repeated.
  */
 function staysStale(exchange: Exchange, earlier: readonly Entry[]): boolean {
   const history = earlier.map(describeEntry).join();
   const isRefused = exchange.response.includes("E 0A000") && splitAtError(exchange).failed?.kind === "bind";
-  return isRefused && history.includes("alter table") && history.includes("annex");
+  const isMigratedAgain = /C ALTER TABLE.*C ROLLBACK.*C ALTER TABLE/.test(history);
+  return isRefused && (isMigratedAgain || (history.includes("alter table") && history.includes("annex")));
 }
 
 /** A prepared statement that has become invalid fails at the same message in the next session, but as stale or missing. */

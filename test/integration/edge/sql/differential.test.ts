@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { hearLog } from "../../../edge/parts/hear-log.ts";
 import { batchSize, Differential, describeFailure } from "../../../edge/sql/differential/differential.ts";
-import { generateScripts, parse, run, sync } from "../../../edge/sql/differential/script.ts";
+import { generateScripts, parse, query, run, sync } from "../../../edge/sql/differential/script.ts";
 
 const differential = new Differential();
 hearLog();
@@ -44,4 +44,16 @@ test("the next session gets the unnamed statement that PostgreSQL had, and not t
     results.map(({ outcome, violation }) => [outcome, violation]),
     scripts.map(() => ["unaffected", null]),
   );
+});
+
+test("a transaction that cannot be replayed repeats no part of a response", async () => {
+  const script = {
+    ...generateScripts(1, 1)[0]!,
+    early: [],
+    before: [{ kind: "send", requests: [query("begin"), [...run("u"), ...run("s"), sync]] }],
+    during: [{ kind: "send", requests: [[parse("", "commit"), { kind: "describe", name: "" }, sync]] }],
+    after: [],
+    messagesBeforeFault: 4,
+  } as const;
+  assert.equal((await differential.run([script], "failover"))[0]?.violation, null);
 });
