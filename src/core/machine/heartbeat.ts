@@ -155,7 +155,9 @@ const latencySamples = 8;
 const storeStepMs = 40;
 
 function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord {
-  const { versionInfo, localProcesses = {}, unresponsivePlanes, roundTripMs, self, topology } = context.state;
+  const { versionInfo, localProcesses = {}, unresponsivePlanes, self, topology } = context.state;
+  // A rollout restarts the agents faster than they measure again, and edges would take all regions for neighbours.
+  const roundTripMs = context.state.roundTripMs ?? context.state.agents[self]?.record.roundTripMs;
   const edges = edgesManagedBy(topology, self).map(({ name }) => name);
   const expired: Record<string, number> = {};
   const withoutPrimaryMs: Record<string, number> = {};
