@@ -73,6 +73,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
   readonly isBeforePromotion: boolean;
   fallback: ReadersCommand["fallback"];
   readonly #catalogs = new Map<string, CatalogCache>();
+  #catalogsEpoch = closedGate.epoch;
   readonly #options: SessionGroupOptions;
   readonly #sessions = new Set<GateSession>();
   readonly #loginQueue = new LoginQueue();
@@ -340,6 +341,9 @@ export class SessionGroup implements SessionOwner<GateSession> {
 
   #applyState(): void {
     this.#options.onState?.();
+    // Other primaries may have changed the catalog, and a moved session must know its unlogged tables (SESSION-10).
+    if (this.#catalogsEpoch !== this.#state.epoch && !this.isForReaders) this.#catalogs.clear();
+    this.#catalogsEpoch = this.#state.epoch;
     if (this.#deadlineTimer) clearTimeout(this.#deadlineTimer);
     this.#deadlineTimer = null;
     const mode = this.forwardingMode();

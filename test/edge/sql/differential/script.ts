@@ -1,7 +1,7 @@
 /** Generates and shrinks the scripts of SQL sessions. A script goes on after every error, like a driver that ignores responses. */
 import { hash } from "node:crypto";
 import fc from "fast-check";
-import { basics, copyIn, groups, migrations, probes } from "./statements.ts";
+import { basics, copyIn, dateConstants, groups, migrations, probes } from "./statements.ts";
 
 export type ClientMessage =
   | { readonly kind: "query"; readonly statements: readonly string[] }
@@ -49,7 +49,10 @@ const ending = [
 
 export function generateScripts(seed: number, count: number): Script[] {
   const rank = (group: readonly string[]) => hash("sha1", `${seed} ${group[0]}`);
-  const ofBatch = groups.toSorted((a, b) => rank(a).localeCompare(rank(b))).slice(0, 5);
+  const drawn = groups.toSorted((a, b) => rank(a).localeCompare(rank(b))).slice(0, 5);
+  // A new temporary schema makes all other sessions analyze their statements again, at a moment that no direct run can repeat.
+  const hasTemporary = drawn.flat().some((sql) => sql.startsWith("create temp"));
+  const ofBatch = drawn.map((group) => group.filter((sql) => !hasTemporary || sql !== dateConstants));
   const chosen = fc.subarray(ofBatch, { minLength: 1, maxLength: 3 });
   const script = fc.tuple(chosen, fc.nat(2)).chain(([some, style]) => scriptOf(some.flat(), style === 0));
   return fc.sample(script, { seed, numRuns: count, unbiased: true });
