@@ -167,7 +167,7 @@ test("no sentence that promises or reassures is without such a world", () => {
     "src/core/review/{situation,served,verdict}.ts",
     "src/core/model/status.ts",
     "src/agent/status/{served-by,outlook}.ts",
-    "src/console/{main,now,acts,decisions,regions,data}.ts",
+    "src/console/{main,now,actions,decisions,regions,data}.ts",
   ];
   const loose = globSync(sources).flatMap((path) =>
     readFileSync(path, "utf8")

@@ -44,9 +44,9 @@ export class CatalogCache {
     return this.#readAt < this.#changedAt && monotonicNow() < this.#changedAt + commitProofMaxAgeMs;
   }
 
-  /** Returns the catalog if it is fresh enough for a state report, or null if it must be read again. */
-  fresh(now: InstantMs): Catalog | null {
-    return Math.max(this.#changedAt, this.#expiredAt) < this.#readAt &&
+  /** Returns the catalog if it is fresh enough for a state report and was read after `since`, or null if it must be read again. */
+  fresh(now: InstantMs, since: InstantMs = never): Catalog | null {
+    return Math.max(this.#changedAt, this.#expiredAt, since) < this.#readAt &&
       now < this.#readAt + stateReportMaxAgeMs
       ? this.latest
       : null;

@@ -243,7 +243,11 @@ export class StateReporter {
     const { catalog } = this.#session;
     const stay = this.#stayWithoutQuery(null);
     if (stay !== null) return this.#decide(stay);
-    const fresh = catalog.fresh(monotonicNow());
+    // A new name may be a function that was created without the gate. Clients wait during a move, so its preparation reads the catalog.
+    const fresh = catalog.fresh(
+      monotonicNow(),
+      this.shouldMoveNow ? undefined : this.#session.history.newIdentifierAt,
+    );
     if (fresh !== null) return this.#queryState(fresh);
     if (catalog.pendingRead !== null) return void this.#awaitCatalog();
     void this.#readCatalog((read) => (read === null ? this.#decide(queryFailed) : this.#queryState(read)));

@@ -5,7 +5,9 @@
  * unnamed prepared statement either. The identifiers (including keywords) of the statements show which functions the session can have
  * called (`catalog.ts`).
  */
+import type { InstantMs } from "../../../core/model/time.ts";
 import type { StateItem } from "../../../core/sql/move.ts";
+import { monotonicNow } from "../../../host/monotonic.ts";
 import { type ClientMessage, observedMessage } from "../continuity/client-message.ts";
 import { reportRequest } from "../continuity/tracker.ts";
 import { parseIn } from "../continuity/wire.ts";
@@ -45,6 +47,8 @@ export class StatementHistory implements MessageObserver {
   hasChangedCatalog = false;
   /** Whether the client has set `synchronous_commit` below `on`, or null if it has not set it. */
   isAsynchronous: boolean | null = null;
+  /** When a statement last used an identifier for the first time. */
+  newIdentifierAt: InstantMs = Number.NEGATIVE_INFINITY;
   readonly #settingNames = new Set<string>();
   /** The last busy period in which each identifier was used. A busy period lasts until the session is idle. */
   readonly #lastUsedIn = new Map<string, number>([[anyStatement, everyPeriod]]);
@@ -192,6 +196,7 @@ export class StatementHistory implements MessageObserver {
   #recordUse(identifier: string, period: number): void {
     const last = this.#lastUsedIn.get(identifier);
     if (last === undefined) {
+      this.newIdentifierAt = monotonicNow();
       if (identifiersMax <= this.#lastUsedIn.size) this.#evictOldIdentifiers();
       this.#lastUsedIn.set(copyString(identifier), period);
     } else if (last !== everyPeriod) this.#lastUsedIn.set(identifier, period);

@@ -57,3 +57,23 @@ test("a transaction that cannot be replayed repeats no part of a response", asyn
   } as const;
   assert.equal((await differential.run([script], "failover"))[0]?.violation, null);
 });
+
+test("a session loses no setting of a function that was just created without the gate", async () => {
+  const send = (sql: string) => [{ kind: "send", requests: [query(sql)] } as const];
+  const idle = {
+    ...generateScripts(1, 1)[0]!,
+    role: "app",
+    early: send("select 1"),
+    before: [],
+    during: [],
+    after: [],
+  };
+  // This leaves the gate with a recent catalog that lacks the function.
+  await differential.run([idle], "none");
+  const script = {
+    ...idle,
+    early: send("select set_any('app.tenant', 'l')"),
+    after: send("show app.tenant"),
+  };
+  assert.equal((await differential.run([script], "failover"))[0]?.violation, null);
+});
