@@ -37,10 +37,13 @@ interface OpenWatch extends Watcher {
   /** Index in the log of the next change to send. */
   next: number;
   busy: boolean;
+  /** How often in a row its changes were lost on the way. */
+  losses: number;
   toldAt: Micros;
 }
 
 const logMax = 4096;
+const lossesMax = 2;
 const signOfLifeEvery = millis(300);
 
 export class SharedStore {
@@ -125,6 +128,7 @@ export class SharedStore {
         this.#kernel.hit("a reply of a successful write was lost");
         return;
       }
+      const end = this.#logStart + this.#log.length;
       this.#kernel.after(path.back, () => {
         if (this.#path(region) === null) {
           if (written) this.#kernel.hit("a reply of a successful write was lost");
@@ -132,6 +136,9 @@ export class SharedStore {
         }
         if (written) reply({ kind: "succeeded", revision: written.revision }, null);
         else reply({ kind: "conflict", revision: standing?.record ? standing.revision : 0 }, standing);
+        // The voter that replied has all earlier changes, so a flapping link cannot starve only the watch.
+        for (const watch of this.#watches)
+          if (watch.region === region && lossesMax <= watch.losses) this.#deliver(watch, end);
       });
     });
   }
@@ -146,7 +153,7 @@ export class SharedStore {
   }
 
   watch(watcher: Watcher, from: number): void {
-    const open: OpenWatch = { ...watcher, next: from, busy: false, toldAt: this.#kernel.now };
+    const open: OpenWatch = { ...watcher, next: from, busy: false, losses: 0, toldAt: this.#kernel.now };
     this.#watches.push(open);
     this.#pump(open);
     this.#progress(open);
@@ -291,22 +298,27 @@ export class SharedStore {
     this.#kernel.after(path.back + Math.round(this.#chance.below(3000) * this.slowness), () => {
       watch.busy = false;
       if (watch.process.life !== watch.life) return void this.#close(watch);
-      if (this.#path(watch.region) === null) return;
-      watch.toldAt = this.#kernel.now;
-      if (watch.next < this.#logStart) {
-        // The log no longer has the changes that the watch needs, so it gets all records.
-        this.#kernel.hit("a watch began again from a snapshot");
-        const records = [...this.records.values()].sort((a, b) => a.revision - b.revision);
-        watch.next = this.#logStart + this.#log.length;
-        for (const stored of records) watch.process.deliverTo(watch.life, () => watch.onChange(stored));
-        return;
-      }
-      for (; watch.next < end; watch.next++) {
-        const stored = this.#log[watch.next - this.#logStart] as Stored;
-        watch.process.deliverTo(watch.life, () => watch.onChange(stored));
-      }
-      this.#pump(watch);
+      if (this.#path(watch.region) === null) watch.losses++;
+      else this.#deliver(watch, end);
     });
+  }
+
+  #deliver(watch: OpenWatch, end: number): void {
+    watch.losses = 0;
+    watch.toldAt = this.#kernel.now;
+    if (watch.next < this.#logStart) {
+      // The log no longer has the changes that the watch needs, so it gets all records.
+      this.#kernel.hit("a watch began again from a snapshot");
+      const records = [...this.records.values()].sort((a, b) => a.revision - b.revision);
+      watch.next = this.#logStart + this.#log.length;
+      for (const stored of records) watch.process.deliverTo(watch.life, () => watch.onChange(stored));
+      return;
+    }
+    for (; watch.next < end; watch.next++) {
+      const stored = this.#log[watch.next - this.#logStart] as Stored;
+      watch.process.deliverTo(watch.life, () => watch.onChange(stored));
+    }
+    this.#pump(watch);
   }
 
   #progress(watch: OpenWatch): void {

@@ -194,5 +194,9 @@ for (const [name, seed] of [
   ["a standby restarts while replication is blocked", 302731],
   ["the only standby flaps, and cannot reach the gate at all", 316472],
   ["a switchover is due, and each renewal outlasts its interval", 318890],
+  ["the primary's slow links flap twice a second", 408321],
+  ["only the link between the two members flaps", 412536],
+  ["a flapping primary returns as the only standby", 600624],
+  ["replication is blocked, and the gate flaps too", 608703],
 ] as const)
   test(`a majority is served if ${name}`, () => assert.equal(run(livenessPlan(seed)).violation, null));

@@ -64,6 +64,8 @@ export function findSymptom(facts: PrimaryFacts): Symptom | null {
   const isLocallyDead = facts.hasUnresponsiveGate || localState("gate") === "down";
   if (isLocallyDead && hostsThatSee(facts, primary, "gate", ["up", "recovered"]).length === 0)
     return { kind: "gate-dead" };
+  // A port that is down comes first, because it demands less of a successor (USABLE-3).
+  let flapping: Symptom | null = null;
   for (const port of memberPorts) {
     const local = localState(port) ?? "up";
     // The network does not explain a failure on the primary's own host.
@@ -75,9 +77,9 @@ export function findSymptom(facts: PrimaryFacts): Symptom | null {
     const unstable = hostsThatSee(facts, primary, port, ["unstable"]);
     const from = [...down, ...unstable];
     if (unstable.length > 0 && isMajority(facts, from) && local === "up" && !facts.hasWalBacklog)
-      return { kind: "unstable", port, from };
+      flapping ??= { kind: "unstable", port, from };
   }
-  return lossyLinks ? { kind: "lossy", links: lossyLinks } : null;
+  return flapping ?? (lossyLinks ? { kind: "lossy", links: lossyLinks } : null);
 }
 
 /** Lost regions cannot use the primary either. They count only if a majority remains without them and the primary. */

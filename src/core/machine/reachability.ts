@@ -6,7 +6,7 @@ import { hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName, StoreName } from "../model/id.ts";
 import type { RankingFacts } from "../model/promotion.ts";
 import type { DurableSet } from "../model/record.ts";
-import type { InstantMs } from "../model/time.ts";
+import type { InstantMs, SpanMs } from "../model/time.ts";
 import type { DataStore } from "../model/topology.ts";
 import { votersOn } from "../model/voters.ts";
 import type { ProbeFacts } from "../observe/reachability.ts";
@@ -83,19 +83,34 @@ export function inheritReachability({ state }: TransitionContext, draft: DataSto
   if (gates) draft.knownGates = Object.keys(gates).filter((member) => member !== draft.member);
 }
 
-/** Whether a standby's links flap: it loses the primary, a majority loses the standby, and one of the two happens repeatedly. */
+/**
+ * Whether a standby's links flap: it keeps losing the primary, and a majority loses the standby. If the primary is fine for a majority,
+ * and no WAL backlog fills its links, it is enough that the two lose each other.
+ */
 export function hasFlappingLinks(
-  state: AgentState,
-  dataStore: DataStore,
+  { state, at }: TransitionContext,
+  draft: DataStoreDraft,
   primary: MemberName,
   standby: MemberName,
 ): boolean {
+  const { dataStore } = draft;
   const report = state.agents[hostOfMember(dataStore, standby) ?? ""]?.record.reachability?.[dataStore.name];
-  const primaryGate = report?.gate[primary];
-  if (primaryGate !== "unstable" && primaryGate !== "down") return false;
+  const primaryGate = report?.gate[primary] ?? "unknown";
+  if (primaryGate === "up" || primaryGate === "unknown") return false;
   const reachability = reachabilityOf(state, dataStore.name);
-  if (primaryGate === "unstable") return isUnreachable(reachability, standby);
-  return memberPorts.some((port) => majoritySees(reachability, standby, port, ["unstable"]));
+  if (primaryGate === "unstable" && isUnreachable(reachability, standby)) return true;
+  return (
+    memberPorts.some((port) => draft.reachability?.[port][standby] === "unstable") &&
+    majoritySees(reachability, primary, "gate", ["up"]) &&
+    !hasWalBacklog(draft, at)
+  );
+}
+
+/** Interruptions are remembered for 30 s, so a backlog explains them for as long (USABLE-2). */
+const backlogExplainsMs: SpanMs = 30_000;
+
+export function hasWalBacklog({ holderState }: DataStoreDraft, at: InstantMs): boolean {
+  return at < (holderState?.walBacklogAt ?? Number.NEGATIVE_INFINITY) + backlogExplainsMs;
 }
 
 /** Whether fewer published standbys stream than commits need. An asynchronous primary needs one to keep its RPO. */

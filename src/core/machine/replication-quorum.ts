@@ -180,8 +180,7 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     if (isInAnyScope(excluded, member) && !dataStore.strict) continue;
     const hasBadStorage =
       isAlive(context, hostOf(member)) && delaysCommits(report?.storage, local.storage?.report, policy);
-    const isFlapping =
-      policy.onSlow && hasFlappingLinks(context.state, dataStore, record.holder, member.name);
+    const isFlapping = policy.onSlow && hasFlappingLinks(context, draft, record.holder, member.name);
     if ((hasBadStorage || isFlapping) && !dataStore.strict) continue;
     const isAttached =
       streaming && report !== undefined && report.epoch === holderState?.epoch && report.seal === null;

@@ -17,14 +17,12 @@ import {
 } from "../context.ts";
 import { isPreparing } from "../fencing.ts";
 import { caughtUpBytes } from "../followers.ts";
-import { lacksStandbys, recentReports } from "../reachability.ts";
+import { hasWalBacklog, lacksStandbys, recentReports } from "../reachability.ts";
 import type { HolderState } from "../state.ts";
 import { moveFacts } from "./voluntary-move.ts";
 
 /** A move has helped if the new primary is still usable after this time (USABLE-5). */
 const probationMs: SpanMs = 30_000;
-/** Interruptions are remembered for 30 s, so a backlog explains them for as long (USABLE-2). */
-const backlogExplainsMs: SpanMs = 30_000;
 
 /** Judges the committed primary, and gives up its lease if a failover is due. `advanceChange` starts a due switchover. */
 export function watchUsability(context: TransitionContext, draft: DataStoreDraft, lease: LeaseRecord): void {
@@ -120,7 +118,7 @@ function suspiciousFacts(
         durable,
         streaming.map(({ member }) => member),
       ),
-    hasWalBacklog: at < (draft.holderState?.walBacklogAt ?? Number.NEGATIVE_INFINITY) + backlogExplainsMs,
+    hasWalBacklog: hasWalBacklog(draft, at),
     lossyLinks: state.lossyLinks,
   };
 }
