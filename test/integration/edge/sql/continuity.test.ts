@@ -1,6 +1,7 @@
 /** Busy SQL sessions in a real failover. All cases share one: each prepares its session before it, and is judged after it. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { existsSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import type { Client, QueryResult } from "pg";
 import {
@@ -752,6 +753,7 @@ test("a second failover during the recovery changes no outcome", async () => {
 test("CONTINUITY-14: a statement whose backend was killed does not run again, and another session continues", async () => {
   const [crashing, bystander] = [await world.connect(), await world.connect()];
   const pid = Number(await send(crashing, "select pg_backend_pid()"));
+  const bystanderPid = await send(bystander, "select pg_backend_pid()");
   await world.observer.query("alter system set restart_after_crash = off");
   await world.observer.query("select pg_reload_conf()");
   const outcome = send(crashing, "select pg_sleep(30)");
@@ -759,6 +761,8 @@ test("CONTINUITY-14: a statement whose backend was killed does not run again, an
   const crashed = once(world.observer, "error");
   process.kill(pid, "SIGKILL");
   await crashed;
+  // The failover kills what is left, which may not have sent its warning yet.
+  await until(() => !existsSync(`/proc/${bystanderPid}`), "the other backend has exited");
   await world.failOver();
   await world.addStandby();
   assert.equal(await outcome, "closed");

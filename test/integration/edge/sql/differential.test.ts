@@ -63,8 +63,8 @@ test("a session loses no setting of a function that was just created without the
   const idle = {
     ...generateScripts(1, 1)[0]!,
     role: "app",
-    early: send("select 1"),
-    before: [],
+    early: [],
+    before: send("select 1"),
     during: [],
     after: [],
   };
