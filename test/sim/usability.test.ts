@@ -198,5 +198,7 @@ for (const [name, seed] of [
   ["only the link between the two members flaps", 412536],
   ["a flapping primary returns as the only standby", 600624],
   ["replication is blocked, and the gate flaps too", 608703],
+  ["the gate dies, and a cut-off standby restarts beside a WAL copy", 802597],
+  ["that standby is no longer published", 704724],
 ] as const)
   test(`a majority is served if ${name}`, () => assert.equal(run(livenessPlan(seed)).violation, null));

@@ -172,7 +172,7 @@ function canHaveProof(facts: MoveFacts, name: MemberName): boolean {
   const behindBytes = lease.durable.position - report.position;
   if (isSealable(facts, name) && (report.streaming || behindBytes <= 0)) return true;
   const hasWalCopy = dataStore.walCopy !== undefined && isSealable(facts, dataStore.walCopy.name);
-  return hasWalCopy && report.epoch === lease.epoch && behindBytes <= fetchableBytes;
+  return hasWalCopy && Math.max(report.epoch, report.floor) === lease.epoch && behindBytes <= fetchableBytes;
 }
 
 /** Whether there is evidence that the symptom would not follow the primary to this member (USABLE-3). */

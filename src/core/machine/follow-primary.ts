@@ -106,17 +106,21 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
   }
 }
 
-/** Whether this host cannot reach the primary's replication port, while a failover may need this member. */
+/** Whether this host cannot reach the primary, while a failover may need this member. */
 function isCutOffStandby(
-  { member, reachability }: DataStoreDraft,
+  { member, reachability, local }: DataStoreDraft,
   { holder, epoch, durable }: LeaseRecord,
-  { state, incarnation }: MemberInspection,
+  { state, incarnation, floor }: MemberInspection,
 ): boolean {
-  if (reachability?.epoch !== epoch || reachability.replication[holder] !== "down") return false;
+  if (reachability?.epoch !== epoch) return false;
+  // The replication port is not probed while other standbys confirm the commits. Rejoins alternate with starts, because only they repair data.
+  const hasFailedToRejoin =
+    state === "stopped" && local.failures % 2 === 1 && reachability.gate[holder] === "down";
+  if (reachability.replication[holder] !== "down" && !hasFailedToRejoin) return false;
   const isPublished = durable.standbys.some(
     (one) => one.member === member && one.incarnation === incarnation,
   );
-  return isPublished && (state === "stopped" || state === "standby");
+  return (isPublished || floor === epoch) && (state === "stopped" || state === "standby");
 }
 
 /** A rejoin would fail, and only a running standby counts as a successor (USABLE-3). */
