@@ -36,3 +36,14 @@ test("a switchover continues when its announcement conflicts with its own timed-
   agent.tell({ kind: "write-replied", id: second.id, outcome: { kind: "conflict", revision: 11 } });
   assert.equal(store().write?.record.handover?.to, "pg-central");
 });
+
+test("only a standby that has reported its position can show a WAL backlog", () => {
+  for (const flushed of [0, 200]) {
+    const agent = startAgent("west");
+    agent.tell({ kind: "record-changed", key, revision: 9, record: committedLease });
+    agent.tell({ kind: "store-loaded" });
+    const replicas = [{ member: "pg-east", streaming: true, flushed }];
+    agent.look("pg-west", leadingInspection({ position: 2 ** 25, replicas }));
+    assert.equal(agent.state.dataStores[storeName]?.holderState?.walBacklogAt !== undefined, 0 < flushed);
+  }
+});

@@ -98,7 +98,10 @@ function suspiciousFacts(
 ): PrimaryFacts | null {
   const { holder, durable } = lease;
   const streaming = inspection.replicas.filter((replica) => replica.streaming);
-  const isBehind = streaming.every(({ flushed }) => flushed + caughtUpBytes < inspection.position);
+  // A standby that has just connected has not reported its position yet.
+  const isBehind = streaming.every(
+    ({ flushed }) => 0 < flushed && flushed + caughtUpBytes < inspection.position,
+  );
   if (streaming.length > 0 && isBehind) patchHolderState(draft, { walBacklogAt: at });
   const reports = recentReports(state, at, draft.dataStore.name);
   const isReported = [...reports.values()].some((report) =>
