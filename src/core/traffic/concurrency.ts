@@ -147,6 +147,14 @@ export function afterResponse(
   return { ...afterWindow(window, now, rules), answers: 0, sumMs: 0, longestMs: 0, inFlightMost: 0 };
 }
 
+/** Enough to fill the usual pool of ten SQL sessions. */
+const leastAfterFailover = 16;
+
+/** Tries that waited for the lost primary have shrunk the limit, just when a backlog needs it. A light load would never raise it again. */
+export function afterFailover(before: ConcurrencyLimit, { most }: ConcurrencyRules): ConcurrencyLimit {
+  return { ...before, limit: Math.max(before.limit, Math.min(most, leastAfterFailover)) };
+}
+
 function afterWindow(window: ConcurrencyLimit, now: InstantMs, rules: ConcurrencyRules): ConcurrencyLimit {
   const { limit, usualMs } = window;
   const meanMs = window.sumMs / window.answers;

@@ -142,6 +142,7 @@ export class ServiceBackend {
   primaryChanged(now: InstantMs): void {
     this.#primaryChangedAt = now;
     this.writes.primaryChanged();
+    if (0 < this.requests) for (const upstream of this.upstreams) upstream.primaryChanged();
     this.#sampler?.primaryChanged(now);
   }
 

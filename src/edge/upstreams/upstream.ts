@@ -20,6 +20,7 @@ import {
 } from "../../core/traffic/breaker.ts";
 import type { BusyInstances } from "../../core/traffic/busy-instances.ts";
 import {
+  afterFailover,
   afterResponse,
   type ConcurrencyLimit,
   type ConcurrencyRules,
@@ -223,6 +224,10 @@ export class Upstream implements AttemptTarget {
 
   get limit(): number {
     return Math.min(Math.floor(this.#limit.limit), this.#rules.bulkhead.requests);
+  }
+
+  primaryChanged(): void {
+    this.#limit = afterFailover(this.#limit, this.#limits);
   }
 
   hasCapacity(priority: Priority): boolean {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
+  afterFailover,
   afterResponse,
   type ConcurrencyLimit,
   concurrencyRules,
@@ -122,4 +123,10 @@ test("sheddable requests leave room for standard ones, and those for critical on
   for (const [inFlight, priority, expected] of rows)
     assert.equal(isWithinLimit(100, inFlight, priority), expected);
   assert.equal(isWithinLimit(1, 0, "sheddable"), true);
+});
+
+test("a failover raises a limit that its outage has shrunk, within the configured maximum", () => {
+  const after = (limit: number, most: number) =>
+    afterFailover({ ...initialLimit, limit }, { ...concurrencyRules, most }).limit;
+  assert.deepEqual([after(3, 512), after(40, 512), after(3, 8)], [16, 40, 8]);
 });
