@@ -226,8 +226,9 @@ async function backup() {
   const takenIn = await loggedBy("has the base backup");
   const backupSeconds = secondsSince(from);
   const testedIn = await loggedBy("had a trial restore");
+  const isComplete = agentLog(standby).includes("the restored data was complete", logStarts[1]);
   const trafficMb = Math.round(primaryTrafficMb() - trafficBefore);
-  const isExpected = takenIn === standby.region && testedIn === standby.region && trafficMb < dataMb / 20;
+  const isExpected = takenIn === standby.region && isComplete && trafficMb < dataMb / 20;
   return { from, backupSeconds, takenIn, testedIn, trafficMb, isExpected };
 }
 

@@ -50,7 +50,6 @@ async function fill(client: Client): Promise<void> {
   await client.query("create temporary table sample as table filler");
   for (let at = sampleMegabytes; at < megabytes; at += sampleMegabytes)
     await client.query(`insert into filler table sample limit ${(megabytes - at) * rowsPerMegabyte}`);
-  await client.query("checkpoint");
 }
 
 /** Of the whole machine: the database, and the archive beside it. */
