@@ -203,14 +203,17 @@ test("a deadline covers all attempts and holds, and services receive the remaini
   using state = folder();
   const told: number[] = [];
   const hanging = () =>
-    startOrigin((incoming) => {
-      if (incoming.url !== "/healthz") told.push(Number(incoming.headers["x-holdfast-deadline-ms"]));
+    startOrigin((incoming, response) => {
+      if (incoming.headers["x-warm-up"]) response.end();
+      else if (incoming.url !== "/healthz") told.push(Number(incoming.headers["x-holdfast-deadline-ms"]));
     });
   await using west = await hanging();
   await using central = await hanging();
   await using edge = await startHere(edgeConfig(state.path));
   const targets = [target("west", west.port), target("central", central.port)];
   await apply(edge, 1, targets, { deadlineMs: 2500 }, { rules: { tryTimeoutMs: 1500, holdMaxMs: 60_000 } });
+  // The edge would not retry a route that it has never seen respond quickly.
+  await (await fetch(edge.http, { headers: { "x-warm-up": "1" } })).text();
   const answer = await fetch(edge.http, { headers: { "x-holdfast-deadline-ms": "99999" } });
   assert.equal(answer.status, 504);
   assert.match(await answer.text(), /HOLDFAST_DEADLINE/);
