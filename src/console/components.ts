@@ -1,6 +1,6 @@
 /** Shared components: status icons, relative times, and commands to copy. */
 import type { VNode } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type Content, html } from "./html.ts";
 
 export type Tone = "good" | "warn" | "bad" | "quiet";
@@ -27,7 +27,8 @@ export function redrawn(): readonly [all: () => void, useRedraw: (textOf?: () =>
     const [, set] = useState<unknown>(textOf);
     const latest = useRef(textOf);
     latest.current = textOf;
-    useEffect(() => {
+    // An ordinary effect runs after the first paint, and would miss a quick response.
+    useLayoutEffect(() => {
       const draw = () => set(latest.current?.() ?? {});
       parts.add(draw);
       return () => void parts.delete(draw);
