@@ -1,5 +1,7 @@
 /** Chooses the instance for the next try of a request, from its user's region, the balancer, and the load of the instances. */
+
 import { requestKindOf } from "../../core/traffic/response-tracker.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import { type Arrival, holdLeftMs } from "./budgets.ts";
@@ -60,8 +62,22 @@ export function targetWithCapacity(preferred: Upstream, facts: ChoiceFacts): Ups
   if (sibling !== null) return sibling;
   const other = picker.chooseWithCapacity(tried, priority, key);
   if (other === null || !(isBinding || user.mayMoveTo(other.region))) return isBinding ? null : preferred;
+  if (isBinding && priority !== "sheddable" && awaitsTurnBesidePrimary(preferred, other, facts)) return null;
   if (!user.hasSession) user.moveTo(other.region);
   return other;
+}
+
+/** A failover's backlog passes soonest beside the new primary. Elsewhere it would queue behind distant queries of abandoned tries. */
+function awaitsTurnBesidePrimary(
+  full: Upstream,
+  other: Upstream,
+  { scope: { context, backend } }: ChoiceFacts,
+): boolean {
+  const { prefer, dataStores } = backend.route;
+  if (!prefer?.regions.includes(full.region) || prefer.regions.includes(other.region)) return false;
+  const hasJustRecovered =
+    !context.outages.hasOutage(dataStores) && context.outages.hadOutageSince(dataStores, monotonicNow());
+  return hasJustRecovered && !full.isBlocked && !full.isEjected;
 }
 
 /**
