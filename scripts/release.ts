@@ -13,8 +13,8 @@ const progress = new Progress(join(directory, "stages.json"), { id: commit, tree
 const stages = releaseStages(directory);
 const usage = `Usage: npm run release [-- STAGE...]
 
-Runs the stages in order, or only those named. Publishes nothing.
-A stage that has passed is skipped until a commit changes a file that it depends on.
+Runs the named stages, or else all that have not passed yet. Publishes nothing.
+After a fix, the checks, the fast tier and the artifacts run again, and chaos if leases, fencing or the gate changed.
 Commit ${resultsDirectory}/${version}/stages.json to continue in another clone.
 Needs root. Without a STAGE, it first installs what the stages need:
   sh scripts/install-test-parts.sh --kubernetes --lifecycle --drivers
@@ -41,7 +41,7 @@ function release(names: readonly string[]): number {
   }
   mkdirSync(directory, { recursive: true });
   const chosen = stages.filter(({ name }) => names.length === 0 || names.includes(name));
-  const failed = progress.run(chosen.map(onUnchangedCommit), log);
+  const failed = progress.run(chosen.map(onUnchangedCommit), log, { again: names.length > 0 });
   if (failed !== null) {
     log(`the stage "${failed.name}" failed`);
     return 1;

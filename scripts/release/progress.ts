@@ -7,8 +7,10 @@ import { replaceFile } from "../../src/host/files/atomic-file.ts";
 export interface Stage {
   readonly name: string;
   readonly summary: string;
-  /** Files that cannot change the result. A change to any other file makes the stage run again. */
-  readonly ignores?: (path: string) => boolean;
+  /** Whether a change to this file makes the stage run again. By default, every change does. */
+  readonly dependsOn?: (path: string) => boolean;
+  /** The test files that the stage runs. A pass does not count for another list. */
+  readonly files?: readonly string[];
   /** A file that the stage builds. Without it, as in another clone, the stage runs again. */
   readonly output?: string;
   /** Throws if the stage fails. */
@@ -54,10 +56,10 @@ export class Progress {
     return this.#read()[stage.name]?.inputsHash === this.#inputsHash(stage);
   }
 
-  /** Skips the stages that have passed, and stops at the first failure. Returns the stage that failed, or null. */
-  run(stages: readonly Stage[], log: (line: string) => void): Stage | null {
+  /** Skips the stages that have passed, unless `again` is set, and stops at the first failure. Returns the stage that failed, or null. */
+  run(stages: readonly Stage[], log: (line: string) => void, { again = false } = {}): Stage | null {
     for (const stage of stages) {
-      const hasPassed = this.hasPassed(stage);
+      const hasPassed = !again && this.hasPassed(stage);
       log(`${stage.name}: ${hasPassed ? "has already passed" : stage.summary}`);
       if (hasPassed) continue;
       if (!this.#attempt(stage, log)) return stage;
@@ -87,10 +89,12 @@ export class Progress {
     return outcome === "passed";
   }
 
-  #inputsHash({ ignores }: Stage): string {
-    const isInput = (path: string): boolean => !path.startsWith(`${resultsDirectory}/`) && !ignores?.(path);
+  #inputsHash({ dependsOn = () => true, files = [] }: Stage): string {
+    const isInput = (path: string): boolean => !path.startsWith(`${resultsDirectory}/`) && dependsOn(path);
     const inputs = this.#commit.tree.filter((entry) => isInput(entry.slice(entry.indexOf("\t") + 1)));
-    return createHash("sha256").update(inputs.join("\0")).digest("hex");
+    return createHash("sha256")
+      .update([...inputs, ...files].join("\0"))
+      .digest("hex");
   }
 
   #read(): Readonly<Record<string, StageRecord>> {

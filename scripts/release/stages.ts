@@ -15,14 +15,12 @@ export const root = join(import.meta.dirname, "../..");
 /** With `CI`, a skipped test fails. `install-test-parts.sh` puts helm in that directory. */
 const env = { ...process.env, CI: "true", PATH: `${process.env.PATH}${delimiter}/opt/holdfast-parts/bin` };
 
-const isTestOrPage = (path: string): boolean => /^(test|docs)\/|^[A-Z]+\.md$/.test(path);
-/** These pages quote the results of a release. Slow tests run the examples of other pages. */
-const resultPages = ["docs/benchmarks/figures.md", "docs/reference/limits.md", "CHANGELOG.md"];
+/** The code of leases, fencing and the gate. */
+const guards = /^src\/(core\/(lease|machine|decide)|fencer|adapters\/fencer|edge\/sql\/gate)\//;
 
-/** A stage that runs only `files` does not depend on other test files. */
-function running(files: readonly string[], stage: Stage): Stage {
-  const isOtherTest = (path: string): boolean => path.endsWith(".test.ts") && !files.includes(path);
-  return { ...stage, ignores: (path) => isOtherTest(path) || resultPages.includes(path) };
+/** A slow stage runs once per release, unless its list of test `files` changes. */
+function once(files: readonly string[], stage: Stage): Stage {
+  return { ...stage, files, dependsOn: () => false };
 }
 
 /** Reports and artifacts go to `directory`. */
@@ -66,13 +64,13 @@ export function releaseStages(directory: string): readonly Stage[] {
       ...args,
       ...logs,
     );
-    return { ...stage, ignores: isTestOrPage };
+    return { ...stage, dependsOn: (path) => guards.test(path) };
   };
   const testsIn = (folder: string, name: string, summary: string): Stage =>
-    running(select(root, "full", [folder]).files, tests(name, summary, "test:full", folder));
+    once(select(root, "full", [folder]).files, tests(name, summary, "test:full", folder));
   const shards = shardsOf(remainder(root), 12).map((files, index, { length }) => {
     const part = `${index + 1}/${length}`;
-    return running(
+    return once(
       files,
       tests(`full-${index + 1}`, `part ${part} of the full tier`, "test:full", "--shard", part),
     );
@@ -81,20 +79,17 @@ export function releaseStages(directory: string): readonly Stage[] {
   return [
     script("checks", "types, style and unused code", "check"),
     tests("fast", "the fast tier", "test"),
-    running(
+    once(
       select(root, "integration", []).files,
       tests("integration", "the integration tier", "test:integration"),
     ),
     ...shards,
     testsIn("test/full/kubernetes/", "kubelet", "the image and the chart on a kubelet"),
     testsIn("test/full/lifecycle/", "lifecycle", "hosts with systemd, from installation to removal"),
-    {
-      ...script("edge-mutants", "bugs injected into the SQL path", "edge:mutants"),
-      ignores: (path) => resultPages.includes(path),
-    },
+    once([], script("edge-mutants", "bugs injected into the SQL path", "edge:mutants")),
     chaos("chaos-sync", "an hour of random faults", "--for", "1h"),
     chaos("chaos-async", "half an hour with asynchronous replication", "--for", "30m", "--rpo", "2s"),
-    running([], script("upgrade", "from the last release and back", "bench", ...upgrade)),
+    once([], script("upgrade", "from the last release and back", "bench", ...upgrade)),
     {
       name: "artifacts",
       summary: "npm and Debian packages, the chart, an SBOM and checksums",

@@ -49,15 +49,16 @@ test("a commit repeats the stages that depend on the files that it changes", (t)
     const progress = new Progress(file, { id: "b", tree: [`100644 blob 1\t${path}`] });
     return stages.filter((stage) => !progress.hasPassed(stage)).map(({ name }) => name);
   };
-  const all = stages.map(({ name }) => name);
-  for (const path of ["src/edge/levels.ts", "package-lock.json", "scripts/release/stages.ts", "new/file"])
-    assert.deepEqual(repeatedBy(path), all);
-  assert.deepEqual(
-    repeatedBy("test/edge/parts/edges.ts"),
-    all.filter((name) => !name.startsWith("chaos-")),
+  for (const path of ["src/edge/levels.ts", "docs/benchmarks/figures.md", "new/file"])
+    assert.deepEqual(repeatedBy(path), ["checks", "fast", "artifacts"]);
+  for (const path of ["src/core/lease/lease.ts", "src/fencer/main.ts", "src/edge/sql/gate/gate.ts"])
+    assert.deepEqual(repeatedBy(path), ["checks", "fast", "chaos-sync", "chaos-async", "artifacts"]);
+  const shard = stages.find(({ name }) => name === "full-1");
+  assert.ok(shard);
+  assert.equal(
+    new Progress(file, { id: "b", tree: [] }).hasPassed({ ...shard, files: ["new.test.ts"] }),
+    false,
   );
-  assert.deepEqual(repeatedBy("docs/benchmarks/figures.md"), ["checks", "fast", "artifacts"]);
-  assert.ok(repeatedBy("test/full/lifecycle/lifecycle.test.ts").includes("lifecycle"));
   assert.deepEqual(repeatedBy("release/0.5.0/stages.json"), []);
 });
 
