@@ -53,7 +53,9 @@ export class SilentPeers {
   }
 
   async #check(): Promise<void> {
-    const texts = await Promise.all(tables.map((file) => readFile(file, "latin1").catch(() => "")));
+    // Reading the tables is a quarter of an idle edge's work. A socket with an idle timeout, such as a probe's, closes without it.
+    const needed = [...this.#sockets].some(({ timeout }) => !timeout) ? tables : [];
+    const texts = await Promise.all(needed.map((file) => readFile(file, "latin1").catch(() => "")));
     const silent = new Set(texts.flatMap((text) => silentPeersIn(text, this.#unacknowledgedMax)));
     if (silent.size > 0)
       for (const socket of this.#sockets)
