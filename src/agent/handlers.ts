@@ -77,7 +77,12 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     }
     const [{ topology }, view] = [agent.state(), status()];
     judged = readinessOf({
-      ...{ ...records, topology, view, runs: runs(), now: clock.wall(), certificateLateMs: lateMs },
+      ...records,
+      topology,
+      view,
+      runs: runs(),
+      now: clock.wall(),
+      certificateLateMs: lateMs,
       planNames: planNames(topology),
       people: parts.people?.() ?? noUsers,
       computed: computedFor(topology),

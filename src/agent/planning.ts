@@ -52,7 +52,12 @@ export function startPlanning(runtime: Runtime, options: Options): Planning {
   const measurements = createMeasurements({ topology, region, parts, view });
   const all = () => runs?.all() ?? [];
   const plans = startCatalog(runtime, {
-    ...{ topology, region, view, runs: all, keep: parts.plans?.keep, incidents: () => readIncidents(parts) },
+    topology,
+    region,
+    view,
+    runs: all,
+    keep: parts.plans?.keep,
+    incidents: () => readIncidents(parts),
     whyNoDrain: (name) => whyNoDrain(state(), name, fullDrain)?.detail ?? "",
     shortWithout: (status) => (left) => missingCapacity(topology, status.services, [left]),
   });
@@ -86,7 +91,11 @@ export function startPlanning(runtime: Runtime, options: Options): Planning {
       createScheduledDrills({ topology, parts, view, runs, guard }),
     );
   return {
-    ...{ plans, runs, ordering, guard, check },
+    plans,
+    runs,
+    ordering,
+    guard,
+    check,
     told() {
       const open = all().flatMap((run) => (run.ended === null ? [briefOf(run)] : []));
       return {

@@ -77,7 +77,13 @@ export function createRuntime(ports: Ports, signal: AbortSignal): Runtime {
   };
 
   return {
-    ...{ clock, log, signal, every, spawn, listeners: new Set(), idle: () => Promise.all(running) },
+    clock,
+    log,
+    signal,
+    every,
+    spawn,
+    listeners: new Set(),
+    idle: () => Promise.all(running),
     // The rollout of a topology outlives the store's client.
     get store() {
       return ports.store;

@@ -46,12 +46,21 @@ export function hostPlan(seed: number, tellStory: boolean): Plan {
     ...(variant === 9 && { replication: "asynchronous", rpoMs: 2000 }),
   };
   const world: WorldOptions = {
-    ...{ seed, shape, tellStory, store: "etcd", ablation: nothingAblated, asText: seed % 50 === 0 },
-    ...{ clients: shape.members, thinkMs: chance.pick([50, 200, 200]), drift: chance.pick([0, 0.0049]) },
+    seed,
+    shape,
+    tellStory,
+    store: "etcd",
+    ablation: nothingAblated,
+    asText: seed % 50 === 0,
+    clients: shape.members,
+    thinkMs: chance.pick([50, 200, 200]),
+    drift: chance.pick([0, 0.0049]),
   };
   const hosts = layout.flatMap((zones, region) => zones.split("").map((zone) => ({ region, zone })));
   const scene: Scene = {
-    ...{ chance, world, at: from + chance.below(millis(300)) },
+    chance,
+    world,
+    at: from + chance.below(millis(300)),
     where: (test) => hosts.flatMap((host, index) => (test(host) ? [index] : [])),
   };
   const scenes =

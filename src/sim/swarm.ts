@@ -56,8 +56,13 @@ function changedShape(seed: number, drawn: Shape): Shape {
   if (seed % 40 === 34)
     return {
       ...drawn,
-      ...{ members: 2, witnesses: 1, hasWalCopy: true, foreignRegion: false },
-      ...{ replication: "synchronous", acknowledgements: 1, rpoMs: 0 },
+      members: 2,
+      witnesses: 1,
+      hasWalCopy: true,
+      foreignRegion: false,
+      replication: "synchronous",
+      acknowledgements: 1,
+      rpoMs: 0,
     };
   if ([18, 25, 33].includes(seed % 40)) return { ...drawn, profile: "fitted" };
   // A file that names no profile, read by a version whose default was another.

@@ -83,8 +83,13 @@ test("what is not known when the time is over is told as such, of requests and o
 
 test("a request that is sent again is not refused for the epoch that it has led to", async () => {
   const record: RequestRecord = {
-    ...{ schema: 1, id: "r1", ...wish, ifEpoch: 7 },
-    ...{ at: 0, status: "succeeded", detail: "epoch 8" },
+    schema: 1,
+    id: "r1",
+    ...wish,
+    ifEpoch: 7,
+    at: 0,
+    status: "succeeded",
+    detail: "epoch 8",
   };
   const { handlers } = handlersWith(0, { r1: record });
   const outcome = await handlers.submit("r1", { ...wish, ifEpoch: 7 }, AbortSignal.timeout(5000));
@@ -122,7 +127,8 @@ test("metrics tell how far each archive is behind", () => {
   const agent = {
     state: () => initialState({ self: "west", boot: "b", topology, at: 0 }),
     counted: () => ({ transitions: 0, commands: 0 }),
-    ...{ rehearsals: { all: async () => [] }, demand: { all: async () => [] } },
+    rehearsals: { all: async () => [] },
+    demand: { all: async () => [] },
     view: () => ({
       archives: [{ dataStore: "orders-db", place: "bucket", behindMs: 2000, restoreMs: null, proof: null }],
     }),

@@ -80,7 +80,10 @@ test("what cannot be taken over is said to stop, and the last agents that can de
 
 test("beside etcd the loss of the second region of three stops writes, also just after the first one went", () => {
   const lost = {
-    ...{ name: "east", state: "active" as const, agentAlive: true, isGone: true },
+    name: "east",
+    state: "active" as const,
+    agentAlive: true,
+    isGone: true,
     beatMsAgo: 6000,
     sees: {},
   };
@@ -116,7 +119,12 @@ test("a region that is silent already takes nothing more with it", () => {
 
 test("agents that are hidden by a silent control store are not counted as lost", () => {
   const regions = topology.regions.map(({ name }) => ({
-    ...{ name, state: "active" as const, agentAlive: false, isHidden: true, beatMsAgo: 9000, sees: {} },
+    name,
+    state: "active" as const,
+    agentAlive: false,
+    isHidden: true,
+    beatMsAgo: 9000,
+    sees: {},
   }));
   assert.deepEqual(outlook({ regions }).get("east")?.effects, []);
 });
@@ -171,7 +179,11 @@ test("a region that has died is gone, and one with a copy that may take over is 
 });
 
 const alive = topology.regions.map(({ name }) => ({
-  ...{ name, state: "active" as const, agentAlive: true, beatMsAgo: 10, sees: {} },
+  name,
+  state: "active" as const,
+  agentAlive: true,
+  beatMsAgo: 10,
+  sees: {},
 }));
 
 test("asynchronous writes wait when their last standby is lost", () => {

@@ -143,8 +143,15 @@ test("the status says what a failing health check got, until it passes again", a
   const { broken, problems, pass } = start(servicesAt(1, (_, region) => `http://${region}`));
   const advice = (isDown: boolean) => {
     const service: ServiceView = {
-      ...{ name: "s0", mode: "rw", level: 0, levelName: "", levels: 0, order: null, targets: ["east"] },
-      ...{ isDown, down: [{ region: "east", seenBy: ["east"] }] },
+      name: "s0",
+      mode: "rw",
+      level: 0,
+      levelName: "",
+      levels: 0,
+      order: null,
+      targets: ["east"],
+      isDown,
+      down: [{ region: "east", seenBy: ["east"] }],
     };
     const conditions = conditionsOf(withProblems({ ...statusView, services: [service] }, problems));
     return conditions.find(({ key }) => key.startsWith("service-down/s0"))?.advice;

@@ -24,15 +24,21 @@ test("a rehearsal begins once all was well for a minute, and never where the top
     rmSync(root, { recursive: true, force: true });
   });
   const first: IncidentRecord = {
-    ...{ schema: 1, id: `${storeName}-1`, kind: "bootstrap", dataStore: storeName, epochBefore: 0, epoch: 1 },
-    ...{
-      from: null,
-      to: "pg-west",
-      writtenBy: "west",
-      impactAt: start - 40 * day,
-      chronicle: emptyTimeline,
-    },
-    ...{ because: "", steps: [], status: "declared", redundancy: 1 },
+    schema: 1,
+    id: `${storeName}-1`,
+    kind: "bootstrap",
+    dataStore: storeName,
+    epochBefore: 0,
+    epoch: 1,
+    from: null,
+    to: "pg-west",
+    writtenBy: "west",
+    impactAt: start - 40 * day,
+    chronicle: emptyTimeline,
+    because: "",
+    steps: [],
+    status: "declared",
+    redundancy: 1,
   };
   await store.compareAndSwap(`incident/${first.id}`, 0, JSON.stringify(first), AbortSignal.timeout(5000));
 
@@ -44,7 +50,8 @@ test("a rehearsal begins once all was well for a minute, and never where the top
       topology: wanted,
       parts: {
         clock: { ...systemClock, now: () => seconds * 1000, wall: () => start + seconds * 1000 },
-        ...{ store, log: (level, text) => assert.equal(level, "info", text) },
+        store,
+        log: (level, text) => assert.equal(level, "info", text),
       },
       view: () => seen(sightAt(seconds)),
       runs: {

@@ -500,13 +500,13 @@ test("what an old primary has alone is named from the failover on, and not only 
 test("writes that were set aside are named if somebody may have been told that they were done", () => {
   const aside = [
     {
-      ...{
-        id: "3-20261222T231218000Z",
-        epoch: 3,
-        transactions: 28,
-        folder: "/srv/pg-west.holdfast/diverged/3",
-      },
-      ...{ from: "2026-12-22T23:12:18Z", to: "2026-12-22T23:12:21Z", tables: ["orders.public.lone"] },
+      id: "3-20261222T231218000Z",
+      epoch: 3,
+      transactions: 28,
+      folder: "/srv/pg-west.holdfast/diverged/3",
+      from: "2026-12-22T23:12:18Z",
+      to: "2026-12-22T23:12:21Z",
+      tables: ["orders.public.lone"],
     },
   ];
   const lossesIn = (lease: LeaseRecord, early?: true, shape: Partial<Shape> = {}) => {
@@ -765,7 +765,9 @@ test("no takeover counts on an agent that has stopped in order, although nobody 
   const now = 1010 + Math.max(2600, 2.6 * state.timing.heartbeatMs);
   const shown = (silence: (region: string) => number | null) =>
     shownStatus({ ...state, lastStoreWriteAt: now }, {
-      ...{ clock: { now: () => now }, store: {}, silence },
+      clock: { now: () => now },
+      store: {},
+      silence,
     } as unknown as Parameters<typeof shownStatus>[1]);
   assert.match(shown(() => 0).servedBy, /central takes over/);
   const stopped = shown((region) => (region === "central" ? null : 0));

@@ -5,8 +5,15 @@ import { checkWrites, type Fault, judge } from "../../bench/applications-parts/j
 import type { Sent } from "../../bench/applications-parts/user.ts";
 
 const sent = (more: Partial<Sent>): Sent => ({
-  ...{ method: "POST", path: "/", requestId: "", region: "north" },
-  ...{ sentAt: 9, doneAt: 15, failure: "500", word: null, ...more },
+  method: "POST",
+  path: "/",
+  requestId: "",
+  region: "north",
+  sentAt: 9,
+  doneAt: 15,
+  failure: "500",
+  word: null,
+  ...more,
 });
 
 test("a failed write is excused only in the lost region, or by a difference or lock that its own edge logged", () => {

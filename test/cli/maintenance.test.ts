@@ -17,8 +17,14 @@ import { seen, topology } from "../features/plans/decisions/seen.ts";
 
 test("GUARD-2: a guardrail against the failback does not keep a region in maintenance", async (t) => {
   const guardrail: Guardrail = {
-    ...{ name: "freeze", about: "a sale", acts: [], regions: [], services: [], dataStores: [] },
-    ...{ refuse: { kind: "always" }, liftedBy: "admin" },
+    name: "freeze",
+    about: "a sale",
+    acts: [],
+    regions: [],
+    services: [],
+    dataStores: [],
+    refuse: { kind: "always" },
+    liftedBy: "admin",
   };
   const drain = {
     number: 1,

@@ -7,7 +7,11 @@ import { compileTopology } from "../../src/core/config/spec.ts";
 import { starterText } from "../../src/core/config/starter.ts";
 
 const text = starterText({
-  ...{ name: "shop", mode: "auto", etcd: [], servicePort: null, stateDir: "/srv" },
+  name: "shop",
+  mode: "auto",
+  etcd: [],
+  servicePort: null,
+  stateDir: "/srv",
   regions: [
     { name: "west", host: "10.1.0.5", votesOnly: false },
     { name: "east", host: "10.2.0.5", votesOnly: false },
@@ -28,7 +32,9 @@ function told(region: string, problems: Readonly<Record<string, string>>): Promi
 test("closed ports are named together, for each host that is there", async () => {
   assert.deepEqual(await told("east", {}), []);
   const [first = "", ...more] = await told("east", {
-    ...{ "10.1.0.5:2380": "no answer", "10.1.0.5:7434": "no answer", "10.1.0.5:7433": "ECONNREFUSED" },
+    "10.1.0.5:2380": "no answer",
+    "10.1.0.5:7434": "no answer",
+    "10.1.0.5:7433": "ECONNREFUSED",
     // It is not set up yet.
     "10.3.0.5": "no answer",
   });

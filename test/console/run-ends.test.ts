@@ -9,8 +9,18 @@ const { Run } = (await import(new URL("../../src/console/runs.ts", import.meta.u
 };
 
 const run: RunView = {
-  ...{ kind: "run", id: "west.1", plan: "leave west", region: "west", now: "planned", by: "lead", why: "" },
-  ...{ at: 1, steps: [], answers: [], isBack: false, ended: null },
+  kind: "run",
+  id: "west.1",
+  plan: "leave west",
+  region: "west",
+  now: "planned",
+  by: "lead",
+  why: "",
+  at: 1,
+  steps: [],
+  answers: [],
+  isBack: false,
+  ended: null,
 };
 
 /** Text of a page, without what its parts make of it. */

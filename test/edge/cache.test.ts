@@ -89,7 +89,10 @@ test("a response requested before a write and received after it is not cached", 
 test("HTTP and HTTPS responses are cached separately, and a write invalidates both", () => {
   const store = new ResponseCache("edge", true);
   const by = (scheme: string) => ({
-    ...{ service: "orders", method: "GET", path: "/", invalidationsAtStart: store.invalidations },
+    service: "orders",
+    method: "GET",
+    path: "/",
+    invalidationsAtStart: store.invalidations,
     headers: ["host", "orders.example", "x-forwarded-proto", scheme],
   });
   const location = ["cache-control", "max-age=60", "location", "https://orders.example/"];

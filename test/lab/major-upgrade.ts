@@ -42,8 +42,17 @@ export async function startOldDeployment({ from, to, megabytes, ...options }: Op
   process.env.HOLDFAST_PG_BIN = programsOf(from);
   process.env.PATH = `${process.env.PATH}:${programsOf(to)}`;
   const demo = await startDemo({
-    ...{ profile: "balanced", witness: false, store: "embedded", rtoMs: 60_000, rpoMs: 0, folder: null },
-    ...{ stateFile: null, withLoad: false, rates: { orders: 0, reads: 0 }, version: "test", say() {} },
+    profile: "balanced",
+    witness: false,
+    store: "embedded",
+    rtoMs: 60_000,
+    rpoMs: 0,
+    folder: null,
+    stateFile: null,
+    withLoad: false,
+    rates: { orders: 0, reads: 0 },
+    version: "test",
+    say() {},
     compile(text, file) {
       const compiled = compileTopology({ text, file, baseDir: "/" }, digest);
       assert.ok(compiled.kind === "valid");
@@ -123,8 +132,13 @@ export async function startOldDeployment({ from, to, megabytes, ...options }: Op
   /** Runs `work` under pgbench, HTTP requests, and a session that remembers each acknowledged row. */
   async function underLoad(work: () => Promise<void>) {
     await using load = startLoad({
-      ...{ run: `run${written}`, places: clientLocationsOf(world), recordFile: join(root, "load.json") },
-      ...{ ordersPerSecond: 10, readsPerSecond: 10, attemptTimeoutMs: 120_000, deadlineMs: 120_000 },
+      run: `run${written}`,
+      places: clientLocationsOf(world),
+      recordFile: join(root, "load.json"),
+      ordersPerSecond: 10,
+      readsPerSecond: 10,
+      attemptTimeoutMs: 120_000,
+      deadlineMs: 120_000,
     });
     const bench = pgbench("-n", "-N", "-c", "4", "-R", "40", "-M", "prepared", "-T", "3600");
     const pool = new pg.Pool({ connectionString: url, max: 1 });
@@ -156,7 +170,10 @@ export async function startOldDeployment({ from, to, megabytes, ...options }: Op
     const stored = new Set(await ledger());
     assert.ok(acknowledged.length > 0 && requests.length > 0);
     return {
-      ...{ pauseMs, sqlErrors, requests: requests.length, lost: acknowledged.filter((n) => !stored.has(n)) },
+      pauseMs,
+      sqlErrors,
+      requests: requests.length,
+      lost: acknowledged.filter((n) => !stored.has(n)),
       failedRequests: requests
         .filter(({ failure, tries }) => failure !== "" || tries > 1)
         .map(
@@ -167,7 +184,15 @@ export async function startOldDeployment({ from, to, megabytes, ...options }: Op
   }
 
   return {
-    ...{ demo, members, lease, primary, asAdmin, redundant, underLoad, ledger, holdfast },
+    demo,
+    members,
+    lease,
+    primary,
+    asAdmin,
+    redundant,
+    underLoad,
+    ledger,
+    holdfast,
     upgrade: (args = "") =>
       holdfast(
         "upgrade",

@@ -39,7 +39,9 @@ export async function askHttp(
   const dispatcher = new Agent({ connect: connectorTo(trust, 5000, () => ({})) });
   try {
     const answer = await request(`http://${host}:${port}${path}`, {
-      ...{ dispatcher, method: body ? "POST" : "GET", body: body ? JSON.stringify(body) : null },
+      dispatcher,
+      method: body ? "POST" : "GET",
+      body: body ? JSON.stringify(body) : null,
       headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
     });
     const text = await answer.body.text();
@@ -74,7 +76,12 @@ export function askGate(place: Address, shows: Shows): Promise<string> {
 /** Replication, with the right password. */
 export async function askPostgres({ host, port }: Address, shows: Shows, password: string): Promise<string> {
   const client = new Client({
-    ...{ host, port, user: "replicator", password, database: "orders", connectionTimeoutMillis: 5000 },
+    host,
+    port,
+    user: "replicator",
+    password,
+    database: "orders",
+    connectionTimeoutMillis: 5000,
     ...(shows && { ssl: { secureContext: shows, checkServerIdentity: () => undefined } }),
     ...({ replication: "true" } as object),
   });

@@ -17,7 +17,10 @@ function controlled(decide: (task: Task<string, string> | undefined) => Decision
   const runtime = manualRuntime();
   const store: { outcome: CasOutcome } = { outcome: unknown };
   const tasks = startController<Task<string, string> | undefined, string, string, string>(runtime, {
-    ...{ name: "a test", everyMs: 1, decide, write: async () => store.outcome },
+    name: "a test",
+    everyMs: 1,
+    decide,
+    write: async () => store.outcome,
     observe: (all) => [all.get("t")],
     perform: (_effect, signal, report) =>
       sleep(runtime.clock, 60_000, signal).then(() => report("cancelled")),

@@ -12,10 +12,18 @@ import { plainShape } from "../../src/sim/shapes.ts";
 function withoutWritesMs(profile: ProfileName, faults: readonly Fault[]): number {
   const { violation, longestGap, changes } = run({
     world: {
-      ...{ seed: 1, shape: { ...plainShape, profile }, store: "embedded", clients: 8, thinkMs: 20 },
-      ...{ ablation: nothingAblated, tellStory: false, drift: 0.0049 },
+      seed: 1,
+      shape: { ...plainShape, profile },
+      store: "embedded",
+      clients: 8,
+      thinkMs: 20,
+      ablation: nothingAblated,
+      tellStory: false,
+      drift: 0.0049,
     },
-    ...{ faults, healAt: seconds(50), ...nothingPromised },
+    faults,
+    healAt: seconds(50),
+    ...nothingPromised,
   });
   assert.equal(violation, null);
   assert.equal(changes, 1);

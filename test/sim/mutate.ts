@@ -62,7 +62,11 @@ export async function withMutant<T>(mutant: Mutant, act: (sim: MutatedSim) => T)
   const rooms = ["run", "swarm", "shrink", "scan"].map((room) => `export * from "./${room}.ts";`);
   const { outputFiles } = await build({
     stdin: { contents: rooms.join("\n"), resolveDir: fileURLToPath(new URL("sim", source)) },
-    ...{ bundle: true, format: "esm", platform: "node", write: false, plugins: [mutate] },
+    bundle: true,
+    format: "esm",
+    platform: "node",
+    write: false,
+    plugins: [mutate],
   });
   const folder = mkdtempSync(join(tmpdir(), "holdfast-mutant-"));
   try {

@@ -34,19 +34,28 @@ const two = { members: 2, witnesses: 1 };
 const nights: Readonly<Record<string, Night>> = {
   "the primary's region is lost": { faults: [inRegion("kill-region", 0)], unseenS: 1, ends: "rest" },
   "the same, and a person has to approve": {
-    ...{ shape: { mode: "approve" }, faults: [inRegion("kill-region", 0)] },
-    ...{ unseenS: 1, ends: "act" },
+    shape: { mode: "approve" },
+    faults: [inRegion("kill-region", 0)],
+    unseenS: 1,
+    ends: "act",
   },
   "it is back after 45 s": {
-    ...{ faults: [inRegion("kill-region", 0, seconds(45))], unseenS: 1, ends: "rest" },
+    faults: [inRegion("kill-region", 0, seconds(45))],
+    unseenS: 1,
+    ends: "rest",
   },
   // Two of its heartbeats have to be missing.
   "it is cut off for 45 s": {
-    ...{ store: "etcd", faults: [inRegion("isolate", 0, seconds(45))], unseenS: 2.5, ends: "rest" },
+    store: "etcd",
+    faults: [inRegion("isolate", 0, seconds(45))],
+    unseenS: 2.5,
+    ends: "rest",
   },
   "one link of three is cut": {
     faults: [fault("cut", seconds(begins), { a: 0, b: 1, lasts: forever })],
-    ...{ store: "etcd", unseenS: 1, ends: "rest" },
+    store: "etcd",
+    unseenS: 1,
+    ends: "rest",
   },
   "a standby falls silent": { faults: [inRegion("kill-region", 1)], unseenS: 1, ends: "rest" },
   "two regions are gone, and the agent of the third starts again": {
@@ -54,10 +63,14 @@ const nights: Readonly<Record<string, Night>> = {
       ...[inRegion("kill-region", 0), inRegion("kill-region", 1)],
       fault("crash-agent", seconds(begins + 15), { a: 2, lasts: seconds(1) }),
     ],
-    ...{ unseenS: 2.5, ends: "act" },
+    unseenS: 2.5,
+    ends: "act",
   },
   "no write without both copies, and one is gone": {
-    ...{ shape: { ...two, strict: true }, faults: [inRegion("kill-region", 1)], unseenS: 2.5, ends: "act" },
+    shape: { ...two, strict: true },
+    faults: [inRegion("kill-region", 1)],
+    unseenS: 2.5,
+    ends: "act",
   },
   "the disk of a standby is full": { faults: [inRegion("disk-full", 1)], unseenS: 1, ends: "rest" },
   // It hands over, and goes on as a standby that can wait.
@@ -70,8 +83,14 @@ const knownS = 3;
 for (const [name, { shape, faults, store = "embedded", unseenS, ends: end }] of Object.entries(nights))
   test(`${name}: nobody is sent to bed while writes wait, and the last word is ${end}`, () => {
     const world = new World({
-      ...{ seed: 7, store, clients: 6, thinkMs: 50, tellStory: false, drift: 0 },
-      ...{ shape: { ...plainShape, ...shape }, ablation: nothingAblated },
+      seed: 7,
+      store,
+      clients: 6,
+      thinkMs: 50,
+      tellStory: false,
+      drift: 0,
+      shape: { ...plainShape, ...shape },
+      ablation: nothingAblated,
     });
     new FaultInjector(world).plan(faults);
     const said = new Map<string, SituationView["you"]>();
@@ -103,8 +122,14 @@ for (const [name, { shape, faults, store = "embedded", unseenS, ends: end }] of 
 
 test("the incident counts the time in which a primary kept its lease with a full disk", () => {
   const world = new World({
-    ...{ seed: 7, store: "embedded", clients: 6, thinkMs: 50, tellStory: false, drift: 0 },
-    ...{ shape: plainShape, ablation: nothingAblated },
+    seed: 7,
+    store: "embedded",
+    clients: 6,
+    thinkMs: 50,
+    tellStory: false,
+    drift: 0,
+    shape: plainShape,
+    ablation: nothingAblated,
   });
   new FaultInjector(world).plan([inRegion("disk-full", 0)]);
   let longestS = 0;
@@ -120,8 +145,14 @@ test("the incident counts the time in which a primary kept its lease with a full
 test("the cause of a failover begins with what became of the primary", () => {
   const causeOf = (kind: FaultKind) => {
     const world = new World({
-      ...{ seed: 7, store: "embedded", clients: 1, thinkMs: 500, tellStory: false, drift: 0 },
-      ...{ shape: plainShape, ablation: nothingAblated },
+      seed: 7,
+      store: "embedded",
+      clients: 1,
+      thinkMs: 500,
+      tellStory: false,
+      drift: 0,
+      shape: plainShape,
+      ablation: nothingAblated,
     });
     new FaultInjector(world).plan([inRegion(kind, 0)]);
     world.kernel.run(seconds(ends));

@@ -8,8 +8,12 @@ import { run } from "../../src/sim/run.ts";
 import { plainShape, type Shape } from "../../src/sim/shapes.ts";
 
 const fault = (kind: FaultKind, at: number, a: number, lasts = 0): Fault => ({
-  ...{ kind, a, b: 0, size: 0 },
-  ...{ at: seconds(at), lasts: seconds(lasts) },
+  kind,
+  a,
+  b: 0,
+  size: 0,
+  at: seconds(at),
+  lasts: seconds(lasts),
 });
 
 const two = { members: 2, witnesses: 1 };
@@ -24,10 +28,20 @@ const shapes: readonly (readonly [name: string, shape: Partial<Shape>])[] = [
 const longestPause = (shape: Partial<Shape>, ...faults: readonly Fault[]) => {
   const { violation, longestGap } = run({
     world: {
-      ...{ seed: 7, store: "etcd", clients: 6, thinkMs: 50, tellStory: false, drift: 0 },
-      ...{ shape: { ...plainShape, ...shape }, ablation: nothingAblated },
+      seed: 7,
+      store: "etcd",
+      clients: 6,
+      thinkMs: 50,
+      tellStory: false,
+      drift: 0,
+      shape: { ...plainShape, ...shape },
+      ablation: nothingAblated,
     },
-    ...{ faults, healAt: seconds(70), broken: null, resumesWithin: null, changesMax: null },
+    faults,
+    healAt: seconds(70),
+    broken: null,
+    resumesWithin: null,
+    changesMax: null,
   });
   assert.equal(violation, null);
   return longestGap / 1000;

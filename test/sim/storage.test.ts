@@ -20,8 +20,14 @@ const at = (kind: FaultKind, from: number, lasts: number, a = -1): Fault =>
 
 function start(faults: readonly Fault[], shape: Partial<Shape> = {}) {
   const world = new World({
-    ...{ seed: 1, shape: { ...plainShape, storage: defaultStoragePolicy, ...shape }, store: "etcd" },
-    ...{ clients: 2, thinkMs: 200, ablation: nothingAblated, tellStory: false, drift: 0 },
+    seed: 1,
+    shape: { ...plainShape, storage: defaultStoragePolicy, ...shape },
+    store: "etcd",
+    clients: 2,
+    thinkMs: 200,
+    ablation: nothingAblated,
+    tellStory: false,
+    drift: 0,
   });
   const inflictor = new FaultInjector(world);
   inflictor.plan(faults);

@@ -50,7 +50,13 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
   const take = async () =>
     takeArchivedBase(
       {
-        ...{ place, store, region, walFrom, clock: systemClock, by: version, onProgress: () => undefined },
+        place,
+        store,
+        region,
+        walFrom,
+        clock: systemClock,
+        by: version,
+        onProgress: () => undefined,
         onDamage: (member) => damaged.push(member),
         password: readReplicatorPassword(secretsDir),
         tls: await backupTls(topology, store, region, secretsDir),
@@ -117,8 +123,13 @@ async function restore(
   const place = openDestination(order.place, store.name, order.keyFile, { outage: longJobOutagePolicy });
   await stageRestore(
     {
-      ...{ member: memberIn(store, region), request, binDir: pgBin, runAs: pgUser, clock: systemClock },
-      ...{ rates: order.rates, restoredAt: order.restoredAt },
+      member: memberIn(store, region),
+      request,
+      binDir: pgBin,
+      runAs: pgUser,
+      clock: systemClock,
+      rates: order.rates,
+      restoredAt: order.restoredAt,
       store,
       versionChange: { ...order.versionChange, store },
       passwords: readOwnPasswords(secretsDir),

@@ -85,7 +85,12 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
   });
   return {
     access: createAccess({
-      ...{ region, topology, people, audit, clock, state: () => state },
+      region,
+      topology,
+      people,
+      audit,
+      clock,
+      state: () => state,
       signingKey: () => secrets.signingKey,
       clientSecret: () => readFileIfAny(join(secrets.directory, "login-client-secret"))?.trim() || null,
     }),

@@ -140,7 +140,9 @@ export class AgentTrust implements Certificates {
           return secrets.token;
         },
       }),
-      ...{ trouble: "", believes: "", endsAt: null },
+      trouble: "",
+      believes: "",
+      endsAt: null,
     }));
   }
 

@@ -154,8 +154,14 @@ export const memberReport = z.object({
   aside: z
     .array(
       z.object({
-        ...{ id: z.string(), epoch: whole, transactions: whole, from: z.string(), to: z.string() },
-        ...{ tables: z.array(z.string()), folder: z.string(), early: z.literal(true).optional() },
+        id: z.string(),
+        epoch: whole,
+        transactions: whole,
+        from: z.string(),
+        to: z.string(),
+        tables: z.array(z.string()),
+        folder: z.string(),
+        early: z.literal(true).optional(),
         rows: z.array(z.string()).max(100).optional(),
       }),
     )

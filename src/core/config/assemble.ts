@@ -105,7 +105,11 @@ function region(draft: Draft<"Region">): Region {
   const { jurisdiction, role, failureDomains, capacity, standby, pricePerMonth, hosts } = whole(draft);
   const agent = hosts?.[0]?.agent ?? whole(draft).agent;
   return {
-    ...{ name: nameOf(draft), jurisdiction, role, failureDomains, capacityRps: capacity.requestsPerSecond },
+    name: nameOf(draft),
+    jurisdiction,
+    role,
+    failureDomains,
+    capacityRps: capacity.requestsPerSecond,
     ...(standby && {
       standby: {
         mode: standby.mode,

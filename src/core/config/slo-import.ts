@@ -47,7 +47,12 @@ function readIn(topology: Named, slo: Named): SloImport {
   const wanted = new Map<ServiceName, Wanted>();
   const tell: Tell = (node, message, hint, severity = "warning") =>
     void problems.push({
-      ...{ severity, file: slo.file, path: "", message, hint, related: [] },
+      severity,
+      file: slo.file,
+      path: "",
+      message,
+      hint,
+      related: [],
       ...reading.place(rangeOf(node)),
     });
   for (const { content } of reading.documents)

@@ -13,8 +13,13 @@ const backupSight = z.looseObject({
 });
 const mark = z.looseObject({ xid: z.string(), begunAt: z.number(), doneAt: z.number() });
 const proof = z.looseObject({
-  ...{ at: z.number(), to: z.number(), problem: z.string(), copyRate: z.number(), replayRate: z.number() },
-  ...{ tables: z.number(), rows: z.number() },
+  at: z.number(),
+  to: z.number(),
+  problem: z.string(),
+  copyRate: z.number(),
+  replayRate: z.number(),
+  tables: z.number(),
+  rows: z.number(),
 });
 
 const keyHistory = z.looseObject({

@@ -56,7 +56,13 @@ export async function writeDrain(
   const message = `traffic failover: ${region} gets ${100 - percent} % of its requests for ${service}`;
   log(percent === 100 ? "warning" : "info", message, { because: why });
   await audit?.({
-    ...{ who: by, how: "rule", act: "drain", on: name, outcome: "done", why, epoch: 0 },
+    who: by,
+    how: "rule",
+    act: "drain",
+    on: name,
+    outcome: "done",
+    why,
+    epoch: 0,
     evidence: { percent, cause: automatic.cause },
   });
 }

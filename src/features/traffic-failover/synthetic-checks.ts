@@ -95,7 +95,12 @@ export function createSyntheticChecks(
     const now = clock.now();
     const never = Number.NEGATIVE_INFINITY;
     const watch = watches.get(service.name) ?? {
-      ...{ runs: [], comparesUntil: never, dueAt: now, hasFailed: false, problem: "", turn: 0 },
+      runs: [],
+      comparesUntil: never,
+      dueAt: now,
+      hasFailed: false,
+      problem: "",
+      turn: 0,
     };
     watches.set(service.name, watch);
     if (hasFailed === null && watch.dueAt <= now && underWay < underWayMax) {

@@ -88,7 +88,13 @@ export async function play(options: PlayOptions): Promise<Verdict> {
   const workload = scenario.topology.replication === "synchronous" ? startHistory(options) : null;
   try {
     const { injected, redundantAt, finished, histories, primary, epoch } = await runDrill({
-      ...{ world, observer, topology, say, signal, baselineMs, afterMs },
+      world,
+      observer,
+      topology,
+      say,
+      signal,
+      baselineMs,
+      afterMs,
       loads: clients.map(({ load }) => load),
       async inject() {
         say(await leaders());
@@ -118,7 +124,11 @@ export async function play(options: PlayOptions): Promise<Verdict> {
     const faultAt = Math.min(...faults.map(({ at }) => at));
     const judged = judge({
       scenario: options.isRandom ? withHostStartTime(scenario, healedAt - faultAt) : scenario,
-      ...{ faultAt, healedAt, epoch, loadAverage, stalls },
+      faultAt,
+      healedAt,
+      epoch,
+      loadAverage,
+      stalls,
       groups,
       stored,
       recoveredCommits: world.layout.regions.flatMap(({ name }) =>

@@ -72,11 +72,19 @@ export async function startFakeS3(quirks: Quirks = {}) {
   writeFileSync(credentialsFile, "aws_access_key_id = holdfast\naws_secret_access_key = secret\n");
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const bucket: ArchiveBucket = {
-    ...{ kind: "s3", endpoint, bucket: "archive", prefix: "", region: "us-east-1" },
-    ...{ jurisdiction: "eu", credentialsFile },
+    kind: "s3",
+    endpoint,
+    bucket: "archive",
+    prefix: "",
+    region: "us-east-1",
+    jurisdiction: "eu",
+    credentialsFile,
   };
   return {
-    ...{ bucket, objects, quirks, folder },
+    bucket,
+    objects,
+    quirks,
+    folder,
     [Symbol.dispose]() {
       server.closeAllConnections();
       server.close();

@@ -84,8 +84,13 @@ export async function startS3(host = "127.0.0.1"): Promise<S3Server> {
   const proxy = createServer((asked, answer) => void relay(asked, answer));
   await new Promise<void>((resolve) => proxy.listen(front, host, resolve));
   const place: ArchiveBucket = {
-    ...{ kind: "s3", endpoint: `http://${host}:${front}`, bucket: "archive", prefix: "test" },
-    ...{ region: "us-east-1", jurisdiction: "eu", credentialsFile },
+    kind: "s3",
+    endpoint: `http://${host}:${front}`,
+    bucket: "archive",
+    prefix: "test",
+    region: "us-east-1",
+    jurisdiction: "eu",
+    credentialsFile,
   };
   const close = async () => {
     proxy.closeAllConnections();

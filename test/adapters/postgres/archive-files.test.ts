@@ -123,18 +123,41 @@ async function addTimeline(
   change: Partial<ArchivedTimeline> = {},
 ): Promise<void> {
   const record: ArchivedTimeline = {
-    ...{ schema: 1, store: "orders-db", systemId: id.split("-")[0] ?? "", timeline: 1, incarnation: "a" },
-    ...{ member: "pg-a", epoch: 1, parent: null, history: "", segmentBytes: segment, major: 15 },
-    ...{ startedAt: noon, ...change },
+    schema: 1,
+    store: "orders-db",
+    systemId: id.split("-")[0] ?? "",
+    timeline: 1,
+    incarnation: "a",
+    member: "pg-a",
+    epoch: 1,
+    parent: null,
+    history: "",
+    segmentBytes: segment,
+    major: 15,
+    startedAt: noon,
+    ...change,
   };
   await place.put(`timelines/${id}.json`, Buffer.from(JSON.stringify(record)), within());
 }
 
 async function addBackup(place: Objects, name: string, change: Partial<ArchivedBackup>): Promise<void> {
   const record: ArchivedBackup = {
-    ...{ schema: 1, name, store: "orders-db", systemId: "7", member: "pg-a", timeline: 1, begin: segment },
-    ...{ end: segment + 100, takenAt: noon, endedAt: noon + 1000, bytes: 1, major: 15, by: "test" },
-    ...{ pieceBytes: 1, files: [], ...change },
+    schema: 1,
+    name,
+    store: "orders-db",
+    systemId: "7",
+    member: "pg-a",
+    timeline: 1,
+    begin: segment,
+    end: segment + 100,
+    takenAt: noon,
+    endedAt: noon + 1000,
+    bytes: 1,
+    major: 15,
+    by: "test",
+    pieceBytes: 1,
+    files: [],
+    ...change,
   };
   await place.put(`backups/${name}.json`, Buffer.from(JSON.stringify(record)), within());
 }

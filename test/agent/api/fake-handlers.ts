@@ -8,9 +8,19 @@ import type { PeerRequest, SealNotice } from "../../../src/ports/peers.ts";
 import { problem } from "../../../src/runtime/problem.ts";
 
 const faultOrder = {
-  ...{ id: "one", number: 1, region: "west", boot: "b", by: "x", why: "a test", at: 1, forMs: 1000 },
+  id: "one",
+  number: 1,
+  region: "west",
+  boot: "b",
+  by: "x",
+  why: "a test",
+  at: 1,
+  forMs: 1000,
   fault: { kind: "primary-crash", dataStore: "orders-db", epoch: 1 },
-  ...{ rtoMs: null, injectedAt: null, result: null, ended: null },
+  rtoMs: null,
+  injectedAt: null,
+  result: null,
+  ended: null,
 } as const;
 
 export const statusView: StatusView = {
@@ -139,8 +149,14 @@ export function fakeHandlers(more: Partial<ApiHandlers> = {}): FakeHandlers {
       kind: "succeeded",
       record: {
         ...body,
-        ...{ schema: 1, action: "check", at: 0, epoch: 1, primary: "pg-west" },
-        ...{ phase: "checking", members: {}, failure: "" },
+        schema: 1,
+        action: "check",
+        at: 0,
+        epoch: 1,
+        primary: "pg-west",
+        phase: "checking",
+        members: {},
+        failure: "",
       },
     }),
     upgradePiece: () => Promise.resolve(null),

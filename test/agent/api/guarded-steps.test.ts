@@ -8,7 +8,11 @@ import { seen, topology } from "../../features/plans/decisions/seen.ts";
 
 test("a guardrail against handing over does not keep people from leaving a region that is lost", () => {
   const guardrail: Guardrail = {
-    ...{ name: "calm", about: "the shops are full", regions: [], services: [], dataStores: [] },
+    name: "calm",
+    about: "the shops are full",
+    regions: [],
+    services: [],
+    dataStores: [],
     acts: ["switchover"],
     refuse: { kind: "always" },
     liftedBy: "admin",
@@ -21,7 +25,11 @@ test("a guardrail against handing over does not keep people from leaving a regio
     const asked = { act: "run-plan", on: { region: "west" }, did: "start the plan leave west" } as const;
     const body = { plan: "leave west", by: "lead", why: "", now };
     const guard = createGuard({
-      ...{ topology: guarded, view: () => view, clock: { wall: () => 1 }, expand, runs: () => [] },
+      topology: guarded,
+      view: () => view,
+      clock: { wall: () => 1 },
+      expand,
+      runs: () => [],
     });
     return guard.against(guard.actionsOf(asked, body));
   };

@@ -15,11 +15,14 @@ test("a data store with hundreds of roles is archived like any other", async (t)
     memberOf: ["x".repeat(100)],
   }));
   const order = {
-    ...{ kind: "back-up", topology: "shop", region: "west", keepMs: 0, dueAfter: 0, walFrom: 0 },
-    ...{
-      place: { name: "disk", to: { kind: "folder", region: "west", path: folder } },
-      store: { name: "orders-db", members: [], roles },
-    },
+    kind: "back-up",
+    topology: "shop",
+    region: "west",
+    keepMs: 0,
+    dueAfter: 0,
+    walFrom: 0,
+    place: { name: "disk", to: { kind: "folder", region: "west", path: folder } },
+    store: { name: "orders-db", members: [], roles },
   };
   // An agent has more options than these, such as the agent before it.
   const options = { secretsDir: folder, pgBin: undefined, pgUser: undefined, former: {} };

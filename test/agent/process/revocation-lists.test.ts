@@ -39,7 +39,8 @@ test("an agent hears of a list that is late on the host of another region, and c
   const api = createApi({
     clock: systemClock,
     handlers: fakeHandlers({ status: () => ({ ...statusView, revocationLists }) }),
-    ...{ token: "t0", logger: () => {} },
+    token: "t0",
+    logger: () => {},
   });
   t.after(() => api.close());
   const regions = [{ name: "north", agent: await api.listen({ host: "127.0.0.1", port: 0 }) }];
@@ -79,7 +80,8 @@ test("a list that ends is told of days before, with what to do, and wakes people
   const api = createApi({
     clock: systemClock,
     handlers: fakeHandlers({ status: () => ({ ...statusView, revocationLists: lists }) }),
-    ...{ token: "t0", logger: () => {} },
+    token: "t0",
+    logger: () => {},
   });
   t.after(() => api.close());
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
@@ -114,7 +116,8 @@ test("a list that ends is told of days before, with what to do, and wakes people
       1,
       { transitions: 0, commands: 0 },
       {
-        ...{ sights: () => [], revocationLists: () => lists },
+        sights: () => [],
+        revocationLists: () => lists,
       },
     );
     assert.match(

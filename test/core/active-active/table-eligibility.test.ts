@@ -5,12 +5,18 @@ import { checkEligibility, type TableFacts } from "../../../src/core/active-acti
 
 const column = { isArray: false, isLoose: false, isGenerated: false, sequence: null };
 const carts: TableFacts = {
-  ...{ kind: "table", isLogged: true, key: ["id"], isKeyDeferrable: false },
+  kind: "table",
+  isLogged: true,
+  key: ["id"],
+  isKeyDeferrable: false,
   columns: [
     { ...column, name: "id", type: "uuid", base: "uuid" },
     { ...column, name: "note", type: "text", base: "text" },
   ],
-  ...{ uniques: [], hazards: [], references: [], checks: [] },
+  uniques: [],
+  hazards: [],
+  references: [],
+  checks: [],
 };
 const refusalsOf = (facts: Partial<TableFacts>) =>
   checkEligibility("carts", { row: "last-writer", columns: {} }, { ...carts, ...facts });

@@ -87,14 +87,12 @@ const inspection = (takenAt: number) => ({
   end: 0,
 });
 const record = (change: Partial<ArchiveRecord> = {}): ArchiveRecord => ({
-  ...{
-    schema: 1,
-    by: "west",
-    beat: 1,
-    upTo: { timeline: "a", position: 40e6 },
-    completeAt: noon,
-    problem: "",
-  },
+  schema: 1,
+  by: "west",
+  beat: 1,
+  upTo: { timeline: "a", position: 40e6 },
+  completeAt: noon,
+  problem: "",
   backups: { first: inspection(noon - 9 * day), last: inspection(noon - day / 2) },
   ...change,
 });

@@ -138,7 +138,9 @@ test("an admin lifts what an approver may not, an emergency lifts both, and what
 
 test("the approval of a plan takes another person than the one who has started it", () => {
   const actor = (name: string, role: Actor["grant"]["role"], how: Actor["how"] = "token"): Actor => ({
-    ...{ name, how, grant: { role, services: [], regions: [] } },
+    name,
+    how,
+    grant: { role, services: [], regions: [] },
   });
   const grant = { role: "approver", services: [], regions: [] } as const;
   const accounts = [{ ...grant, name: "robot", kind: "service", by: "anna", at: 1, tokens: [] }] as const;

@@ -5,7 +5,10 @@ import { compileTopology } from "../../../src/core/config/spec.ts";
 import { composeTopology } from "../../../src/lab/compose.ts";
 
 const members = ["west", "north"].map((name, index) => ({
-  ...{ name, jurisdiction: index === 0 ? "eu" : "us", agentPort: 7000 + index, servicePort: 8000 + index },
+  name,
+  jurisdiction: index === 0 ? "eu" : "us",
+  agentPort: 7000 + index,
+  servicePort: 8000 + index,
   member: { name: `pg-${name}`, port: 5000 + index, gatePort: 6000 + index, dataDir: `/data/${name}` },
 }));
 const witness = { name: "far", jurisdiction: "ch", role: "witness", agentPort: 7009 } as const;
@@ -22,7 +25,9 @@ const bucket = { kind: "s3", bucket: "acme-archive", jurisdiction: "eu", credent
 
 test("a bucket has defaults for its region, prefix and endpoint", () => {
   assert.deepEqual(compile(bucket), {
-    ...{ backupHour: 2, keepMs: 14 * 86_400_000, proveEveryMs: 7 * 86_400_000 },
+    backupHour: 2,
+    keepMs: 14 * 86_400_000,
+    proveEveryMs: 7 * 86_400_000,
     places: [
       {
         name: "one",

@@ -9,7 +9,10 @@ import { composeTopology } from "../../../src/lab/compose.ts";
 import { topologyOf } from "./text.ts";
 
 const members = ["west", "central"].map((name, index) => ({
-  ...{ name, jurisdiction: "eu", agentPort: 7000 + index, servicePort: 8000 + index },
+  name,
+  jurisdiction: "eu",
+  agentPort: 7000 + index,
+  servicePort: 8000 + index,
   member: { name: `pg-${name}`, port: 5000 + index, gatePort: 6000 + index, dataDir: `/data/${name}` },
 }));
 const witness = { name: "far", jurisdiction: "ch", role: "witness", agentPort: 7009 } as const;
@@ -29,7 +32,10 @@ test("the newest WAL is kept in a region without a member, and only where rows m
   assert.ok(topology, problems);
   const [store] = topology.dataStores;
   assert.deepEqual(store?.walCopy, {
-    ...{ name: `${store?.name}-wal`, region: "far", host: "127.0.0.1", folder: "/srv/wal" },
+    name: `${store?.name}-wal`,
+    region: "far",
+    host: "127.0.0.1",
+    folder: "/srv/wal",
   });
   assert.ok(
     !lint(topology, assumptionsFor(topology.store)).some(({ code }) => code === "acknowledgements-all"),
@@ -47,9 +53,15 @@ test("a new installation has it with two members and a witness, and not with thr
   const first = (third: boolean) =>
     topologyOf(
       starterText({
-        ...{ name: "shop", mode: "auto", servicePort: null, etcd: [], stateDir: "/var/lib/holdfast" },
+        name: "shop",
+        mode: "auto",
+        servicePort: null,
+        etcd: [],
+        stateDir: "/var/lib/holdfast",
         regions: ["a", "b", "c"].map((name, at) => ({
-          ...{ name, host: `10.0.0.${at}`, votesOnly: third && at === 2 },
+          name,
+          host: `10.0.0.${at}`,
+          votesOnly: third && at === 2,
         })),
       }),
     ).dataStores[0]?.walCopy;

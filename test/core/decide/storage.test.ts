@@ -29,19 +29,21 @@ function standbys(central: Partial<MemberReport>, east = central): Pick<StorageF
 
 function decide(primaryStorage: StorageReport, more: Partial<StorageFacts>): string | undefined {
   const decision = decideStorage({
-    ...{
-      policy,
-      mode: "auto",
-      lease: committedLease,
-      dataStore,
-      regions,
-      primaryStorage,
-      position: 100,
-      ...standbys({}),
-    },
+    policy,
+    mode: "auto",
+    lease: committedLease,
+    dataStore,
+    regions,
+    primaryStorage,
+    position: 100,
+    ...standbys({}),
     unsuited: new Set(),
     storeMs: new Map(),
-    ...{ hasVotes: true, drained: new Set(), moveAgesMs: [], isApproved: false, ...more },
+    hasVotes: true,
+    drained: new Set(),
+    moveAgesMs: [],
+    isApproved: false,
+    ...more,
   });
   if (decision?.kind === "switch-over") return `to ${decision.to}`;
   return decision?.kind === "hold" ? decision.code : decision?.kind;

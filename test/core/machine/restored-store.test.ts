@@ -47,8 +47,10 @@ test("the next routing table has a higher generation than the edges use, even if
 test("a standby with a later epoch than the store follows no primary, and reports why to all regions", () => {
   const agent = startAgent("central");
   agent.tell({
-    ...{ kind: "record-changed", key: recordKeys.lease(storeName) },
-    ...{ revision: 9, record: committedLease },
+    kind: "record-changed",
+    key: recordKeys.lease(storeName),
+    revision: 9,
+    record: committedLease,
   });
   const ahead = inspectionOf("c#1", { state: "stopped", streaming: false, floor: 5 });
   const commands: Command[] = [];

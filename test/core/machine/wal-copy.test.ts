@@ -30,7 +30,9 @@ function start(self: string, shape: Shape, lease: LeaseRecord, reply: (op: Membe
   const tell = (body: AgentEventBody): void => agent.tell(body).forEach(take);
   const hear = (region: string, more: Parameters<typeof agentRecord>[1]) =>
     tell({
-      ...{ kind: "record-changed", key: recordKeys.agent(region), revision: 9000 },
+      kind: "record-changed",
+      key: recordKeys.agent(region),
+      revision: 9000,
       record: agentRecord(region, { reads, ...more }),
     });
   tell({ kind: "record-changed", key: recordKeys.lease(storeName), revision: 9, record: lease });

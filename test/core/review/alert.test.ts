@@ -137,7 +137,9 @@ test("a message says what customers notice, and does not count a silent region a
       holding: "",
     };
     const view = {
-      ...{ ...statusView, servedBy: "writes to orders are served by east", regions: [region] },
+      ...statusView,
+      servedBy: "writes to orders are served by east",
+      regions: [region],
       dataStores: [store as unknown as DataStoreView],
     };
     const silent = diagnostic("region-silent", "east", "error", "east is silent", "look");
@@ -234,7 +236,11 @@ test("a message names the writes that a failover has lost, whatever its receiver
   const primary = { member: "pg-east", region: "east" };
   const condition = alerting("region-silent/west", "page", "west is silent");
   const { due } = nextAlertStep(null, {
-    ...{ now: 9, self: "east", standing: [{ condition, since: 1 }], notifiers: [pager], link: "" },
+    now: 9,
+    self: "east",
+    standing: [{ condition, since: 1 }],
+    notifiers: [pager],
+    link: "",
     view: { ...statusView, dataStores: [{ ...store, primary } as unknown as DataStoreView] },
   });
   assert.match(due[0]?.notice.lines.join("\n") ?? "", /^writes may be lost: bring back pg-west/m);
@@ -276,7 +282,11 @@ test("a lost region with forty services is one line", () => {
   const silent = diagnostic("region-silent", "east", "error", "silent", "look");
   const linesFor = (conditions: readonly Diagnostic[]) =>
     nextAlertStep(null, {
-      ...{ now: 9, self: "west", notifiers: [chat], link: "", view: statusView },
+      now: 9,
+      self: "west",
+      notifiers: [chat],
+      link: "",
+      view: statusView,
       standing: conditions.map((condition) => ({ condition, since: 1 })),
     }).due[0]?.notice.lines.slice(2);
   assert.deepEqual(linesFor([silent, ...down]), [

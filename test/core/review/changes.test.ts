@@ -133,7 +133,8 @@ test("what people have planned wakes nobody", () => {
 test("a maintenance that leaves nobody to take over wakes nobody, unless something else is missing too", () => {
   const drain = { number: 1, percent: 100, forMs: 0, by: "lead", why: "", at: 0, service: null, staying: [] };
   const worked = region("west", {
-    ...{ agentAlive: false, beatMsAgo: 90_000 },
+    agentAlive: false,
+    beatMsAgo: 90_000,
     drains: [{ ...drain, maintenance: { led: [] } }],
   });
   const planned = { ...lost, regions: [worked, ...lost.regions.slice(1)] };

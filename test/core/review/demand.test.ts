@@ -101,7 +101,11 @@ test("the peak and the size of each day are kept for 13 months, and each change 
 
 test("a burst is no demand, and nothing is counted while regions go or come", () => {
   const count = (asked: number, away?: string): DemandHour => ({
-    ...{ at: 0, asked, carried: { west: asked }, wrote: {}, ...(away && { away }) },
+    at: 0,
+    asked,
+    carried: { west: asked },
+    wrote: {},
+    ...(away && { away }),
   });
   const of = (...last: readonly DemandHour[]) => steady(last, last.at(-1) as DemandHour);
   assert.deepEqual(of(count(20), count(60), count(33)), count(33));

@@ -9,10 +9,20 @@ import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/inc
 
 const march = Date.parse("2026-03-10T09:00:00Z");
 const incident = (kind: IncidentRecord["kind"], epoch: number, impactAt: number): IncidentRecord => ({
-  ...{ schema: 1, id: `orders-db-${epoch}`, kind, dataStore: "orders-db", epochBefore: epoch - 1, epoch },
-  ...{ from: "pg-west", to: "pg-central", writtenBy: "central", impactAt, because: "the lease has expired" },
+  schema: 1,
+  id: `orders-db-${epoch}`,
+  kind,
+  dataStore: "orders-db",
+  epochBefore: epoch - 1,
+  epoch,
+  from: "pg-west",
+  to: "pg-central",
+  writtenBy: "central",
+  impactAt,
+  because: "the lease has expired",
   chronicle: { ...emptyTimeline, t1Detected: 900, t5Writable: 2300, t8Mitigated: 4000 },
-  ...{ steps: [{ at: 950, name: "claim", outcome: "succeeded", because: "" }], status: "declared" },
+  steps: [{ at: 950, name: "claim", outcome: "succeeded", because: "" }],
+  status: "declared",
   redundancy: 1,
 });
 
@@ -22,9 +32,21 @@ function audit(...records: readonly (readonly [key: string, record: object])[]):
     if (kept === null) return [];
     const more = { version: "0.3.0", topology: "a1b2", rtoMs: 5000 };
     return {
-      ...{ schema: 1, n: index + 1, before: "", hash: "", id: String(index), at: march + 60_000, epoch: 0 },
-      ...{ region: "west", who: "agent west", how: "rule", act: keepsEvidence, on: "", outcome: "done" },
-      ...{ why: kept.why, evidence: { ...kept.evidence, ...more } },
+      schema: 1,
+      n: index + 1,
+      before: "",
+      hash: "",
+      id: String(index),
+      at: march + 60_000,
+      epoch: 0,
+      region: "west",
+      who: "agent west",
+      how: "rule",
+      act: keepsEvidence,
+      on: "",
+      outcome: "done",
+      why: kept.why,
+      evidence: { ...kept.evidence, ...more },
     } as const;
   });
 }
@@ -113,16 +135,17 @@ test("a restore in place is kept when it has ended, with who wanted it and why",
 
 test("a drill is labelled as simulated unless its record says that it ran here", () => {
   const drill = {
-    ...{
-      schema: 1,
-      by: "ada",
-      at: march,
-      failure: "primary-crash",
-      text: "",
-      outcome: "met",
-      version: "0.3.0",
-    },
-    ...{ problems: [], objectives: [], recoveredMs: 1, events: [] },
+    schema: 1,
+    by: "ada",
+    at: march,
+    failure: "primary-crash",
+    text: "",
+    outcome: "met",
+    version: "0.3.0",
+    problems: [],
+    objectives: [],
+    recoveredMs: 1,
+    events: [],
   };
   const kept = audit(
     ["drill/old", { ...drill, id: "old" }],

@@ -200,21 +200,17 @@ test("a region that has just fallen silent is not the one that may fail too", ()
 test("a base backup that has failed is not said to be under way, and somebody hears of it", () => {
   const undone = "no base backup of orders in /srv/archive: no space left";
   const archive = {
-    ...{
-      dataStore: "orders",
-      place: "near",
-      by: "west",
-      from: null,
-      completeAt: 1,
-      behindMs: 0,
-      problem: "",
-    },
-    ...{
-      restoreMs: null,
-      restoreWithinMs: null,
-      proof: null,
-      undone: { kind: "back-up", text: undone } as const,
-    },
+    dataStore: "orders",
+    place: "near",
+    by: "west",
+    from: null,
+    completeAt: 1,
+    behindMs: 0,
+    problem: "",
+    restoreMs: null,
+    restoreWithinMs: null,
+    proof: null,
+    undone: { kind: "back-up", text: undone } as const,
   };
   assert.deepEqual(describeArchive(archive, 2, String), [{ text: `archive near: ${undone}`, isBad: true }]);
   const [span] = describeArchive({ ...archive, from: 59_568, behindMs: 0 }, 70_000, (at) =>

@@ -29,13 +29,26 @@ const now = 1_800_000_000_000;
 function memberIn(region: string, streaming = true): MemberView {
   const role = region === "west" ? "primary" : "standby";
   return {
-    ...{ name: `pg-${region}`, region, state: role, role, lagBytes: 0, position: 1, epoch: 3 },
-    ...{ streaming: streaming && role === "standby", sealed: false, freePercent: null },
+    name: `pg-${region}`,
+    region,
+    state: role,
+    role,
+    lagBytes: 0,
+    position: 1,
+    epoch: 3,
+    streaming: streaming && role === "standby",
+    sealed: false,
+    freePercent: null,
   };
 }
 
 const store: DataStoreView = {
-  ...{ name: storeName, epoch: 3, phase: "committed", holder: "pg-west", leaseLeftMs: 900, frozen: false },
+  name: storeName,
+  epoch: 3,
+  phase: "committed",
+  holder: "pg-west",
+  leaseLeftMs: 900,
+  frozen: false,
   primary: { member: "pg-west", region: "west" },
   durable: { acknowledgements: 1, standbys: ["pg-central", "pg-east"] },
   members: ["west", "central", "east"].map((region) => memberIn(region)),
@@ -48,25 +61,50 @@ const view: StatusView = {
   region: "west",
   dataStores: [store],
   regions: topology.regions.map(({ name }) => ({
-    ...{ name, state: "active", agentAlive: true, beatMsAgo: 10, sees: {} },
+    name,
+    state: "active",
+    agentAlive: true,
+    beatMsAgo: 10,
+    sees: {},
   })),
 };
 
 function failover(daysAgo: number, detectedMs: number, writableMs: number): IncidentRecord {
   return {
-    ...{ schema: 1, id: `orders-${daysAgo}-${writableMs}`, kind: "failover", dataStore: storeName },
-    ...{ epochBefore: 1, epoch: 2, from: "pg-west", to: "pg-central", writtenBy: "central" },
+    schema: 1,
+    id: `orders-${daysAgo}-${writableMs}`,
+    kind: "failover",
+    dataStore: storeName,
+    epochBefore: 1,
+    epoch: 2,
+    from: "pg-west",
+    to: "pg-central",
+    writtenBy: "central",
     impactAt: now - daysAgo * dayMs,
     chronicle: { ...emptyTimeline, t1Detected: detectedMs, t5Writable: writableMs },
-    ...{ because: "", steps: [], status: "declared", redundancy: 1 },
+    because: "",
+    steps: [],
+    status: "declared",
+    redundancy: 1,
   };
 }
 
 function drill(failure: string, daysAgo: number, outcome: DrillRecord["outcome"] = "met"): DrillRecord {
   return {
-    ...{ schema: 1, id: failure, by: "ada", at: now - daysAgo * dayMs, failure, text: "", outcome },
-    ...{ problems: [], objectives: [], detectedMs: null, recoveredMs: 1, events: [] },
-    ...{ version: "0.3.0", report: "" },
+    schema: 1,
+    id: failure,
+    by: "ada",
+    at: now - daysAgo * dayMs,
+    failure,
+    text: "",
+    outcome,
+    problems: [],
+    objectives: [],
+    detectedMs: null,
+    recoveredMs: 1,
+    events: [],
+    version: "0.3.0",
+    report: "",
   };
 }
 
@@ -84,13 +122,24 @@ function demandOf(rps: number, since = 0): readonly DemandRecord[] {
 }
 
 const archive = {
-  ...{ dataStore: storeName, place: "nas", by: "west", from: 1, completeAt: 1, behindMs: 0, problem: "" },
-  ...{ restoreMs: 2_580_000, restoreWithinMs: null, proof: { at: now - 2 * dayMs, problem: "" } },
+  dataStore: storeName,
+  place: "nas",
+  by: "west",
+  from: 1,
+  completeAt: 1,
+  behindMs: 0,
+  problem: "",
+  restoreMs: 2_580_000,
+  restoreWithinMs: null,
+  proof: { at: now - 2 * dayMs, problem: "" },
 };
 
 /** A chronicle begins half a renewal, 500 ms, before the average fault. */
 const proven: ReadinessFacts = {
-  ...{ topology, view, now, certificateLateMs: 8 * dayMs },
+  topology,
+  view,
+  now,
+  certificateLateMs: 8 * dayMs,
   people: noUsers,
   runs: [],
   planNames: ["scale west", "rebuild"],
@@ -418,7 +467,9 @@ test("each standby mode has its own arithmetic, proof and price", () => {
       standby: { mode: "warm", plan: "scale", withinMs: 120_000 },
     },
     {
-      ...{ jurisdiction: "eu", failureDomains: {}, capacityRps: 0 },
+      jurisdiction: "eu",
+      failureDomains: {},
+      capacityRps: 0,
       name: "far",
       role: "standby",
       pricePerMonth: 20,

@@ -85,14 +85,36 @@ test("an edge that followed later than the primary took writes is told, because 
 
 test("a restore in place is told as one, with who ordered it before it began", () => {
   const restore: IncidentRecord = {
-    ...{ schema: 1, id: "orders-2", kind: "switchover", dataStore: "orders", epochBefore: 1, epoch: 2 },
-    ...{ from: "pg-west", to: "pg-west", writtenBy: "west", impactAt: 9000, chronicle: emptyTimeline },
-    ...{ because: "orders begins again with old data", steps: [], status: "declared", redundancy: 0 },
-    ...{ request: "a", isRestore: true },
+    schema: 1,
+    id: "orders-2",
+    kind: "switchover",
+    dataStore: "orders",
+    epochBefore: 1,
+    epoch: 2,
+    from: "pg-west",
+    to: "pg-west",
+    writtenBy: "west",
+    impactAt: 9000,
+    chronicle: emptyTimeline,
+    because: "orders begins again with old data",
+    steps: [],
+    status: "declared",
+    redundancy: 0,
+    request: "a",
+    isRestore: true,
   };
   const order: RequestRecord = {
-    ...{ schema: 1, id: "a", kind: "restore", dataStore: "orders", toRegion: null, ifEpoch: 1 },
-    ...{ by: "lead", why: "wrong migration", at: 2000, status: "succeeded", detail: "" },
+    schema: 1,
+    id: "a",
+    kind: "restore",
+    dataStore: "orders",
+    toRegion: null,
+    ifEpoch: 1,
+    by: "lead",
+    why: "wrong migration",
+    at: 2000,
+    status: "succeeded",
+    detail: "",
   };
   const refused: RequestRecord = {
     ...order,
@@ -117,20 +139,34 @@ test("a restore in place is told as one, with who ordered it before it began", (
 test("a failover that waited for a person says for whom, and how long", () => {
   const chronicle = { ...emptyTimeline, t1Detected: 900, t3Decided: 24_000, t5Writable: 24_700 };
   const failover: IncidentRecord = {
-    ...{ schema: 1, id: "orders-2", kind: "failover", dataStore: "orders", epochBefore: 1, epoch: 2 },
-    ...{
-      from: "pg-west",
-      to: "pg-east",
-      writtenBy: "east",
-      impactAt: 9000,
-      chronicle,
-      because: "it has the most",
-    },
-    ...{ steps: [], status: "declared", redundancy: 1 },
+    schema: 1,
+    id: "orders-2",
+    kind: "failover",
+    dataStore: "orders",
+    epochBefore: 1,
+    epoch: 2,
+    from: "pg-west",
+    to: "pg-east",
+    writtenBy: "east",
+    impactAt: 9000,
+    chronicle,
+    because: "it has the most",
+    steps: [],
+    status: "declared",
+    redundancy: 1,
   };
   const approval: RequestRecord = {
-    ...{ schema: 1, id: "a", kind: "approve", dataStore: "orders", toRegion: null, ifEpoch: 1 },
-    ...{ by: "lead", why: "west is dead", at: 32_000, status: "succeeded", detail: "" },
+    schema: 1,
+    id: "a",
+    kind: "approve",
+    dataStore: "orders",
+    toRegion: null,
+    ifEpoch: 1,
+    by: "lead",
+    why: "west is dead",
+    at: 32_000,
+    status: "succeeded",
+    detail: "",
   };
   const first: IncidentRecord = { ...failover, id: "orders-1", kind: "bootstrap", impactAt: 1000 };
   const review = reviewOf({
@@ -154,9 +190,20 @@ test("a failover that waited for a person says for whom, and how long", () => {
 
 test("a plan that was carried out during it is in its story, also if it began before or ended after it", () => {
   const run: Run = {
-    ...{ schema: 1, id: "west.1", request: "a", writes: 9, plan: "leave west", region: "west" },
-    ...{ now: "unplanned", by: "olga", why: "the power fails", at: 8000, steps: [], progress: {} },
-    ...{ answers: [{ step: "call", answer: "done", by: "ben", why: "", at: 30_000 }], isBack: false },
+    schema: 1,
+    id: "west.1",
+    request: "a",
+    writes: 9,
+    plan: "leave west",
+    region: "west",
+    now: "unplanned",
+    by: "olga",
+    why: "the power fails",
+    at: 8000,
+    steps: [],
+    progress: {},
+    answers: [{ step: "call", answer: "done", by: "ben", why: "", at: 30_000 }],
+    isBack: false,
     ended: { how: "done", at: 60_000, because: "customers are served" },
   };
   const others: readonly Run[] = [
@@ -177,9 +224,21 @@ test("a plan that was carried out during it is in its story, also if it began be
   assert.ok(review?.summary?.includes("olga started the plan leave west: customers are served."));
 
   const failover: IncidentRecord = {
-    ...{ schema: 1, id: "a", kind: "failover", dataStore: "orders", epochBefore: 1, epoch: 2, from: "pg-a" },
-    ...{ to: "pg-b", writtenBy: "east", impactAt: 1000, because: "", status: "declared", redundancy: 1 },
-    ...{ chronicle: emptyTimeline, steps: [] },
+    schema: 1,
+    id: "a",
+    kind: "failover",
+    dataStore: "orders",
+    epochBefore: 1,
+    epoch: 2,
+    from: "pg-a",
+    to: "pg-b",
+    writtenBy: "east",
+    impactAt: 1000,
+    because: "",
+    status: "declared",
+    redundancy: 1,
+    chronicle: emptyTimeline,
+    steps: [],
   };
   const runs = [run, { ...run, by: "ben", now: "planned" as const }, { ...run, by: "eva", at: 3_600_000 }];
   const alone = reviewOf({ ...facts, evidence: [], id: "a", incidents: [failover], runs });
@@ -193,9 +252,21 @@ test("a plan that was carried out during it is in its story, also if it began be
 test("changes that repeat are counted, and steps that say nothing to a reader are left out", () => {
   const step = (name: string) => ({ at: 1, name, outcome: "succeeded", because: "" }) as const;
   const restart = (id: string): IncidentRecord => ({
-    ...{ schema: 1, id, kind: "failover", dataStore: "orders", epochBefore: 1, epoch: 2, from: "pg-a" },
-    ...{ to: "pg-a", writtenBy: "east", impactAt: 9000, because: "", status: "declared", redundancy: 1 },
-    ...{ chronicle: { ...emptyTimeline, t5Writable: 700 }, steps: [step("promote"), step("set-quorum")] },
+    schema: 1,
+    id,
+    kind: "failover",
+    dataStore: "orders",
+    epochBefore: 1,
+    epoch: 2,
+    from: "pg-a",
+    to: "pg-a",
+    writtenBy: "east",
+    impactAt: 9000,
+    because: "",
+    status: "declared",
+    redundancy: 1,
+    chronicle: { ...emptyTimeline, t5Writable: 700 },
+    steps: [step("promote"), step("set-quorum")],
   });
   const review = reviewOf({ ...facts, evidence: [], id: "a", incidents: [restart("a"), restart("b")] });
   assert.deepEqual(review?.summary, [
@@ -213,9 +284,21 @@ test("test requests that fail again and again are one line", () => {
     because: "",
   });
   const failover: IncidentRecord = {
-    ...{ schema: 1, id: "a", kind: "failover", dataStore: "orders", epochBefore: 1, epoch: 2, from: "pg-a" },
-    ...{ to: "pg-b", writtenBy: "east", impactAt: 9000, because: "", status: "declared", redundancy: 1 },
-    ...{ chronicle: emptyTimeline, steps: [step(1, "failed"), step(2, "failed"), step(3, "succeeded")] },
+    schema: 1,
+    id: "a",
+    kind: "failover",
+    dataStore: "orders",
+    epochBefore: 1,
+    epoch: 2,
+    from: "pg-a",
+    to: "pg-b",
+    writtenBy: "east",
+    impactAt: 9000,
+    because: "",
+    status: "declared",
+    redundancy: 1,
+    chronicle: emptyTimeline,
+    steps: [step(1, "failed"), step(2, "failed"), step(3, "succeeded")],
   };
   const review = reviewOf({ ...facts, evidence: [], id: "a", incidents: [failover] });
   assert.deepEqual(

@@ -36,7 +36,11 @@ test("it is due in its hour, a month after any change of primary", () => {
 
 const well: SituationView = {
   customers: { tone: "good", text: "Customers are served", served: "yes" },
-  ...{ you: "rest", now: [], byItself: [], byMorning: [], until: "" },
+  you: "rest",
+  now: [],
+  byItself: [],
+  byMorning: [],
+  until: "",
 };
 const fine: OutlookView = {
   regions: [
@@ -91,19 +95,20 @@ test("each primary goes away and comes back to where it was, and the drill has t
   assert.equal(expandPlan({ ...facts, topology }, drillPlanName), null, "nobody wants it");
   const done = { state: "done", by: "west/1", tries: 1, at: now, endedAt: now + 900, because: "" } as const;
   const run: Run = {
-    ...{
-      schema: 1,
-      id: "r",
-      request: "r",
-      writes: 9,
-      plan: drillPlanName,
-      region: null,
-      now: "planned",
-      by: "holdfast",
-      why: "",
-      at: now,
-    },
-    ...{ steps, progress: Object.fromEntries(steps.map(({ id }) => [id, done])), answers: [], isBack: false },
+    schema: 1,
+    id: "r",
+    request: "r",
+    writes: 9,
+    plan: drillPlanName,
+    region: null,
+    now: "planned",
+    by: "holdfast",
+    why: "",
+    at: now,
+    steps,
+    progress: Object.fromEntries(steps.map(({ id }) => [id, done])),
+    answers: [],
+    isBack: false,
     ended: { how: "done", at: now + 5000, because: "customers are served" },
   };
   const change = (impactAt: number, t5Writable: number) =>

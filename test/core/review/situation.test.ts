@@ -10,7 +10,12 @@ test("while all is well there is nothing to say, and nobody asks what a loss wou
   assert.deepEqual(account, {
     customers: { tone: "good", text: "Customers are served", served: "yes", basis: "health-checks" },
     writes: ["Writes to orders go to east. If it fails now, north takes over"],
-    ...{ you: "rest", now: [], byItself: [], byMorning: [], whenYouLike: [], until: "" },
+    you: "rest",
+    now: [],
+    byItself: [],
+    byMorning: [],
+    whenYouLike: [],
+    until: "",
   });
 });
 
@@ -125,7 +130,9 @@ test("nobody is sent to bed before what would hurt customers in the night", () =
     "certificate-ends/shop/bank": { dependencies: [{ ...needs, certificateEndsAt: 1 + 3 * hour }] as never },
     "archive/orders/s3": { archives: [archive] as never },
     "connections/pg-east": primaryWith({
-      ...{ connectionsTaken: 100, connectionsMax: 100, connections: "all 100 connections are taken" },
+      connectionsTaken: 100,
+      connectionsMax: 100,
+      connections: "all 100 connections are taken",
     }),
     "table-unpublished": { unpublished: "etcd: database space exceeded" },
     "messages-lost": { unsent: ["messages to on-call are not delivered: 404"], isMute: true },

@@ -20,7 +20,9 @@ const keptIn = (folder: string) => ({
 
 test("strict writes that wait for a silent witness cannot wait until morning", () => {
   const store = {
-    ...{ ...led, isStrict: true, stalled: "orders-wal does not answer" },
+    ...led,
+    isStrict: true,
+    stalled: "orders-wal does not answer",
     durable: { acknowledgements: 1, standbys: ["orders-wal"] },
     walCopy: member("orders-wal", "west", { role: "none" }),
   };

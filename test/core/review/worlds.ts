@@ -11,23 +11,34 @@ import { summarizeSituation } from "../../../src/core/review/situation.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 
 export const region = (name: string, more: Partial<RegionView> = {}): RegionView => ({
-  ...{
-    name,
-    state: "active",
-    agentAlive: true,
-    beatMsAgo: 400,
-    sees: {},
-    agent: `http://${name}.example:7400`,
-  },
+  name,
+  state: "active",
+  agentAlive: true,
+  beatMsAgo: 400,
+  sees: {},
+  agent: `http://${name}.example:7400`,
   ...more,
 });
 export const member = (name: string, of: string, more: Partial<MemberView> = {}): MemberView => ({
-  ...{ name, region: of, state: "standby", role: "standby", lagBytes: 0, position: 9, epoch: 3 },
-  ...{ streaming: true, sealed: false, freePercent: 70 },
+  name,
+  region: of,
+  state: "standby",
+  role: "standby",
+  lagBytes: 0,
+  position: 9,
+  epoch: 3,
+  streaming: true,
+  sealed: false,
+  freePercent: 70,
   ...more,
 });
 export const store: DataStoreView = {
-  ...{ name: "orders", epoch: 3, phase: "committed", holder: "pg-east", leaseLeftMs: 900, frozen: false },
+  name: "orders",
+  epoch: 3,
+  phase: "committed",
+  holder: "pg-east",
+  leaseLeftMs: 900,
+  frozen: false,
   primary: { member: "pg-east", region: "east" },
   durable: { acknowledgements: 1, standbys: ["pg-north"] },
   members: [
@@ -49,7 +60,13 @@ export const lost = {
 };
 /** A service that east does not reach in the west. */
 export const shop: ServiceView = {
-  ...{ name: "shop", mode: "rw", level: 0, levelName: "", levels: 0, order: null, targets: ["west", "east"] },
+  name: "shop",
+  mode: "rw",
+  level: 0,
+  levelName: "",
+  levels: 0,
+  order: null,
+  targets: ["west", "east"],
   down: [{ region: "west", seenBy: ["east"] }],
 };
 export const outlook = (): OutlookView => ({

@@ -22,7 +22,11 @@ const two: Topology = {
   services: topology.services.map((one) => (one.name === "orders" ? { ...one, versions } : one)),
 };
 const trial = (percent: number, version = "2"): CanaryRelease => ({
-  ...{ region: "west", service: "orders", percent, number: 4, version },
+  region: "west",
+  service: "orders",
+  percent,
+  number: 4,
+  version,
 });
 const tableWith = (canaries: readonly CanaryRelease[], more: Partial<RoutingFacts> = {}) =>
   compile({ topology: two, previous: compile({ topology: two }), facts: { ...facts, ...more, canaries } });
@@ -39,8 +43,12 @@ function sharesOf(
   const { targets = [], allow = [] } = table.services.orders ?? {};
   const ordered = orderTargets({ table, targets, allow, ownRegion, isEjected: () => false });
   const candidates = ordered.map((target) => ({
-    ...{ upstream: target.url === next ? "new" : target.region, target, ramp: 1, hash: hashOf(target.url) },
-    ...{ state: table.regions[target.region] ?? ("active" as const), isEjected: dead.includes(target.url) },
+    upstream: target.url === next ? "new" : target.region,
+    target,
+    ramp: 1,
+    hash: hashOf(target.url),
+    state: table.regions[target.region] ?? ("active" as const),
+    isEjected: dead.includes(target.url),
   }));
   const arrangement = rankUpstreams(candidates, rules);
   const found: Record<string, number> = {};

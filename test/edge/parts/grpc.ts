@@ -97,7 +97,10 @@ export async function startEcho(): Promise<Echo> {
     ),
   );
   const echo: Echo = {
-    ...{ port, seen: [], isServing: true, onUnary: async () => undefined },
+    port,
+    seen: [],
+    isServing: true,
+    onUnary: async () => undefined,
     [Symbol.asyncDispose]: async () => server.forceShutdown(),
   };
   return echo;

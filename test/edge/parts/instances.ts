@@ -147,7 +147,10 @@ export interface Load extends AsyncDisposable {
 export function startLoad(base: string, methods: readonly string[], clients = 8): Load {
   let isOver = false;
   const load: Load = {
-    ...{ methods, sent: 0, failures: [], regions: new Set() },
+    methods,
+    sent: 0,
+    failures: [],
+    regions: new Set(),
     [Symbol.asyncDispose]: async () => {
       isOver = true;
       await running;

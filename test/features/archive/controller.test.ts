@@ -65,12 +65,11 @@ function agentAt(
     },
   };
   const parts = {
-    ...{
-      store,
-      clock: { ...systemClock, now: () => startedAt, wall: () => 5_000_000 },
-      log: () => undefined,
-    },
-    ...{ members: new Map([["pg-west", { database: { wal } }]]), openPlace: () => ({ title: "bucket" }) },
+    store,
+    clock: { ...systemClock, now: () => startedAt, wall: () => 5_000_000 },
+    log: () => undefined,
+    members: new Map([["pg-west", { database: { wal } }]]),
+    openPlace: () => ({ title: "bucket" }),
     ...more,
   };
   const ending = new AbortController();

@@ -19,23 +19,33 @@ import { seen, topology } from "../plans/decisions/seen.ts";
 import { openRegion, openSharedStore } from "./region.ts";
 
 const guardrail: Guardrail = {
-  ...{
-    name: "calm",
-    about: "the shops are full",
-    acts: ["switchover", "failback"],
-    regions: [],
-    services: [],
-    dataStores: [],
-  },
-  ...{ refuse: { kind: "always" }, liftedBy: "admin" },
+  name: "calm",
+  about: "the shops are full",
+  acts: ["switchover", "failback"],
+  regions: [],
+  services: [],
+  dataStores: [],
+  refuse: { kind: "always" },
+  liftedBy: "admin",
 };
 const guarded = { ...topology, guardrails: [guardrail] };
 const facts = { topology: guarded, view: seen({}), past: {}, whyNoDrain: () => "" };
 const handed = { state: "done", by: "east/1", tries: 1, at: 1, because: "" } as const;
 /** It has handed the data over, and its last step failed. */
 const open: Run = {
-  ...{ schema: 1, id: "west.1", request: "a", writes: 9, plan: "leave west", region: "west", now: "planned" },
-  ...{ by: "olga", why: "", at: 1, answers: [], isBack: false, ended: null },
+  schema: 1,
+  id: "west.1",
+  request: "a",
+  writes: 9,
+  plan: "leave west",
+  region: "west",
+  now: "planned",
+  by: "olga",
+  why: "",
+  at: 1,
+  answers: [],
+  isBack: false,
+  ended: null,
   steps: expandPlan(facts, "leave west")?.steps.filter(({ only }) => only !== "unplanned") ?? [],
   progress: {
     requests: handed,
@@ -44,7 +54,9 @@ const open: Run = {
   },
 };
 const options = {
-  ...{ topology: guarded, view: () => facts.view, clock: { wall: () => 1 } },
+  topology: guarded,
+  view: () => facts.view,
+  clock: { wall: () => 1 },
   expand: (name: string) => expandPlan(facts, name),
   runs: () => [open],
 };

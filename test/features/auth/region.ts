@@ -146,7 +146,17 @@ export async function openRegion(root: string, name: string, store: Store, guard
     }
   })();
   return {
-    ...{ folder, secrets, clock, log, audit, people, handlers, ask, look, send, others },
+    folder,
+    secrets,
+    clock,
+    log,
+    audit,
+    people,
+    handlers,
+    ask,
+    look,
+    send,
+    others,
     /** From now on nothing reaches the audit by the watch. */
     deafen() {
       isDeaf = true;

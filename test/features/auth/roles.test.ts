@@ -34,7 +34,11 @@ const bodies: Readonly<Record<string, Readonly<Partial<Record<Action, object>>>>
   },
   injectFault: {
     "inject-fault": {
-      ...{ id: "one", region: "west", forMs: 1000, by: "x", why: "a test" },
+      id: "one",
+      region: "west",
+      forMs: 1000,
+      by: "x",
+      why: "a test",
       fault: { kind: "primary-crash", dataStore: "orders-db", epoch: 1 },
     },
   },

@@ -46,7 +46,11 @@ async function installation(t: TestContext, reads = ["faults"]) {
     };
     const runtime = manualRuntime({ store: flaky, clock });
     const drills = createLiveDrills(runtime, {
-      ...{ topology, region, boot, state: () => ({ topology, agents }), whyNoEvacuation: () => "" },
+      topology,
+      region,
+      boot,
+      state: () => ({ topology, agents }),
+      whyNoEvacuation: () => "",
       incidents: () => readIncidents({ store: flaky, clock }),
       view: () => ({ ...view, region, isStoreLost: world.isStoreLost }),
       parts: { store: flaky, clock, log: () => undefined, planes, members: new Map([["pg-west", member]]) },

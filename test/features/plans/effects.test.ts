@@ -54,12 +54,13 @@ test("an answer without an end is cut off, and a password in an address is shown
   assert.equal(await readResponseText({ body: null }), "");
   const request: StepAction = {
     kind: "request",
-    ...{
-      url: "https://ops:pa%40ss@pay.example.com/moved?a=b@c",
-      method: "POST",
-      headers: {},
-    },
-    ...{ body: null, expectStatus: null, tokenFile: null, repeatable: false },
+    url: "https://ops:pa%40ss@pay.example.com/moved?a=b@c",
+    method: "POST",
+    headers: {},
+    body: null,
+    expectStatus: null,
+    tokenFile: null,
+    repeatable: false,
   };
   const { text, command } = describeStep({ act: request }, "a test");
   assert.equal(text, "Send POST to https://pay.example.com/moved?a=b@c");

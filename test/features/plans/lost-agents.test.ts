@@ -24,7 +24,8 @@ const seal: Options["seal"] = {
 };
 const soon = () => AbortSignal.timeout(5000);
 const stop: PlanStep = {
-  ...{ id: "stop", after: [] },
+  id: "stop",
+  after: [],
   act: { kind: "command", run: "stop", region: null, repeatable: false },
 };
 
@@ -61,8 +62,14 @@ class World {
     const clock = { ...systemClock, now: () => this.now, wall: () => this.now };
     const runtime = manualRuntime({ clock, store } as unknown as Ports);
     const runs = startRuns(runtime, {
-      ...{ region, boot: "1", due: () => due, digest, seal, marks },
-      ...{ view: () => ({ ...seen({}), isStoreLost: this.isStoreLost }), state },
+      region,
+      boot: "1",
+      due: () => due,
+      digest,
+      seal,
+      marks,
+      view: () => ({ ...seen({}), isStoreLost: this.isStoreLost }),
+      state,
       measurements: { whyNot: () => "", isHopeless: () => false },
       expand: (name: string) => ({ name, region: "west", effects: [], steps: [stop] }),
       note: () => (this.isDiskHung ? new Promise(() => undefined) : Promise.resolve()),
@@ -92,19 +99,20 @@ class World {
 }
 
 const begun: Run = {
-  ...{
-    schema: 1,
-    id: "west.1",
-    request: "a",
-    writes: 3,
-    plan: "leave west",
-    region: "west",
-    now: "planned",
-    by: "lead",
-    why: "",
-    at: 1,
-  },
-  ...{ steps: [stop], answers: [], isBack: false, ended: null },
+  schema: 1,
+  id: "west.1",
+  request: "a",
+  writes: 3,
+  plan: "leave west",
+  region: "west",
+  now: "planned",
+  by: "lead",
+  why: "",
+  at: 1,
+  steps: [stop],
+  answers: [],
+  isBack: false,
+  ended: null,
   progress: { stop: { state: "begun", by: "east/1", tries: 1, at: 1, because: "" } },
 };
 

@@ -39,7 +39,9 @@ class World {
 
   constructor(of = topology) {
     this.measurements = createMeasurements({
-      ...{ topology: of, region: "west", view: () => this.#view() },
+      topology: of,
+      region: "west",
+      view: () => this.#view(),
       parts: {
         clock: { ...systemClock, now: () => this.now, wall: () => this.now },
         prober: {
@@ -53,7 +55,9 @@ class World {
             planes: [
               {
                 counts: {
-                  ...{ held: 0, late: this.late, versions: this.versions },
+                  held: 0,
+                  late: this.late,
+                  versions: this.versions,
                   requests: Object.entries(this.counts).map(([region, counts]) => ({
                     service,
                     region,
@@ -145,7 +149,12 @@ test("customers are served only when journeys pass, and requests at the edges ne
 
 test("a new version passes with enough good answers, and is hopeless when it fails more often than the old one", async () => {
   const sound = (region: string): Condition => ({
-    ...{ kind: "sound", service, region, requests: 50, worseBy: 0.01, forMs: 5000 },
+    kind: "sound",
+    service,
+    region,
+    requests: 50,
+    worseBy: 0.01,
+    forMs: 5000,
   });
   const answer = (world: World, failed: number) => () => {
     world.counts.west = {
@@ -194,7 +203,12 @@ test("a count that was left in the middle says nothing of customers later", asyn
 
 test("of two versions in one region, the new one is compared with the old one, also in how long it takes", async () => {
   const sound: Condition = {
-    ...{ kind: "sound", service, region: "west", requests: 50, worseBy: 0.01, forMs: 5000 },
+    kind: "sound",
+    service,
+    region: "west",
+    requests: 50,
+    worseBy: 0.01,
+    forMs: 5000,
   };
   /** `slow`: of 100 answers, how many take longer than the usual 50 ms. */
   const runOf = async (failed: number, slow: number) => {
@@ -207,7 +221,11 @@ test("of two versions in one region, the new one is compared with the old one, a
         answered: number,
         [bad, late]: readonly [number, number],
       ): VersionCounts => ({
-        ...{ service, region: "west", version, answered: answered * seconds, failed: bad * seconds },
+        service,
+        region: "west",
+        version,
+        answered: answered * seconds,
+        failed: bad * seconds,
         within: [
           [0.05, (answered - late) * seconds],
           [1, answered * seconds],

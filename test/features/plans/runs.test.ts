@@ -37,7 +37,9 @@ after(async () => {
 });
 
 const plan: ExpandedPlan = {
-  ...{ name: "leave west", region: "west", effects: [] },
+  name: "leave west",
+  region: "west",
+  effects: [],
   steps: inSequence([
     { id: "stop", act: { kind: "command", run: "stop", region: null, repeatable: false } },
     { id: "requests", act: { kind: "drain", region: "west" } },
@@ -80,7 +82,10 @@ class World {
     const view = () => seen(this.sights);
     const state = () =>
       ({
-        ...{ self: region, topology: { regions: [] }, requests: this.requests, timing: { silentMs: 1000 } },
+        self: region,
+        topology: { regions: [] },
+        requests: this.requests,
+        timing: { silentMs: 1000 },
         agents: Object.fromEntries(
           Object.entries(this.boots).map(([name, life]) => [
             name,
@@ -93,7 +98,14 @@ class World {
       }) as unknown as AgentState;
     const runtime = timedRuntime({ store }, life.signal);
     const runs = startRuns(runtime, {
-      ...{ region, boot, state, view, digest, seal, note: async () => undefined, marks: noMarks },
+      region,
+      boot,
+      state,
+      view,
+      digest,
+      seal,
+      note: async () => undefined,
+      marks: noMarks,
       commands: {
         whyNotAllowed: () => "",
         run: (name, { key }) =>
@@ -223,19 +235,21 @@ test("a plan that follows a failover begins once for each loss, whichever agents
 test("a run that somebody has changed in the store is ignored, and one with a new word is left alone", () => {
   const done = { state: "done", by: "east/1", tries: 1, at: 1, because: "" };
   const run: Run = {
-    ...{
-      schema: 1,
-      id: "west.9",
-      request: "a",
-      writes: 1,
-      plan: plan.name,
-      region: "west",
-      now: "planned",
-      by: "lead",
-      why: "",
-      at: 1,
-    },
-    ...{ steps: plan.steps, progress: {}, answers: [], isBack: false, ended: null },
+    schema: 1,
+    id: "west.9",
+    request: "a",
+    writes: 1,
+    plan: plan.name,
+    region: "west",
+    now: "planned",
+    by: "lead",
+    why: "",
+    at: 1,
+    steps: plan.steps,
+    progress: {},
+    answers: [],
+    isBack: false,
+    ended: null,
   };
   const text = runText(run, seal);
   assert.deepEqual(readRun(text, seal), { kind: "read", run, isKnown: true });

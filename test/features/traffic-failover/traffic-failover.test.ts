@@ -105,7 +105,10 @@ async function deployment(fields = "", mode = "auto") {
   const viewOf = (region: string) => {
     const failed = (where: string[]) => Number(where.includes(region) && faults.seen.includes(region));
     return {
-      ...{ region, storeSeenMsAgo: 0, dataStores: [], services: [] },
+      region,
+      storeSeenMsAgo: 0,
+      dataStores: [],
+      services: [],
       regions: names.map((name) => ({
         name,
         agentAlive: true,
@@ -198,7 +201,12 @@ async function deployment(fields = "", mode = "auto") {
 test("a service without the field compiles as before, and the field has the documented defaults", () => {
   assert.equal(topologyWith("").services[0]?.traffic, undefined);
   assert.deepEqual(topologyWith("trafficFailover: {}").services[0]?.traffic?.failover, {
-    ...{ enabled: true, errorRate: 0.05, slowdown: 3, slowAboveMs: 100, holdDownMs: 120_000, movesPerDay: 4 },
+    enabled: true,
+    errorRate: 0.05,
+    slowdown: 3,
+    slowAboveMs: 100,
+    holdDownMs: 120_000,
+    movesPerDay: 4,
   });
 });
 
@@ -369,12 +377,19 @@ test("traffic returns to a region that reaches the primary only by a second path
 test("an automatic evacuation takes the region out of DNS and HAProxy, and the return puts it back", async () => {
   await using world = await deployment();
   const plan = {
-    ...{ domain: "shop.example", servers: [], near: [], secondaries: [], failingTtlMs: 1000 },
+    domain: "shop.example",
+    servers: [],
+    near: [],
+    secondaries: [],
+    failingTtlMs: 1000,
     regions: Object.fromEntries(names.map((name, at) => [name, [`192.0.2.${at}`]])),
     names: { "@": { service: "web", allow: names, runsIn: names } },
   };
   const layout: HaproxyLayout = {
-    ...{ name: "balancer", region: "west", bind: { host: "127.0.0.1", port: 1 }, folder: "/nowhere" },
+    name: "balancer",
+    region: "west",
+    bind: { host: "127.0.0.1", port: 1 },
+    folder: "/nowhere",
     services: [{ name: "web", targets: world.table()?.services.web?.targets ?? [], tryTimeoutMs: 1000 }],
   };
   const regionsIn = () => {

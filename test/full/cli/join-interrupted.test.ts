@@ -80,7 +80,11 @@ test("a join that is killed at any step is completed by the next one", {
     votesOnly: name === "north",
   }));
   const topologyText = starterText({
-    ...{ name: "shop", mode: "auto", regions, servicePort: null, stateDir: host.stateDir },
+    name: "shop",
+    mode: "auto",
+    regions,
+    servicePort: null,
+    stateDir: host.stateDir,
     etcd: [`http://${inviter}:${(relay.address() as AddressInfo).port}`, `http://${guest}:2379`],
   });
   const topology = requireValid(topologyText, "shop.yaml");
@@ -92,13 +96,18 @@ test("a join that is killed at any step is completed by the next one", {
   const address = { host: inviter, port };
   const secret = makeSecret();
   writeInvitation(invitationsIn(there.stateDir), secret, {
-    ...{ region: "north", listen: address, until: Date.now() + invitationValidityMs },
+    region: "north",
+    listen: address,
+    until: Date.now() + invitationValidityMs,
   });
   const pin = pinIn(await inviterCertificate(there.stateDir, "shop", "west"));
   const welcoming = new AbortController();
   const endWelcome = () => welcoming.abort();
   startJoinServer(timedRuntime({ clock: systemClock }, welcoming.signal), {
-    ...{ ...there, topology, topologyText, region: "west" },
+    ...there,
+    topology,
+    topologyText,
+    region: "west",
     log: (_, said) => void reached(/has joined/.test(said) ? "taken" : said),
   });
 

@@ -23,7 +23,11 @@ const ofHost = ["--topology", topologyFile, "--secrets-dir", secretsDir];
 async function connect(): Promise<pg.Client> {
   const { app } = JSON.parse(readFileSync(join(secretsDir, "postgres.json"), "utf8")) as { app: string };
   const client = new pg.Client({
-    ...{ host: addresses.west, port: 7432, user: "app", password: app, database: "shop" },
+    host: addresses.west,
+    port: 7432,
+    user: "app",
+    password: app,
+    database: "shop",
     connectionTimeoutMillis: 30_000,
   });
   await client.connect();

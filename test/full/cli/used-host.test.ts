@@ -174,7 +174,9 @@ test("a host whose state folder is gone says so, and a join makes it again", asy
     assert.ok(!existsSync(gone));
   }
   const token = writeToken({
-    ...{ address: { host: "127.0.0.1", port: 1 }, secret: makeSecret(), pin: "00".repeat(16) },
+    address: { host: "127.0.0.1", port: 1 },
+    secret: makeSecret(),
+    pin: "00".repeat(16),
   });
   const user = process.getuid?.() === 0 ? ["--user", "root"] : [];
   const { code, stderr } = await runHere(["join", token, ...folders, ...user, "--no-start"]);

@@ -27,9 +27,16 @@ const status: StatusView = {
   ...statusView,
   dataStores: [
     {
-      ...{ name: "orders", epoch: 1, phase: "committed", holder: null, leaseLeftMs: null, frozen: false },
-      ...{ primary: { member: "pg-west", region: "west" }, durable: { acknowledgements: 0, standbys: [] } },
-      ...{ holding: "", members: [] },
+      name: "orders",
+      epoch: 1,
+      phase: "committed",
+      holder: null,
+      leaseLeftMs: null,
+      frozen: false,
+      primary: { member: "pg-west", region: "west" },
+      durable: { acknowledgements: 0, standbys: [] },
+      holding: "",
+      members: [],
     },
   ],
 };

@@ -11,13 +11,24 @@ import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
 import { told } from "../../console/told.ts";
 
 const region = (name: string, agentAlive: boolean): RegionView => ({
-  ...{ name, state: "active", agentAlive, beatMsAgo: 1, sees: {} },
+  name,
+  state: "active",
+  agentAlive,
+  beatMsAgo: 1,
+  sees: {},
 });
 const services = Array.from(
   { length: 60 },
   (_, index): ServiceView => ({
-    ...{ name: `shop-${index + 1}`, mode: "rw", level: 0, levelName: "", levels: 0, order: null },
-    ...{ targets: ["eu-west"], isDown: false, down: [{ region: "eu-central", seenBy: ["eu-west"] }] },
+    name: `shop-${index + 1}`,
+    mode: "rw",
+    level: 0,
+    levelName: "",
+    levels: 0,
+    order: null,
+    targets: ["eu-west"],
+    isDown: false,
+    down: [{ region: "eu-central", seenBy: ["eu-west"] }],
   }),
 );
 const status: StatusView = {

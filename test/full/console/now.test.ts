@@ -34,28 +34,27 @@ const status = (): StatusView => ({
   },
   dataStores: [
     {
-      ...{
-        name: "orders",
-        epoch: primary === null ? 7 : 8,
-        phase: "vacant",
-        primary,
-        holder: null,
-        leaseLeftMs: null,
-      },
-      ...{
-        frozen: false,
-        durable: { acknowledgements: 1, standbys: [] },
-        members: [],
-        losses,
-        holding: "it waits; to accept the loss of writes, run: holdfast failover orders --allow-data-loss",
-        ...(asks && { asks }),
-      },
+      name: "orders",
+      epoch: primary === null ? 7 : 8,
+      phase: "vacant",
+      primary,
+      holder: null,
+      leaseLeftMs: null,
+      frozen: false,
+      durable: { acknowledgements: 1, standbys: [] },
+      members: [],
+      losses,
+      holding: "it waits; to accept the loss of writes, run: holdfast failover orders --allow-data-loss",
+      ...(asks && { asks }),
     },
   ],
 });
 /** Of a silence that is over: it did not begin the one of now. */
 const change = (kind: "began" | "ended", secondsAgo: number) => ({
-  ...{ kind, key: "region-silent/eu-north", urgency: "page" as const, text: "eu-north was silent" },
+  kind,
+  key: "region-silent/eu-north",
+  urgency: "page" as const,
+  text: "eu-north was silent",
   at: Date.now() + 3_600_000 - 1000 * secondsAgo,
 });
 /** Told after what ended later, and wider than a phone. */
@@ -155,7 +154,11 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   // What no button does has to be said.
   asks = undefined;
   regions = ["eu-west", "eu-central", "eu-north"].map((name) => ({
-    ...{ name, state: "active", agentAlive: name === "eu-west", beatMsAgo: 9000, sees: {} },
+    name,
+    state: "active",
+    agentAlive: name === "eu-west",
+    beatMsAgo: 9000,
+    sees: {},
   }));
   await page.getByText("no region can take over until more agents run").waitFor();
   await page.getByText("the agent of eu-north is silent").first().waitFor();
@@ -194,7 +197,11 @@ test("it loads in three files, offers a loss of writes only where the agent advi
 
   const three = regions;
   regions = Array.from({ length: 20 }, (_, index) => ({
-    ...{ name: `northamerica-centre-${index}`, state: "active", agentAlive: true, beatMsAgo: 10, sees: {} },
+    name: `northamerica-centre-${index}`,
+    state: "active",
+    agentAlive: true,
+    beatMsAgo: 10,
+    sees: {},
   }));
   await page.locator(".map .region").nth(19).waitFor();
   const boxes = await Promise.all((await page.locator(".map .region").all()).map((one) => one.boundingBox()));

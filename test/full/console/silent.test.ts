@@ -13,7 +13,12 @@ import { told } from "../../console/told.ts";
 
 const files = createConsole();
 const region = (name: string, agent: string): RegionView => ({
-  ...{ name, agent, state: "active", agentAlive: true, beatMsAgo: 1, sees: {} },
+  name,
+  agent,
+  state: "active",
+  agentAlive: true,
+  beatMsAgo: 1,
+  sees: {},
 });
 const status: StatusView = {
   ...statusView,

@@ -406,8 +406,10 @@ test("after an upgrade of the package no process of the new version joins those 
   t.mock.method(cluster, "fork", () => waiting.shift());
   const ending = t.mock.method(process, "kill", () => true);
   const workers = new Workers({
-    ...{ config: edgeConfig("nowhere"), processes: 2 },
-    ...{ metrics: new Metrics(), logSink: null },
+    config: edgeConfig("nowhere"),
+    processes: 2,
+    metrics: new Metrics(),
+    logSink: null,
   });
   const listening = workers.listen();
   await until(() => waiting.length === 2, "both are forked");

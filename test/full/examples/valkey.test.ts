@@ -189,8 +189,14 @@ describe("a singleton and Valkey follow the primary", {
   test("in a switchover the singleton finishes before its successor starts, and Valkey keeps its data", async () => {
     const [epoch, to = ""] = [lease()?.epoch ?? 0, others(primary())[0]];
     await observer.submit({
-      ...{ id: "switchover-1", kind: "switchover", dataStore: "orders-db", toRegion: to, ifEpoch: epoch },
-      ...{ by: "test", why: "a test", at: Date.now() },
+      id: "switchover-1",
+      kind: "switchover",
+      dataStore: "orders-db",
+      toRegion: to,
+      ifEpoch: epoch,
+      by: "test",
+      why: "a test",
+      at: Date.now(),
     });
     await untilTicking(epoch);
     assert.equal(primary(), to);

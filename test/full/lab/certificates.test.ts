@@ -162,13 +162,17 @@ test("at each port a process that shows no good certificate is refused, and told
   };
   // Such as PostgreSQL's OpenSSL has it.
   const alerts = {
-    ...{ plain: /pg_hba.conf rejects .*no encryption/, none: /requires a valid client certificate/ },
-    ...{ expired: /certificate expired/, revoked: /certificate revoked/, foreign: /unknown ca/ },
+    plain: /pg_hba.conf rejects .*no encryption/,
+    none: /requires a valid client certificate/,
+    expired: /certificate expired/,
+    revoked: /certificate revoked/,
+    foreign: /unknown ca/,
   };
   const ports = {
     "an agent": {
       ask: (shows: Shows) => askHttp(placeOf(west.agent), shows, token, "/v1/peer", question),
-      ...{ good: agentOf(topology, central.name), why },
+      good: agentOf(topology, central.name),
+      why,
       wrong: [
         [
           agentOf(topology, regions[2]?.name ?? ""),
@@ -180,7 +184,8 @@ test("at each port a process that shows no good certificate is refused, and told
     },
     "an edge": {
       ask: (shows: Shows) => askHttp(placeOf(west.edgeAdmin), shows, token, "/v1/state"),
-      ...{ good: agentOf(topology, west.name), why },
+      good: agentOf(topology, west.name),
+      why,
       wrong: [
         [agentOf(topology, central.name), /agent of eu-\w+, and agent of eu-\w+ is expected/],
         [edgeIn(west.name), /and agent of eu-\w+ is expected/],
@@ -188,12 +193,14 @@ test("at each port a process that shows no good certificate is refused, and told
     },
     "a gate": {
       ask: (shows: Shows) => askGate(placeOf(gate), shows),
-      ...{ good: edgeIn(central.name), why: { ...why, plain: /./ } },
+      good: edgeIn(central.name),
+      why: { ...why, plain: /./ },
       wrong: [[agentOf(topology, central.name), /and edge is expected/]],
     },
     "a database": {
       ask: (shows: Shows) => askPostgres(placeOf(direct), shows, replicator),
-      ...{ good: member, why: alerts },
+      good: member,
+      why: alerts,
       wrong: [[agentOf(topology, central.name), /authentication failed for user "replicator"/]],
     },
   } as const;

@@ -219,8 +219,14 @@ test("before a standby leads, its readers go elsewhere, and see no error", { tim
   const id = "switchover-1";
   const ifEpoch = observer.seen.leases.get("orders-db")?.epoch ?? 0;
   await observer.submit({
-    ...{ id, kind: "switchover", dataStore: "orders-db", toRegion: central.name, ifEpoch },
-    ...{ by: "test", why: "a test", at: Date.now() },
+    id,
+    kind: "switchover",
+    dataStore: "orders-db",
+    toRegion: central.name,
+    ifEpoch,
+    by: "test",
+    why: "a test",
+    at: Date.now(),
   });
   // There is no service whose journeys could pass, so the request itself stays open.
   await eventually("the change", 40_000, () => {

@@ -38,9 +38,17 @@ databaseContract("simulated", async () => {
   const kernel = new Kernel(1, false);
   const members = new Map<string, Postgres>();
   const cluster: Cluster = {
-    ...{ kernel, members, network: new Network(kernel, names, () => 60), timelines: [], quickUntil: 0 },
-    ...{ withoutSeal: false, withoutSynchronousSet: false },
-    ...{ onPromoted() {}, onFollowed() {}, onDiverged() {}, onStarted() {} },
+    kernel,
+    members,
+    network: new Network(kernel, names, () => 60),
+    timelines: [],
+    quickUntil: 0,
+    withoutSeal: false,
+    withoutSynchronousSet: false,
+    onPromoted() {},
+    onFollowed() {},
+    onDiverged() {},
+    onStarted() {},
   };
   for (const name of names) members.set(name, new Postgres(cluster, { name, region: name }));
   const member = (name: string) => members.get(name) as Postgres;

@@ -24,7 +24,8 @@ storeContract(
     const life = { isAlive: () => true, deliver: (act: () => void) => act() };
     let compacted = 0;
     return {
-      ...{ module: "", spec: null },
+      module: "",
+      spec: null,
       open: async () => simulatedStore({ kernel, shared, region: "west", life, compacted: () => compacted }),
       async lose(forMs) {
         shared.down = true;

@@ -75,7 +75,9 @@ spec:
   const longest = "x".repeat(50_000);
   const body = JSON.stringify({
     event: {
-      ...{ id: "e1", event_type: "incident.acknowledged", resource_type: "incident" },
+      id: "e1",
+      event_type: "incident.acknowledged",
+      resource_type: "incident",
       occurred_at: new Date().toISOString(),
       agent: { id: "P1", summary: "The engineer on call", type: "user_reference" },
       data: { id: "P2", type: "incident", incident_key: null, title: opened.payload.summary, body: longest },

@@ -99,12 +99,10 @@ async function startService(dir: string, host: string) {
       logins.push(`${request.url} ${request.headers.authorization ?? ""}`.trim());
       const issuer = url(server, host, "https");
       const description = {
-        ...{
-          issuer,
-          jwks_uri: `${issuer}/keys`,
-          authorization_endpoint: `${issuer}/a`,
-          token_endpoint: `${issuer}/t`,
-        },
+        issuer,
+        jwks_uri: `${issuer}/keys`,
+        authorization_endpoint: `${issuer}/a`,
+        token_endpoint: `${issuer}/t`,
         response_types_supported: ["code"],
         keys: [],
       };

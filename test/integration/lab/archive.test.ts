@@ -42,8 +42,17 @@ interface Row {
 
 function demoIn(folder: string | null, signal: AbortSignal, s3: S3Server | null = null) {
   return startDemo({
-    ...{ profile: "fast", witness: false, store: "embedded", rtoMs: 5000, rpoMs: 0, folder },
-    ...{ stateFile: null, withLoad: false, rates: { orders: 20, reads: 5 }, version: "test", signal },
+    profile: "fast",
+    witness: false,
+    store: "embedded",
+    rtoMs: 5000,
+    rpoMs: 0,
+    folder,
+    stateFile: null,
+    withLoad: false,
+    rates: { orders: 20, reads: 5 },
+    version: "test",
+    signal,
     say: () => undefined,
     archive: (root) => {
       mkdirSync(join(root, "archive"), { mode: 0o711, recursive: true });

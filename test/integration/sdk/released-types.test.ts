@@ -20,8 +20,11 @@ const released = join(root, "test/sdk/released");
 
 /** Generic types are compared with these arguments. */
 const typeArguments: Readonly<Record<string, string>> = {
-  ...{ Asked: "<Request>", Route: "<PoolClient, Request>", Work: "<PoolClient>" },
-  ...{ Idempotency: "<PoolClient>", IdempotencyOptions: "<PoolClient>" },
+  Asked: "<Request>",
+  Route: "<PoolClient, Request>",
+  Work: "<PoolClient>",
+  Idempotency: "<PoolClient>",
+  IdempotencyOptions: "<PoolClient>",
 };
 
 /** Services only receive these, so a release may add fields. */

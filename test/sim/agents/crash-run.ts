@@ -84,7 +84,13 @@ export async function crashRun(create: (stage: Stage) => Scenario, seed: number,
     },
   };
   const world: World = new World({
-    ...{ seed, shape, store: "etcd", clients: 1, thinkMs: 300, tellStory: true, drift: 0.002 },
+    seed,
+    shape,
+    store: "etcd",
+    clients: 1,
+    thinkMs: 300,
+    tellStory: true,
+    drift: 0.002,
     ablation: { fencer: false, gate: false, seal: false, synchronousSet: false },
     createAgent: (options) => agents[agents.push(new WholeAgent(options, hooks)) - 1] as WholeAgent,
   });

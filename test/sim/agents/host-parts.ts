@@ -39,7 +39,11 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
   const ask = <T>(respond: () => T) => call<T>((reply) => reply(respond()));
 
   const database = simulatedDatabase({
-    ...{ postgres, operations, call, members: world.members, isAgentAlive: life.isAlive },
+    postgres,
+    operations,
+    call,
+    members: world.members,
+    isAgentAlive: life.isAlive,
     onOperation: () => site.agent.operations++,
   });
 
@@ -93,8 +97,13 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
       state: () =>
         ask(() => ({
           reads: [],
-          ...{ version: ownVersionInfo.version, armed: fencer.kind === "armed", epoch: fencer.epoch },
-          ...{ deadline: fencer.deadlineMs, firedEpoch: fencer.firedEpoch, fired: 0, lastFiring: "" },
+          version: ownVersionInfo.version,
+          armed: fencer.kind === "armed",
+          epoch: fencer.epoch,
+          deadline: fencer.deadlineMs,
+          firedEpoch: fencer.firedEpoch,
+          fired: 0,
+          lastFiring: "",
         })),
       close: async () => {},
     },

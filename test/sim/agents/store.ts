@@ -33,7 +33,9 @@ export function simulatedClock(kernel: Kernel, host: Host, life: Life): Clock {
   // One for all timeouts: a stack trace for each would take most of a run's time.
   const reason = new DOMException("The operation was aborted due to timeout", "TimeoutError");
   return {
-    ...{ now: () => host.monotonicMs(), wall: () => Math.floor(host.wallMs()), after },
+    now: () => host.monotonicMs(),
+    wall: () => Math.floor(host.wallMs()),
+    after,
     timeout(ms, ...others) {
       const timer = new AbortController();
       after(ms, () => timer.abort(reason));

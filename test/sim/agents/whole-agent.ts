@@ -98,14 +98,21 @@ export class WholeAgent extends Agent {
       ...effects
     } = hooks.effects?.(this, life) ?? {};
     const parts: AgentParts = {
-      ...{ clock, store, log, digest: textDigest, isSigned: () => true },
+      clock,
+      store,
+      log,
+      digest: textDigest,
+      isSigned: () => true,
       ...hostParts(world, site, disk, life, clock),
       sign: (table) => ({ table, keyId: "sim", signature: "0" }),
       journal: { append: async () => {}, close: async () => {} },
       secrets: { number: 0, locallyRevoked: [], reload: async () => {} } as unknown as AgentParts["secrets"],
       ...effects,
       plans: {
-        ...{ seal, keep: undefined, note: async () => {}, commands: { whyNotAllowed: () => "", run } },
+        seal,
+        keep: undefined,
+        note: async () => {},
+        commands: { whyNotAllowed: () => "", run },
         marks: {
           read: () => disk.marks,
           async keep(marks) {
@@ -120,8 +127,13 @@ export class WholeAgent extends Agent {
       const crash = (what: string) => (error?: unknown) => kernel.violate(what, `in ${region}: ${error}`);
       this.state = null;
       this.running = startAgent({
-        ...{ topology: disk.inForce.topology, region, boot: `${region}-${kernel.acts}`, parts },
-        ...{ onBug: crash("bug"), onReplacedStore: crash("replaced store"), onRival: crash("RIVAL-1") },
+        topology: disk.inForce.topology,
+        region,
+        boot: `${region}-${kernel.acts}`,
+        parts,
+        onBug: crash("bug"),
+        onReplacedStore: crash("replaced store"),
+        onRival: crash("RIVAL-1"),
         onOther: (record) => rollout.hear(record),
         record: (event, commands, state) => {
           if (!life.isAlive()) return;
@@ -131,14 +143,12 @@ export class WholeAgent extends Agent {
       });
     };
     const rollout = startRollout(createRuntime(parts, new AbortController().signal), {
-      ...{
-        region,
-        seal,
-        state: () => this.running.state(),
-        inForce: () => disk.inForce,
-        keep() {},
-        settled() {},
-      },
+      region,
+      seal,
+      state: () => this.running.state(),
+      inForce: () => disk.inForce,
+      keep() {},
+      settled() {},
       compile: async (text) => JSON.parse(text) as Topology,
       whyNoStore: async () => "",
       lacks: async () => ({ refused: [], missing: [] }),

@@ -119,9 +119,21 @@ async function take(
     throw error;
   });
   const record: ArchivedBackup = {
-    ...{ schema: 1, name, store: store.name, systemId: source.systemId, member: source.member.name },
-    ...{ timeline, begin, end, takenAt, endedAt: clock.wall(), bytes, major: Number.parseInt(version, 10) },
-    ...{ by: request.by, pieceBytes, files },
+    schema: 1,
+    name,
+    store: store.name,
+    systemId: source.systemId,
+    member: source.member.name,
+    timeline,
+    begin,
+    end,
+    takenAt,
+    endedAt: clock.wall(),
+    bytes,
+    major: Number.parseInt(version, 10),
+    by: request.by,
+    pieceBytes,
+    files,
   };
   await place.put(recordName("backups", name), Buffer.from(`${JSON.stringify(record)}\n`), signal);
   return record;

@@ -68,7 +68,10 @@ export async function bootstrapFromRestored(
   await requireEmpty(member);
   await makePrivateDirectory(stateDir, account);
   const brings = readAdoptedSettings(restored) ?? {
-    ...{ schema: 1, database: defaultDatabase, appRole: defaultRole, superuser: "holdfast" },
+    schema: 1,
+    database: defaultDatabase,
+    appRole: defaultRole,
+    superuser: "holdfast",
     settings: {},
     hba: [
       `host "${defaultDatabase}" "${defaultRole}","${secondLoginOf(defaultRole)}" samehost scram-sha-256`,
@@ -77,9 +80,16 @@ export async function bootstrapFromRestored(
   };
   const former: FormerCluster = {
     kind: "plain",
-    ...{ major: majorOf(restored) ?? 0, name: "", configDir: member.dataDir },
-    ...{ dataDir: member.dataDir, socketDir: folder, port: server.port, superuser: "holdfast" },
-    ...{ unit: "", command: [], files: {} },
+    major: majorOf(restored) ?? 0,
+    name: "",
+    configDir: member.dataDir,
+    dataDir: member.dataDir,
+    socketDir: folder,
+    port: server.port,
+    superuser: "holdfast",
+    unit: "",
+    command: [],
+    files: {},
   };
   await writeAdoption(
     stateDir,

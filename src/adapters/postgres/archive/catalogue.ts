@@ -172,7 +172,9 @@ export async function findUnrecorded(
     const { pieces = [], storedAt = 0, isWhole = false } = found.get(name) ?? {};
     pieces.push(piece.name);
     found.set(name, {
-      ...{ name, pieces, storedAt: Math.max(storedAt, piece.storedAt) },
+      name,
+      pieces,
+      storedAt: Math.max(storedAt, piece.storedAt),
       isWhole: isWhole || file === manifestFile,
     });
   }

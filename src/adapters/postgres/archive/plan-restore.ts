@@ -173,11 +173,17 @@ async function planOnWay(
     const timeline = timelineAt(lineage, stop.lsn) ?? backup.timeline;
     const replayed = segments.slice(0, segments.findIndex(({ end }) => stop.end <= end) + 1);
     return {
-      ...{ backup, segmentBytes, timeline, stop, to, isProven: to === null || !stop.isIncluded },
+      backup,
+      segmentBytes,
+      timeline,
+      stop,
+      to,
+      isProven: to === null || !stop.isIncluded,
       segments: replayed.map((one) => askedOn(timeline, one, segmentBytes)),
       histories: historiesOf(catalogue, lineage, timeline),
       ...lastLed(backup, stop, lineage, replayed, to),
-      ...{ isLeft: false, goesOnIn: next ?? Number.POSITIVE_INFINITY },
+      isLeft: false,
+      goesOnIn: next ?? Number.POSITIVE_INFINITY,
     };
   }
   if (early.length > 0)

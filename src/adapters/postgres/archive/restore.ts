@@ -118,7 +118,10 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
       // primary's.
       hot_standby: "off",
       // It is a copy: after a power cut it is restored again.
-      ...{ fsync: "off", full_page_writes: "off", shared_buffers: "256MB", checkpoint_timeout: "1h" },
+      fsync: "off",
+      full_page_writes: "off",
+      shared_buffers: "256MB",
+      checkpoint_timeout: "1h",
       max_wal_size: "4GB",
       ...(!request.isAlone && unpacedBytes < neededBytes(plan) && pacedRecovery),
     },
@@ -213,8 +216,12 @@ async function copyBase(
   const { backup, stop } = plan;
   const journalFile = join(folder, journalName);
   const fresh: Journal = {
-    ...{ schema: 1, backup: backup.name, stop: formatLsn(stop.lsn) },
-    ...{ file: 0, bytes: 0, isCopied: false },
+    schema: 1,
+    backup: backup.name,
+    stop: formatLsn(stop.lsn),
+    file: 0,
+    bytes: 0,
+    isCopied: false,
     boot: await readFile("/proc/sys/kernel/random/boot_id", "utf8").catch(() => ""),
   };
   const before = await readJournal(journalFile);

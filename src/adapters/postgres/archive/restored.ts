@@ -125,7 +125,11 @@ export async function stageRestore(order: InPlaceRequest, signal: AbortSignal): 
     to === null ? "the data that the last restore set aside" : `its data of ${new Date(to).toISOString()}`;
   const mark = (phase: Phase, data: string) => {
     const next: Restored = {
-      ...{ schema: 1, request, phase, what, data },
+      schema: 1,
+      request,
+      phase,
+      what,
+      data,
       kept: join(retainedDirectoryIn(stateDir), at),
     };
     return writeDurable(markOf(stateDir), `${JSON.stringify(next)}\n`, account);
@@ -237,7 +241,8 @@ async function recoverKept(
   const server = await ScratchServer.prepare(
     { place: folder, dataDir: data, binaries, account, isOwnData: true, tablespaces, store: order.store },
     {
-      ...{ restore_command: feed.command, recovery_target_timeline: String(control.timeline) },
+      restore_command: feed.command,
+      recovery_target_timeline: String(control.timeline),
       hot_standby: "off",
     },
   );
@@ -304,7 +309,12 @@ export async function activateStagedRestore(
   const incarnation = newIncarnation();
   await file.writeMarker(dataDir, incarnation);
   await file.update({
-    ...{ incarnation, epoch, floor: epoch, role: "primary", sealedBasis: 0, sealedPosition: 0 },
+    incarnation,
+    epoch,
+    floor: epoch,
+    role: "primary",
+    sealedBasis: 0,
+    sealedPosition: 0,
     quorum: { epoch, acknowledgements: 0, standbys: [] },
     unfinished: "",
     isMounted: await isMountPoint(dataDir),

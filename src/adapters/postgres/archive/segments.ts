@@ -64,7 +64,10 @@ export async function segmentsFrom(
       const end = used.at(-1)?.to ?? at;
       if (at < end)
         found.push({
-          ...{ name: segmentName(timeline, at, segmentBytes), begin: at, end, objects: used },
+          name: segmentName(timeline, at, segmentBytes),
+          begin: at,
+          end,
+          objects: used,
           storedAt: Math.max(...used.map(({ storedAt }) => storedAt)),
         });
       if (end < at + segmentBytes) {

@@ -146,7 +146,8 @@ export class WalShipper {
     const id = known ?? idOf(next);
     return {
       upTo: {
-        ...{ timeline: id, position: startOf(next.begin) },
+        timeline: id,
+        position: startOf(next.begin),
         lineage: [...(upTo.lineage ?? []), { id, begin: next.begin }].slice(-lineageMax),
       },
       isComplete: false,
@@ -197,16 +198,16 @@ export class WalShipper {
       },
     );
     const record: ArchivedTimeline = {
-      ...{
-        schema: 1,
-        store: own.conf.store.name,
-        systemId,
-        timeline,
-        ...writer,
-        parent,
-        history,
-      },
-      ...{ segmentBytes, major: own.binaries.major, startedAt: this.#wall() },
+      schema: 1,
+      store: own.conf.store.name,
+      systemId,
+      timeline,
+      ...writer,
+      parent,
+      history,
+      segmentBytes,
+      major: own.binaries.major,
+      startedAt: this.#wall(),
     };
     if (history !== "") await place.put(`wal/${id}/${historyFile}`, Buffer.from(history), signal);
     // `differs`: another agent was first, at another time.

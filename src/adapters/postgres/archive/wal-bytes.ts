@@ -29,8 +29,11 @@ export async function readWal(
     if (name === conf.member.name) continue;
     const within = AbortSignal.any([signal, AbortSignal.timeout(readWithinMs)]);
     const target = {
-      ...{ address, password: server.files.replicatorPassword, database: conf.database },
-      ...{ timeoutMs: connectWithinMs, tls: server.files.replicationTls },
+      address,
+      password: server.files.replicatorPassword,
+      database: conf.database,
+      timeoutMs: connectWithinMs,
+      tls: server.files.replicationTls,
     };
     try {
       const connection = await ReplicationConnection.open(target, "physical", within);
@@ -54,8 +57,11 @@ export async function markPrimary(server: Server, primary: MemberName, signal: A
   const member = conf.store.members.find(({ name }) => name === primary);
   if (member === undefined) throw new Error(`there is no member ${primary}`);
   const target = {
-    ...{ address: member.address, password: server.files.replicatorPassword, database: conf.database },
-    ...{ timeoutMs: connectWithinMs, tls: server.files.replicationTls },
+    address: member.address,
+    password: server.files.replicatorPassword,
+    database: conf.database,
+    timeoutMs: connectWithinMs,
+    tls: server.files.replicationTls,
   };
   const connection = await ReplicationConnection.open(target, "database", signal);
   try {

@@ -129,7 +129,9 @@ function endpointOf(
   };
   const isPlain = entries.length === 1 && discover === null && Object.keys(access).length === 0;
   return {
-    ...{ region, url, healthPath },
+    region,
+    url,
+    healthPath,
     weight: entries.reduce((sum, { weight }) => sum + weight, 0),
     ...(version !== null && { version }),
     ...(!isPlain && { instances: sorted.map(sourceOf), ...access }),
@@ -138,7 +140,9 @@ function endpointOf(
 
 function sourceOf({ url, healthPath, weight, discover, nameservers }: Entry): InstanceSource {
   return {
-    ...{ url, healthPath, weight },
+    url,
+    healthPath,
+    weight,
     ...(discover !== null && { discover }),
     ...(nameservers !== null && { nameservers: nameservers.map(formatAddress) }),
   };

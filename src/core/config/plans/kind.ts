@@ -223,7 +223,9 @@ export function assemblePlan(
     ...(afterFailover && { afterFailover }),
     steps: steps.map(
       ({ name: step, only, together, within, do: act, until, undo, otherwise }): UserStep => ({
-        ...{ name: step, together, do: withPaths(act, baseDir) },
+        name: step,
+        together,
+        do: withPaths(act, baseDir),
         ...(only !== null && { only }),
         ...(within !== null && { withinMs: within }),
         ...(until !== null && { until: until satisfies UserCondition }),

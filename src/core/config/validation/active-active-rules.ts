@@ -113,11 +113,9 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Violation[
   const path = ["metadata", "name"];
   if (taken)
     found.push({
-      ...{
-        draft,
-        path,
-        message: `its regional part is named ${quote(taken.name ?? "")}, which is the name of another data store`,
-      },
+      draft,
+      path,
+      message: `its regional part is named ${quote(taken.name ?? "")}, which is the name of another data store`,
       hint: "give one of them another name",
       first: { draft: taken, path, label: "the other one" },
     });
@@ -131,11 +129,9 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Violation[
   for (const edge of drafts.Edge)
     if (draft.name !== undefined && edge.spec.tcpReads?.[draft.name] !== undefined)
       found.push({
-        ...{
-          draft: edge,
-          path: ["spec", "tcpReads", draft.name],
-          message: `${draft.name} is active-active, so clients read from the member that they write to`,
-        },
+        draft: edge,
+        path: ["spec", "tcpReads", draft.name],
+        message: `${draft.name} is active-active, so clients read from the member that they write to`,
         hint: 'clients read and write at the address in "tcp": remove this one',
       });
   return found;
@@ -148,14 +144,18 @@ function ofTables(draft: Draft<"DataStore">): readonly Violation[] {
     if (short !== name && Object.hasOwn(tables, short))
       return [
         {
-          ...{ draft, path: ["spec", "tables", name], message: `it is the same table as ${quote(short)}` },
+          draft,
+          path: ["spec", "tables", name],
+          message: `it is the same table as ${quote(short)}`,
           hint: "remove one of them",
         },
       ];
     if (rule?.decide != null && rule.rule !== undefined && rule.rule !== "keep-both")
       return [
         {
-          ...{ draft, path: ["spec", "tables", name], message: `"decide" has no meaning with ${rule.rule}` },
+          draft,
+          path: ["spec", "tables", name],
+          message: `"decide" has no meaning with ${rule.rule}`,
           hint: 'remove "decide", or use rule: keep-both',
         },
       ];

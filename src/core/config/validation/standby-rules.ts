@@ -33,7 +33,10 @@ export function standbyViolations({ Region, DataStore, Service, Plan }: Drafts):
       [mode === "hot" && typeof plan === "string", "names a plan", 'remove "plan", or choose "warm"'],
     ] as const;
     const breach = (field: string, message: string, hint: string): Violation => ({
-      ...{ draft, path: ["spec", "standby", field], message, hint },
+      draft,
+      path: ["spec", "standby", field],
+      message,
+      hint,
     });
     const plans = Plan.map(({ name }) => name);
     return [

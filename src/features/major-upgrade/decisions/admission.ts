@@ -33,8 +33,15 @@ export function admit(
   const kept = last?.kept;
   const record: UpgradeRecord = {
     ...body,
-    ...{ schema: 1, action, at: facts.wall, epoch: lease.epoch, primary: lease.holder },
-    ...{ phase: "checking", members: {}, failure: "", kept },
+    schema: 1,
+    action,
+    at: facts.wall,
+    epoch: lease.epoch,
+    primary: lease.holder,
+    phase: "checking",
+    members: {},
+    failure: "",
+    kept,
   };
   if (action === "drop-old") return { ...record, phase: "finishing", kept: undefined };
   if (action === "roll-back")

@@ -90,8 +90,14 @@ test("what an earlier restore has set aside does not undo the last one, which an
   const back = (restoredAt: number) =>
     stageRestore(
       {
-        ...{ member, request: "back", from: null, restoredAt, binDir: "/no/programs", runAs: undefined },
-        ...{ passwords: { admin: "", replicator: "" }, clock: { now: () => 0, wall: () => 0 } },
+        member,
+        request: "back",
+        from: null,
+        restoredAt,
+        binDir: "/no/programs",
+        runAs: undefined,
+        passwords: { admin: "", replicator: "" },
+        clock: { now: () => 0, wall: () => 0 },
         onProgress: () => undefined,
       },
       AbortSignal.timeout(20_000),

@@ -75,7 +75,10 @@ test("SCRATCH-1: archived segments lose the path in any order of reading, and ea
         return segmentOf(wal, Number(name));
       };
       const segments = begins.map((begin) => ({
-        ...{ name: "", begin, end: begin, storedAt: 0 },
+        name: "",
+        begin,
+        end: begin,
+        storedAt: 0,
         objects: [{ stored: String(begin), from: begin, to: begin + segmentBytes }],
       }));
       const confined = new ConfinedWal({ get } as unknown as Objects, segments, segmentBytes);

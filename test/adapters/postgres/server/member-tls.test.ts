@@ -23,8 +23,12 @@ import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
 
 const address = { host: "10.1.0.5", port: 5432 };
 const member: Member = {
-  ...{ name: "pg-north", region: "eu-north", address, gate: address },
-  ...{ dataDir: "/data/o'brien", promotable: true },
+  name: "pg-north",
+  region: "eu-north",
+  address,
+  gate: address,
+  dataDir: "/data/o'brien",
+  promotable: true,
 };
 const upstream = { member: "pg-west", address, epoch: 3 };
 const tls = (isRequired: boolean): MemberTls => ({
@@ -32,7 +36,8 @@ const tls = (isRequired: boolean): MemberTls => ({
   caFile: "/data/authorities.pem",
   crlFile: "/data/revoked.pem",
   retiredCaFile: "/data/retired.pem",
-  ...{ isAnyRevoked: false, hasReplicatorCn: true },
+  isAnyRevoked: false,
+  hasReplicatorCn: true,
   isRequired,
 });
 

@@ -18,8 +18,13 @@ import {
 } from "./world.ts";
 
 export const facts: DrillProgressFacts = {
-  ...{ topology, view, order: crash, boot: "first" },
-  ...{ isInjector: false, elapsedMs: 0, incidents: [] },
+  topology,
+  view,
+  order: crash,
+  boot: "first",
+  isInjector: false,
+  elapsedMs: 0,
+  incidents: [],
 };
 
 const declared = (change: Partial<DataStore>) => ({
@@ -27,7 +32,14 @@ const declared = (change: Partial<DataStore>) => ({
   dataStores: topology.dataStores.map((one) => ({ ...one, ...change }) as DataStore),
 });
 const drain: DrainView = {
-  ...{ service, percent: 100, number: 1, by: "ben", why: "", at: 8000, forMs: 0, staying: [] },
+  service,
+  percent: 100,
+  number: 1,
+  by: "ben",
+  why: "",
+  at: 8000,
+  forMs: 0,
+  staying: [],
 };
 const automatic = { owner: "west", cause: "errors", relapses: 0, failedShare: 1, meanMs: 1 };
 const traffic = (change: Partial<StatusView["traffic"]>): StatusView => ({
@@ -76,9 +88,21 @@ export const admissions: Readonly<
 };
 
 const failover = (t5Writable: number): IncidentRecord => ({
-  ...{ schema: 1, id: "i", kind: "failover", dataStore: store.name, epochBefore: 3, epoch: 4 },
-  ...{ from: "pg-west", to: "pg-central", writtenBy: "central", impactAt: 2000, because: "", steps: [] },
-  ...{ chronicle: { ...emptyTimeline, t5Writable }, status: "declared", redundancy: 1 },
+  schema: 1,
+  id: "i",
+  kind: "failover",
+  dataStore: store.name,
+  epochBefore: 3,
+  epoch: 4,
+  from: "pg-west",
+  to: "pg-central",
+  writtenBy: "central",
+  impactAt: 2000,
+  because: "",
+  steps: [],
+  chronicle: { ...emptyTimeline, t5Writable },
+  status: "declared",
+  redundancy: 1,
 });
 const crashed = { order: { ...crash, injectedAt: 2000 }, view: withStore({ epoch: 4 }) };
 const failing = { order: { ...errors, injectedAt: 2000 }, isInjector: true };

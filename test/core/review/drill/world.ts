@@ -24,13 +24,26 @@ export const topology = topologyWith(0.999, 15_000);
 function memberIn(region: string): MemberView {
   const role = region === "west" ? "primary" : "standby";
   return {
-    ...{ name: `pg-${region}`, region, state: role, role, lagBytes: 0, position: 1, epoch: 3 },
-    ...{ streaming: role === "standby", sealed: false, freePercent: null },
+    name: `pg-${region}`,
+    region,
+    state: role,
+    role,
+    lagBytes: 0,
+    position: 1,
+    epoch: 3,
+    streaming: role === "standby",
+    sealed: false,
+    freePercent: null,
   };
 }
 
 export const store: DataStoreView = {
-  ...{ name: storeName, epoch: 3, phase: "committed", holder: "pg-west", leaseLeftMs: 900, frozen: false },
+  name: storeName,
+  epoch: 3,
+  phase: "committed",
+  holder: "pg-west",
+  leaseLeftMs: 900,
+  frozen: false,
   primary: { member: "pg-west", region: "west" },
   durable: { acknowledgements: 1, standbys: ["pg-central", "pg-east"] },
   members: regions.map(memberIn),
@@ -39,12 +52,20 @@ export const store: DataStoreView = {
 };
 
 export const serviceView: ServiceView = {
-  ...{ name: service, mode: "rw", level: 0, levelName: "", levels: 0, order: null },
+  name: service,
+  mode: "rw",
+  level: 0,
+  levelName: "",
+  levels: 0,
+  order: null,
   targets: regions,
 };
 
 export const view: StatusView = {
-  ...{ ...statusView, region: "west", mode: "auto", requests: [] },
+  ...statusView,
+  region: "west",
+  mode: "auto",
+  requests: [],
   dataStores: [store],
   services: [serviceView],
   regions: regions.map((name) => ({ name, state: "active", agentAlive: true, beatMsAgo: 10, sees: {} })),
@@ -61,9 +82,19 @@ export const withRegion = (name: string, change: Partial<StatusView["regions"][n
 });
 
 export const crash: FaultOrder = {
-  ...{ id: "one", number: 1, region: "west", boot: "first", by: "ada", why: "a test", at: 1000 },
+  id: "one",
+  number: 1,
+  region: "west",
+  boot: "first",
+  by: "ada",
+  why: "a test",
+  at: 1000,
   fault: { kind: "primary-crash", dataStore: storeName, epoch: 3 },
-  ...{ forMs: 60_000, rtoMs: 15_000, injectedAt: null, result: null, ended: null },
+  forMs: 60_000,
+  rtoMs: 15_000,
+  injectedAt: null,
+  result: null,
+  ended: null,
 };
 
 export const errors: FaultOrder = {

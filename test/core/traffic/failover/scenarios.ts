@@ -47,7 +47,9 @@ const heldBy = (brake: EvacuationBlocker, more: Partial<Scenario>): Expectation 
 export const scenarios: Readonly<Record<string, Expectation>> = {
   "a region that fails every request is left": { ...broken, check: leavesWithin(7) },
   "a region that fails a fifth of its requests is left": {
-    ...{ seconds: 20, rate: () => 100, status: fails(0.2, isSick) },
+    seconds: 20,
+    rate: () => 100,
+    status: fails(0.2, isSick),
     check: leavesWithin(10),
   },
   "a region that is ten times slower is left": {
@@ -56,34 +58,44 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     check: leavesWithin(10),
   },
   "a region that is ten times slower is left although its latency has a long tail": {
-    ...{ seconds: 20, rate: () => 100, check: leavesWithin(10) },
+    seconds: 20,
+    rate: () => 100,
+    check: leavesWithin(10),
     latency: (one, usualMs, random) =>
       slows(10, isSick)(one, usualMs) + (random.chance(0.3) ? random.below(300) : 0),
   },
   "a service with fast and slow pages and few requests sends none elsewhere": {
-    ...{ seconds: 600, rate: () => 3, latency: (one, usualMs) => (one.route === 0 ? 30 * usualMs : usualMs) },
+    seconds: 600,
+    rate: () => 3,
+    latency: (one, usualMs) => (one.route === 0 ? 30 * usualMs : usualMs),
     check: (outcome) =>
       assert.deepEqual([outcome.orders, elsewhere(outcome).filter(({ t }) => t > 0)], [[], []]),
   },
   "a region that takes 30 s is left before it responds": {
-    ...{ seconds: 20, latency: slows(1500, isSick) },
+    seconds: 20,
+    latency: slows(1500, isSick),
     check: leavesWithin(10),
   },
   "a region in which four requests of ten hang is left": {
-    ...{ seconds: 20, latency: hangs(0.4, isSick) },
+    seconds: 20,
+    latency: hangs(0.4, isSick),
     check: leavesWithin(10),
   },
   "a region in which one request of ten hangs is left": {
-    ...{ seconds: 30, rate: () => 100, latency: hangs(0.1, isSick) },
+    seconds: 30,
+    rate: () => 100,
+    latency: hangs(0.1, isSick),
     check: leavesWithin(20),
   },
   "a service whose long polls wait in every region sends no request elsewhere": {
-    ...{ seconds: 200, latency: hangs(0.1, () => true) },
+    seconds: 200,
+    latency: hangs(0.1, () => true),
     check: (outcome) =>
       assert.deepEqual([outcome.orders, elsewhere(outcome).filter(({ t }) => t > 30)], [[], []]),
   },
   "requests that begin to hang in all regions move nothing": {
-    ...{ seconds: 120, latency: hangs(0.4, ({ t }) => t >= 0) },
+    seconds: 120,
+    latency: hangs(0.4, ({ t }) => t >= 0),
     check: stays(),
   },
   "a lock moves nothing, although one region fails the requests that wait in the others": {
@@ -101,11 +113,13 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
   },
   "a backlog after a lock moves nothing": { seconds: 60, latency: locked(14, 25), check: stays("backlog") },
   "a backlog of writes after a long lock moves nothing": {
-    ...{ seconds: 96, latency: locked(46, 25, ({ client }) => client % 4 === 0) },
+    seconds: 96,
+    latency: locked(46, 25, ({ client }) => client % 4 === 0),
     check: stays("backlog"),
   },
   "a region that does not recover after a lock is left": {
-    ...{ seconds: 100, latency: locked(15, 1000) },
+    seconds: 100,
+    latency: locked(15, 1000),
     check: leavesWithin(80),
   },
   "a region that hangs is left although the other starts cold": {
@@ -114,7 +128,9 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     check: leavesWithin(15),
   },
   "a quiet region that stops responding is left, and stays away for the hold-down": {
-    ...{ seconds: 100, rate: () => 1.5, latency: (one, usualMs) => (isSick(one) ? 1e6 : 8 * usualMs) },
+    seconds: 100,
+    rate: () => 1.5,
+    latency: (one, usualMs) => (isSick(one) ? 1e6 : 8 * usualMs),
     check: ({ orders }) =>
       assert.deepEqual(
         orders.map(({ percent }) => percent),
@@ -128,16 +144,19 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     check: leavesWithin(50),
   },
   "a region in which two of four routes fail is left": {
-    ...{ seconds: 20, status: fails(1, (one) => isSick(one) && one.route < 2) },
+    seconds: 20,
+    status: fails(1, (one) => isSick(one) && one.route < 2),
     check: leavesWithin(7),
   },
   "a crawler on a failing URL does not hide a region that fails": {
-    ...{ seconds: 70, crawler: { rate: 200, route: 9 } },
+    seconds: 70,
+    crawler: { rate: 200, route: 9 },
     status: (one, random) => (one.route === 9 ? 500 : fails(0.3, (r) => isSick(r) && r.t >= 40)(one, random)),
     check: leavesWithin(65),
   },
   "healthy regions exchange no request": {
-    ...{ seconds: 120, status: fails(0.002, () => true) },
+    seconds: 120,
+    status: fails(0.002, () => true),
     check: (outcome) => assert.deepEqual([outcome.orders, elsewhere(outcome)], [[], []]),
   },
   "a bad release in all regions moves nothing": {
@@ -146,7 +165,8 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     check: stays(),
   },
   "a slow release in all regions moves nothing, and its comparison ends": {
-    ...{ seconds: 120, latency: slows(20, ({ t }) => t >= 0) },
+    seconds: 120,
+    latency: slows(20, ({ t }) => t >= 0),
     check(outcome) {
       stays()(outcome);
       assert.deepEqual(
@@ -156,7 +176,9 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     },
   },
   "a crawler on a URL that fails everywhere sends no user elsewhere": {
-    ...{ seconds: 120, crawler: { rate: 100, route: 0 }, status: fails(1, ({ client }) => client === 1000) },
+    seconds: 120,
+    crawler: { rate: 100, route: 0 },
+    status: fails(1, ({ client }) => client === 1000),
     check(outcome) {
       stays()(outcome);
       assert.deepEqual(
@@ -166,15 +188,14 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     },
   },
   "one client whose requests fail in one region moves nothing": {
-    ...{
-      seconds: 40,
-      crawler: { rate: 20, route: 0 },
-      status: fails(1, (one) => isSick(one) && one.client === 1000),
-    },
+    seconds: 40,
+    crawler: { rate: 20, route: 0 },
+    status: fails(1, (one) => isSick(one) && one.client === 1000),
     check: stays("one-client"),
   },
   "a region in which one busy route fails is left": {
-    ...{ seconds: 40, status: fails(1, (one) => isSick(one) && one.route === 0) },
+    seconds: 40,
+    status: fails(1, (one) => isSick(one) && one.route === 0),
     check: leavesWithin(10),
   },
   "a region whose users come through one proxy is left": {
@@ -229,12 +250,16 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
       ),
   },
   "ten busy minutes in all regions move nothing": {
-    ...{ seconds: 600, rate: (t) => (t < 0 ? 20 : 60), latency: slows(8, ({ t }) => t >= 0) },
+    seconds: 600,
+    rate: (t) => (t < 0 ? 20 : 60),
+    latency: slows(8, ({ t }) => t >= 0),
     status: fails(0.06, ({ t }) => t >= 0),
     check: stays(),
   },
   "ten busy minutes in one region move nothing": {
-    ...{ seconds: 600, rate: (t) => (t < 0 ? 20 : 100), latency: slows(10, isSick) },
+    seconds: 600,
+    rate: (t) => (t < 0 ? 20 : 100),
+    latency: slows(10, isSick),
     check: stays("surge"),
   },
   "a freeze of 3 s moves nothing": {
@@ -243,24 +268,30 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     check: stays(),
   },
   "a database failover moves nothing, although one region reconnects later": {
-    ...{ seconds: 60, isDatabaseDown: (t) => 1 <= t && t < 8 },
+    seconds: 60,
+    isDatabaseDown: (t) => 1 <= t && t < 8,
     status: fails(1, (one) => one.t >= 0 && one.t < (one.region === "west" ? 12 : 3)),
     check: stays(),
   },
   "a region that rejects what another fails is not better": {
-    ...{ seconds: 40, status: (one) => (one.t < 0 ? 200 : one.region === "west" ? 500 : 401) },
+    seconds: 40,
+    status: (one) => (one.t < 0 ? 200 : one.region === "west" ? 500 : 401),
     check: stays(),
   },
   "a region that is twice as slow is not left": {
-    ...{ seconds: 60, latency: (one, usualMs) => (one.t < 0 ? usualMs : one.region === "west" ? 400 : 200) },
+    seconds: 60,
+    latency: (one, usualMs) => (one.t < 0 ? usualMs : one.region === "west" ? 400 : 200),
     check: stays(),
   },
   "errors below the threshold that was set move nothing": {
-    ...{ seconds: 60, rules: { errorRate: 0.5 }, status: fails(0.2, isSick) },
+    seconds: 60,
+    rules: { errorRate: 0.5 },
+    status: fails(0.2, isSick),
     check: stays(),
   },
   "turned off, it sends no request elsewhere": {
-    ...{ ...broken, rules: { enabled: false } },
+    ...broken,
+    rules: { enabled: false },
     check: (outcome) => assert.deepEqual([outcome.orders, elsewhere(outcome)], [[], []]),
   },
   "sovereignty holds a move": heldBy("sovereignty", { brakes: { isNeeded: true } }),
@@ -276,7 +307,8 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
   "mode approve asks first": heldBy("approval", { mode: "approve" }),
   "mode advise only reports": heldBy("advice", { mode: "advise" }),
   "traffic returns in steps after the hold-down": {
-    ...{ seconds: 200, status: fails(1, (one) => isSick(one) && one.t < 30) },
+    seconds: 200,
+    status: fails(1, (one) => isSick(one) && one.t < 30),
     check({ orders }) {
       assert.deepEqual(
         orders.map(({ percent }) => percent),
@@ -286,7 +318,9 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     },
   },
   "a region that stays bad is tried ever more rarely, at a cost below 1 %": {
-    ...{ seconds: 480, rate: () => 100, status: fails(0.2, isSick) },
+    seconds: 480,
+    rate: () => 100,
+    status: fails(0.2, isSick),
     check({ orders, requests }) {
       const starts = orders.filter(({ percent }) => percent === 95).map(({ t }) => t);
       assert.equal(starts.length, 2);
@@ -296,7 +330,8 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     },
   },
   "a region that was always slower gets its traffic back after errors": {
-    ...{ seconds: 200, status: fails(1, (one) => isSick(one) && one.t < 30) },
+    seconds: 200,
+    status: fails(1, (one) => isSick(one) && one.t < 30),
     latency: slows(10, ({ region }) => region === "west"),
     check: ({ orders }) =>
       assert.deepEqual(
@@ -305,7 +340,8 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
       ),
   },
   "a region that stays slow does not get its traffic back": {
-    ...{ seconds: 200, latency: slows(10, isSick) },
+    seconds: 200,
+    latency: slows(10, isSick),
     check: ({ orders }) =>
       assert.deepEqual(
         orders.map(({ percent }) => percent),

@@ -118,7 +118,11 @@ export function play(scenario: Scenario, seed: number, modules: Modules = produc
     const rate = (traffic?.clients.responses ?? 0) / 10;
     usual = modules.surge.afterRate(usual, rate, 1000);
     const facts = {
-      ...{ region: "west", rules, mode: scenario.mode ?? "auto", traffic, probes: null },
+      region: "west",
+      rules,
+      mode: scenario.mode ?? "auto",
+      traffic,
+      probes: null,
       databaseCalmMs: now - calmSince,
       primaryDistanceMs: scenario.primaryDistanceMs ?? 0,
     };

@@ -35,7 +35,9 @@ function topologyWith(text: string): Topology {
 }
 
 const factsOf = (topology: Topology, dead: readonly string[] = []) => ({
-  ...{ topology, view: seen({ dead }), past: {} },
+  topology,
+  view: seen({ dead }),
+  past: {},
   whyNoDrain: () => "",
 });
 
@@ -102,7 +104,11 @@ test("a second endpoint of a region waits for its version to be tried, and a pla
   assert.deepEqual(placesOf(service?.versions), ["west"]);
   const { steps } = expandPlan(factsOf(compiled.topology), "deploy west") ?? assert.fail();
   assert.deepEqual(steps[0]?.act, {
-    ...{ kind: "drain", region: "west", service: "orders", percent: 10, version: "2.10" },
+    kind: "drain",
+    region: "west",
+    service: "orders",
+    percent: 10,
+    version: "2.10",
   });
   assert.match(
     viewPlan(factsOf(compiled.topology), { name: "deploy west", region: "west", effects: [], steps }).steps[0]

@@ -12,7 +12,9 @@ const there = { region: "west", service: topology.services[0]?.name ?? "" };
 const withinMs = 60_000;
 const steps = inSequence([
   {
-    ...{ id: "bake", otherwise: "undo", withinMs },
+    id: "bake",
+    otherwise: "undo",
+    withinMs,
     act: { kind: "wait", for: { kind: "sound", ...there, requests: 50, worseBy: 0.01, forMs: 10_000 } },
   },
   { id: "all", act: { kind: "drain", ...there, version: "2" } },
@@ -20,8 +22,20 @@ const steps = inSequence([
 
 function runWith(bake: "ordered" | "done"): Run {
   return {
-    ...{ schema: 1, request: "a", writes: 1, id: "r1", plan: "deploy west", region: "west", now: "planned" },
-    ...{ by: "lead", why: "", at: 1, steps, answers: [], isBack: false, ended: null },
+    schema: 1,
+    request: "a",
+    writes: 1,
+    id: "r1",
+    plan: "deploy west",
+    region: "west",
+    now: "planned",
+    by: "lead",
+    why: "",
+    at: 1,
+    steps,
+    answers: [],
+    isBack: false,
+    ended: null,
     progress: { bake: { state: bake, by: "east/1", tries: 1, at: 1, because: "" } },
   };
 }
@@ -29,8 +43,15 @@ function runWith(bake: "ordered" | "done"): Run {
 /** The run after all that one agent writes. `measured`: what its comparison says; null: it has none. */
 function after(run: Run, sights: Seen, measured: string | null, seenForMs = 0): Run {
   const facts: RunFacts = {
-    ...{ self: "west/1", wall: 1, view: seen(sights), isGone: () => false, isRunningHere: () => false },
-    ...{ whyNotHere: () => "", whyNot: () => measured, isHopeless: () => false, seenForMs: () => seenForMs },
+    self: "west/1",
+    wall: 1,
+    view: seen(sights),
+    isGone: () => false,
+    isRunningHere: () => false,
+    whyNotHere: () => "",
+    whyNot: () => measured,
+    isHopeless: () => false,
+    seenForMs: () => seenForMs,
   };
   for (let now = run, moves = 0; moves < 20; moves++) {
     const move = nextMove(now, facts);

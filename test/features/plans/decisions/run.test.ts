@@ -45,19 +45,21 @@ const steps: readonly PlanStep[] = leave.map((step) =>
 
 function runOf(given: readonly PlanStep[] = steps): Run {
   return {
-    ...{
-      schema: 1,
-      request: "a",
-      writes: 1,
-      id: "r1",
-      plan: "leave west",
-      region: "west",
-      now: "planned",
-      by: "lead",
-      why: "",
-      at: 1,
-    },
-    ...{ steps: given, progress: {}, answers: [], isBack: false, ended: null },
+    schema: 1,
+    request: "a",
+    writes: 1,
+    id: "r1",
+    plan: "leave west",
+    region: "west",
+    now: "planned",
+    by: "lead",
+    why: "",
+    at: 1,
+    steps: given,
+    progress: {},
+    answers: [],
+    isBack: false,
+    ended: null,
   };
 }
 
@@ -81,15 +83,15 @@ class World {
 
   facts(region: string): RunFacts {
     return {
-      ...{ self: this.name(region), wall: 1, view: seen(this.sights) },
+      self: this.name(region),
+      wall: 1,
+      view: seen(this.sights),
       isGone: (by) => this.dead.has(by.split("/")[0] ?? "") || this.name(by.split("/")[0] ?? "") !== by,
       isRunningHere: (id) => this.inHand.has(`${this.name(region)} ${id}`),
-      ...{
-        whyNotHere: () => "",
-        whyNot: () => this.comparison,
-        isHopeless: () => this.comparison !== "",
-        seenForMs: () => 60_000,
-      },
+      whyNotHere: () => "",
+      whyNot: () => this.comparison,
+      isHopeless: () => this.comparison !== "",
+      seenForMs: () => 60_000,
     };
   }
 
@@ -336,7 +338,10 @@ test("a new version is compared, and taken back by itself when it is worse: the 
 
 test("a step that fails takes everything back if its author wants that", () => {
   const deploy: PlanStep = {
-    ...{ id: "deploy", after: [], act: command("new", true), otherwise: "undo" },
+    id: "deploy",
+    after: [],
+    act: command("new", true),
+    otherwise: "undo",
     undo: { kind: "command", run: "old", region: null, repeatable: true },
   };
   const world = new World();

@@ -21,16 +21,29 @@ export function seen(sights: Seen): StatusView {
   const { leader = "west", dead = [], drained = {}, followed = drained, trial } = sights;
   const members = names.map(
     (region): MemberView => ({
-      ...{ name: `pg-${region}`, region, state: region === leader ? "primary" : "standby" },
-      ...{ role: region === leader ? "primary" : "standby", lagBytes: 0, position: 1, epoch: 3 },
-      ...{ streaming: region !== leader && !dead.includes(region), sealed: false, freePercent: null },
+      name: `pg-${region}`,
+      region,
+      state: region === leader ? "primary" : "standby",
+      role: region === leader ? "primary" : "standby",
+      lagBytes: 0,
+      position: 1,
+      epoch: 3,
+      streaming: region !== leader && !dead.includes(region),
+      sealed: false,
+      freePercent: null,
     }),
   );
   const next = names.find((region) => region !== leader && !dead.includes(region)) ?? null;
   const store: DataStoreView = {
-    ...{ name: storeName, epoch: 3, phase: leader === null ? "vacant" : "committed" },
+    name: storeName,
+    epoch: 3,
+    phase: leader === null ? "vacant" : "committed",
     primary: leader === null ? null : { member: `pg-${leader}`, region: leader },
-    ...{ holder: `pg-${leader}`, leaseLeftMs: 900, frozen: false, members, holding: "" },
+    holder: `pg-${leader}`,
+    leaseLeftMs: 900,
+    frozen: false,
+    members,
+    holding: "",
     durable: {
       acknowledgements: 1,
       standbys: members.flatMap(({ role, name }) => (role === "standby" ? [name] : [])),
@@ -43,24 +56,45 @@ export function seen(sights: Seen): StatusView {
   };
   const order = { percent: 100, by: "lead", why: "a test", at: 1, forMs: 0 };
   const tried = {
-    ...{ ...order, number: 1, service: topology.services[0]?.name ?? "", staying: [] },
-    ...{ percent: 10, version: "2", ...(trial === "paused" && { isPaused: true }) },
+    ...order,
+    number: 1,
+    service: topology.services[0]?.name ?? "",
+    staying: [],
+    percent: 10,
+    version: "2",
+    ...(trial === "paused" && { isPaused: true }),
   };
   const regions = names.map(
     (name): RegionView => ({
-      ...{ name, state: drained[name] ? "drained" : "active", agentAlive: !dead.includes(name) },
-      ...{ beatMsAgo: 10, sees: {} },
+      name,
+      state: drained[name] ? "drained" : "active",
+      agentAlive: !dead.includes(name),
+      beatMsAgo: 10,
+      sees: {},
       ...(drained[name] && { drains: [{ ...order, number: drained[name], service: null, staying: [] }] }),
       ...(trial && name === "west" && { drains: [tried] }),
     }),
   );
   const services = topology.services.map(({ name }) => ({
-    ...{ name, mode: "rw" as const, level: 0, levelName: "", levels: 0, order: null },
+    name,
+    mode: "rw" as const,
+    level: 0,
+    levelName: "",
+    levels: 0,
+    order: null,
     targets: names.filter((region) => !drained[region] && !dead.includes(region)),
   }));
   return {
-    ...{ topology: "shop", mode: "auto", profile: "fast", region: "central", storeSeenMsAgo: 12 },
-    ...{ servedBy: "", requests: [], dataStores: [store], regions, services },
+    topology: "shop",
+    mode: "auto",
+    profile: "fast",
+    region: "central",
+    storeSeenMsAgo: 12,
+    servedBy: "",
+    requests: [],
+    dataStores: [store],
+    regions,
+    services,
     routing: { generation: 1, epoch: 3, because: "", waitsFor: [], drains: followed },
   };
 }

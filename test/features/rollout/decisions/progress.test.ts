@@ -189,7 +189,9 @@ test("a lease profile that no digest tells apart reaches the regions all the sam
   const [before, next] = ["balanced", "fitted"].map((profile) => ({ ...stored(1, "same"), profile }));
   const wants = (record: Partial<RolloutRecord>, profile: string) =>
     wantedIn({ ...rollout, before, next, ...record } as RolloutRecord, "east", {
-      ...{ digest: "same", profile, overrides: null },
+      digest: "same",
+      profile,
+      overrides: null,
     })?.profile;
   assert.deepEqual([wants({}, "balanced"), wants({}, "fitted")], ["fitted", undefined]);
   const ended = { how: "taken-back", because: "", at: 0 } as const;

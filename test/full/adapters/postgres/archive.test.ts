@@ -157,13 +157,14 @@ for (const { name, binDir } of places)
     const clock = { now: () => performance.now(), wall: () => Date.now() };
     const base = await takeArchivedBase(
       {
-        ...{ place, store: lab.store, region: "region-1", password: secrets.replicator },
-        ...{
-          walFrom: upTo.position - (upTo.position % (4 * 2 ** 20)),
-          clock,
-          by: "test",
-          onProgress: () => undefined,
-        },
+        place,
+        store: lab.store,
+        region: "region-1",
+        password: secrets.replicator,
+        walFrom: upTo.position - (upTo.position % (4 * 2 ** 20)),
+        clock,
+        by: "test",
+        onProgress: () => undefined,
       },
       within(60_000),
     );

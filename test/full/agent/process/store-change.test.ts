@@ -41,8 +41,20 @@ async function settle(now: Topology, secretsDir: string): Promise<void> {
   const store = await openMarkedStore(now, secretsDir, 5000);
   const stored = { number: 1, digest: now.digest, packed: "", keyId: "", signature: "" };
   const record: RolloutRecord = {
-    ...{ schema: 1, next: stored, before: stored, by: "ann", why: "", at: 0, regions: [], reached: 0 },
-    ...{ isWell: true, known: [], wellForMs: 0, silentMs: 0, confirmWithinMs: 0, confirmedBy: "" },
+    schema: 1,
+    next: stored,
+    before: stored,
+    by: "ann",
+    why: "",
+    at: 0,
+    regions: [],
+    reached: 0,
+    isWell: true,
+    known: [],
+    wellForMs: 0,
+    silentMs: 0,
+    confirmWithinMs: 0,
+    confirmedBy: "",
     ended: { how: "kept", because: "", at: 0 },
   };
   try {

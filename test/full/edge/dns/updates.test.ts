@@ -111,7 +111,9 @@ for (const [name, program, start] of [
     const zone = originOf({ domain: "example.com" });
     const writer = () =>
       new DynamicUpdates({
-        ...{ server: { host: "127.0.0.1", port: server.port }, zone, key },
+        server: { host: "127.0.0.1", port: server.port },
+        zone,
+        key,
         names: serviceNamesOf(plan),
       });
     const wanted = (generation: number, ...regions: readonly string[]) => {

@@ -24,7 +24,10 @@ test("rows, tokens and passwords pass between regions in clear text before TLS, 
   const lab = await startLab({
     topology: { profile: "balanced", witness: false, replication: "synchronous", rpo: 1000 },
     links: { delay: 0, jitter: 0, lossPercent: 0, rateMbit: 0 },
-    ...{ disks: null, withClocks: false, withNames: false, rtoMs: 60_000 },
+    disks: null,
+    withClocks: false,
+    withNames: false,
+    rtoMs: 60_000,
     say: (text) => context.diagnostic(text),
     compile(text, file) {
       const compiled = compileTopology({ text, file, baseDir: "/" }, digest);

@@ -168,7 +168,9 @@ test("a certificate that is renewed while the store is open is shown from then o
     const access = await openAccess(() => readEtcdSecrets(secrets));
     // A write that comes late is unknown, and this is about certificates.
     const store = await openEtcdStore({
-      ...{ endpoints: cluster.endpoints, topology: "t", access },
+      endpoints: cluster.endpoints,
+      topology: "t",
+      access,
       callTimeoutMs: 5000,
     });
     const [member] = cluster.members;

@@ -21,7 +21,9 @@ async function openCopy(
   note: (text: string) => void = () => undefined,
 ): Promise<Database> {
   return openWalCopy({
-    ...{ walCopy: { ...walCopy, folder: join(root, "wal") }, dataStore: "orders-db", secrets },
+    walCopy: { ...walCopy, folder: join(root, "wal") },
+    dataStore: "orders-db",
+    secrets,
     trust: new LiveTrust(null),
     neededFrom: () => neededFrom,
     note,
@@ -215,8 +217,12 @@ test("a copy that follows nobody yet does not ask what members need: its agent m
   const now = performance.now() + 60_000;
   t.mock.method(performance, "now", () => now);
   const copy = await openWalCopy({
-    ...{ walCopy: { ...walCopy, folder: join(lab.root, "wal") }, dataStore: "orders-db", secrets },
-    ...{ trust: new LiveTrust(null), neededFrom: () => assert.fail("it was asked"), note: () => undefined },
+    walCopy: { ...walCopy, folder: join(lab.root, "wal") },
+    dataStore: "orders-db",
+    secrets,
+    trust: new LiveTrust(null),
+    neededFrom: () => assert.fail("it was asked"),
+    note: () => undefined,
   });
   assert.equal((await copy.inspect(100)).state, "absent");
   await copy.close();

@@ -91,7 +91,10 @@ test("each day every agent learns of a command that no host allows, or not the o
   const store = await openSharedStore(root);
   t.after(() => store.close());
   const command = (run: string, region: string | null): UserAction => ({
-    ...{ kind: "command", run, region, repeatable: false },
+    kind: "command",
+    run,
+    region,
+    repeatable: false,
   });
   const topology = withSteps({ anywhere: command("scale", null), there: command("stop", "east") });
   const allow = (region: string, ...names: readonly string[]) => {

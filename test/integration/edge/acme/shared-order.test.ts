@@ -37,11 +37,9 @@ async function startCa(t: TestContext, edges: number, late: "refused" | "accepte
   const gates = { challenge: gate(edges), finalize: gate(edges) };
   const orderOf = (id: number) => ({
     status: orders[id] ? "valid" : isAuthorized ? "ready" : "pending",
-    ...{
-      authorizations: [`${origin}/authz`],
-      finalize: `${origin}/finalize/${id}`,
-      certificate: `${origin}/cert/${id}`,
-    },
+    authorizations: [`${origin}/authz`],
+    finalize: `${origin}/finalize/${id}`,
+    certificate: `${origin}/cert/${id}`,
   });
   const handle = async (
     step: string,

@@ -14,7 +14,10 @@ test("a gate serves readers until its agent's deadline, and closes them before i
   await using postgres = await startPostgres();
   const to = { host: "127.0.0.1", port: postgres.port };
   const gates = ["pg-west", "pg-east"].map((member) => ({
-    ...{ member, dataStore: "orders-db", listen: { host: "127.0.0.1", port: 0 }, target: to },
+    member,
+    dataStore: "orders-db",
+    listen: { host: "127.0.0.1", port: 0 },
+    target: to,
   }));
   await using standby = await startHere(edgeConfig(state.path, { gates }));
   const url = new URL(standby.admin);

@@ -38,8 +38,11 @@ const onProgress = () => undefined;
 const refused = { code: "HOLDFAST_RESTORE_IMPOSSIBLE" };
 
 const loginTo = ({ dataDir, address }: Member, database = "shop"): Login => ({
-  ...{ host: join(`${dataDir}.holdfast`, "socket"), port: address.port },
-  ...{ user: "holdfast", password: secrets.admin, database },
+  host: join(`${dataDir}.holdfast`, "socket"),
+  port: address.port,
+  user: "holdfast",
+  password: secrets.admin,
+  database,
 });
 
 async function run(login: Login, text: string): Promise<readonly unknown[]> {

@@ -100,8 +100,13 @@ test("a standby switches to TLS, another is seeded over TLS, and a revoked one r
   await writing;
 
   const request = {
-    ...{ folder: join(lab.root, "backups"), topology: "lab", store: lab.store, region: "region-1" },
-    ...{ password: secrets.replicator, by: "a test", say: () => undefined },
+    folder: join(lab.root, "backups"),
+    topology: "lab",
+    store: lab.store,
+    region: "region-1",
+    password: secrets.replicator,
+    by: "a test",
+    say: () => undefined,
     clock: { now: () => performance.now(), wall: () => Date.now() },
   };
   await assert.rejects(takeBackup(request, within(20_000)), /no encryption/);

@@ -29,7 +29,9 @@ test("a connection is closed only if the issuing CA has revoked its certificate"
 
   const client = new Client({
     ...lab.member("pg-a").address,
-    ...{ user: "app", password: secrets.app, database: "orders" },
+    user: "app",
+    password: secrets.app,
+    database: "orders",
     ssl: { cert: certificate, key, rejectUnauthorized: false },
   });
   let isEnded = false;
