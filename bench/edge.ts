@@ -5,7 +5,7 @@
  * Needs haproxy, nginx, wrk and taskset (scripts/install-test-parts.sh), and a package registry for `bench/packages`
  * (`--without-packages` leaves those out). Rounds alternate between the proxies, and the median counts. It also prints the CPU time
  * per request, which is more reliable when the load generator's core is the limit, or when the machine is busy with other things.
- * Exits 1 when a target is missed. How soon traffic shifts: `npm run bench -- shift`.
+ * Exits 1 when a target is missed.
  *
  * With `--telemetry` it compares our edge with itself instead: without spans, metrics by OTLP and the access log, and with each of
  * them (`--kinds spans,metrics,log,all`). With `--tls`: plain text compared with mutual TLS between processes, and HTTPS for clients,

@@ -98,7 +98,7 @@ function troublesOf(view: StatusView): readonly string[] {
   return [...pages.map(({ text }) => text), ...open.map(({ name }) => `nobody can take ${name} over`)];
 }
 
-/** On an idle machine it takes less than 5 s (`npm run bench -- paging`). Tests run beside others. */
+/** On an idle machine it takes less than 5 s. Tests run beside others. */
 const pagedWithinMs = 8_000;
 /** Long enough for the message of an agent that does not know of the first. */
 const calmMs = 4_000;

@@ -43,7 +43,7 @@ test("a number that is none, and a file that is not there, are told with the fla
   // Before anything is started that would be left behind.
   for (const [name, flag] of [
     ["fuzz", "minutes"],
-    ["shift", "services"],
+    ["footprint", "seconds"],
   ] as const) {
     const { status, stderr } = bench(name, `--${flag}=many`);
     assert.equal(status, 2, stderr);

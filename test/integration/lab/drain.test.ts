@@ -128,7 +128,7 @@ test("under load a region is drained, taken out, and brought back: nothing is lo
   const direct = demo.state.members.find((member) => member.region === region)?.direct ?? "";
   const { requests, violations, problems } = judgeRun(history, await readOrders(direct, "drain"), []);
   assert.deepEqual(violations, []);
-  // What a machine without a core to spare answers too late proves nothing: `npm run bench -- drain` counts it, and how long writes pause.
+  // Late responses on a machine without a spare core prove nothing.
   if (problems.length === 0) assert.deepEqual(requests.failures.safe, {});
 });
 

@@ -1,4 +1,4 @@
-/** The storage probe and the test commit on a real primary. `bench/storage.ts` and the disk scenarios freeze real volumes. */
+/** The storage probe and the test commit on a real primary. The disk scenarios freeze real volumes. */
 import assert from "node:assert/strict";
 import { readdirSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
