@@ -118,9 +118,10 @@ function runsOf(file: string): readonly Figures[] {
     const saved = JSON.parse(readFileSync(file, "utf8")) as Partial<Report>;
     const { runs, roundTripMs: measuredAt = 0 } = saved;
     if (measuredAt !== roundTripMs) refuse(`--with ${file}: it was measured with --distance ${measuredAt}`);
-    if (runs && saved.versions?.Holdfast !== version)
-      refuse(`--with ${file}: it was not measured on ${version}`);
-    return runs ?? refuse(`--with ${file}: it has no "runs"; it takes what --json or --write-docs wrote`);
+    if (!runs) return refuse(`--with ${file}: it has no "runs"; it takes what --json or --write-docs wrote`);
+    if (saved.versions?.Holdfast === version) return runs;
+    console.error(`--with ${file}: keeping only the peers' runs, because it was not measured on ${version}`);
+    return runs.filter(({ system }) => !system.startsWith("holdfast-"));
   } catch (error) {
     return refuse(`--with ${file}: ${error instanceof Error ? error.message : String(error)}`);
   }

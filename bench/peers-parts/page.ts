@@ -70,7 +70,7 @@ ${daysOf(report.runs)}; ${report.machine}; load average ${Math.min(...loads).toF
     .map(([name, version]) => `${name} ${version}`)
     .join(
       ", ",
-    )}.${rows.some(({ runs }) => runs < fewRuns) ? ` **Fewer than ${fewRuns} runs a row in places, and a machine with other work if the load says so: a look, not a measurement.**` : ""}
+    )}.${rows.some(({ runs }) => runs < fewRuns) ? ` **Rows with fewer than ${fewRuns} runs are only indicative.**` : ""}
 
 ## Write gap
 
