@@ -72,7 +72,7 @@ async function start(folder: string): Promise<Demo> {
     rates: { orders: 0, reads: 0 },
     version: "bench",
     ...(name && { compile: withPlainService(name) }),
-    say: console.error,
+    reportProgress: console.error,
     signal,
   });
 }

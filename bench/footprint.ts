@@ -85,7 +85,7 @@ for (const stores of values.stores.split(",").map((text) => numberFlag("stores",
 if (!values["without-patroni"]) {
   const signal = new AbortController().signal;
   const system = await patroni({ pace: "default", mode: "synchronous" }).start({
-    say: (text) => console.error(text),
+    reportProgress: (text) => console.error(text),
     signal,
   });
   try {

@@ -151,7 +151,7 @@ async function measure(system: RunningSystem, { name, place, fault }: (typeof ca
 
 const results = [];
 for (const one of cases) {
-  const system = await one.system.start({ roundTripMs, say: () => undefined, signal });
+  const system = await one.system.start({ roundTripMs, reportProgress: () => undefined, signal });
   try {
     results.push(await measure(system, one));
     console.log(JSON.stringify(results.at(-1)));

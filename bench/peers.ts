@@ -68,7 +68,7 @@ const stopping = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
   process.on(signal, () => stopping.abort(new Error(`ended by ${signal}`)));
 const startedAt = performance.now();
-const say = (text: string) =>
+const reportProgress = (text: string) =>
   console.error(`${((performance.now() - startedAt) / 1000).toFixed(1).padStart(7)} s  ${text}`);
 
 const evidenceFolder = values.evidence ?? null;
@@ -84,7 +84,7 @@ for (let round = 1; round <= runs; round++)
     for (const system of chosen) {
       if (isOver()) break;
       if (round <= countOf(system.name, fault)) continue;
-      say(`--- ${fault}, ${system.name}, round ${round} of ${runs}`);
+      reportProgress(`--- ${fault}, ${system.name}, round ${round} of ${runs}`);
       try {
         const figures = await measure({
           system,
@@ -92,16 +92,16 @@ for (let round = 1; round <= runs; round++)
           round,
           roundTripMs,
           evidenceFolder,
-          say,
+          reportProgress,
           signal: stopping.signal,
         });
         all.push(figures);
-        say(lineOf(figures));
+        reportProgress(lineOf(figures));
         keep();
       } catch (error) {
         if (stopping.signal.aborted) break;
         failed++;
-        say(`NOT MEASURED: ${error instanceof Error ? error.message : String(error)}`);
+        reportProgress(`NOT MEASURED: ${error instanceof Error ? error.message : String(error)}`);
       }
     }
 const report = keep();

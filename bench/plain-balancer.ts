@@ -89,7 +89,7 @@ async function measure(): Promise<boolean> {
     rates: { orders: 0, reads: 0 },
     version: "bench",
     compile: withSite,
-    say: console.error,
+    reportProgress: console.error,
     signal,
   });
   stack.defer(() => demo.close());

@@ -49,7 +49,7 @@ if (profile !== "fast" && profile !== "balanced" && profile !== "none")
   refuse(`--profile is fast, balanced or none, not ${profile}`);
 
 const begun = performance.now();
-const say = (text: string) =>
+const reportProgress = (text: string) =>
   console.log(`${((performance.now() - begun) / 1000).toFixed(1).padStart(6)} s  ${text}`);
 const rates = { ordersPerSecond: 20, readsPerSecond: 40 };
 const problems: string[] = [];
@@ -77,7 +77,7 @@ const system = new MixedSystem(layout, compiled.topology, stopping.signal);
 const [first, second, third] = layout.regions as [RegionLayout, RegionLayout, RegionLayout];
 
 try {
-  say(`three regions of ${before.version} start in ${root}, with ${store}`);
+  reportProgress(`three regions of ${before.version} start in ${root}, with ${store}`);
   await system.start(before);
   await warmUp();
   await underLoad("first", async () => {
@@ -127,16 +127,16 @@ process.exitCode = stopping.signal.aborted ? 130 : problems.length > 0 ? 1 : 0;
 async function lose(): Promise<void> {
   const work = async () => {
     const lost = system.primary;
-    say(`the region of the primary is lost: ${lost.name}`);
+    reportProgress(`the region of the primary is lost: ${lost.name}`);
     await system.killAndReturn(lost);
-    say(`${lost.name} is back`);
+    reportProgress(`${lost.name} is back`);
   };
   await underLoad("loss", work, true);
 }
 
 async function bring(region: RegionLayout, version: Checkout): Promise<void> {
   await system.replace(region, version);
-  say(`${region.name} is on ${version.version}; ${system.primary.name} leads`);
+  reportProgress(`${region.name} is on ${version.version}; ${system.primary.name} leads`);
 }
 
 /** As the new version's command says. */
@@ -158,7 +158,7 @@ async function maintain(): Promise<void> {
 
 async function expectCode(expected: number, command: string, ...args: readonly string[]): Promise<void> {
   const { code, output } = await system.askWith(now, command, ...args);
-  say(`  ${output}`);
+  reportProgress(`  ${output}`);
   if (code !== expected) problems.push(`${command} ends with ${code} instead of ${expected}: ${output}`);
 }
 
@@ -170,7 +170,7 @@ async function expectMixed(isMixed: boolean): Promise<void> {
     const { code, output } = await system.ask(region, "status");
     if (code !== 0) problems.push(`status in ${region.name} ends with ${code}: ${output}`);
     const told = output.split("\n").find((line) => line.includes("not finished"));
-    if (told) say(`  ${region.name}: ${told.trim()}`);
+    if (told) reportProgress(`  ${region.name}: ${told.trim()}`);
     const isNew = system.versionOf(region) === now;
     if (isNew && (told !== undefined) !== isMixed)
       problems.push(`status in ${region.name} ${isMixed ? "does not show" : "shows"} a half-done upgrade`);
@@ -205,7 +205,7 @@ async function underLoad(run: string, work: () => Promise<void>, isLoss = false)
   await work();
   const direct = system.databaseUrl(system.primary.ports.postgres);
   const sql = await writer.stop(direct);
-  say(
+  reportProgress(
     `${run}: ${sql.acknowledged} rows over SQL, longest wait ${Math.round(sql.longestWaitMs)} ms, sent again: ${JSON.stringify(sql.repeated)}`,
   );
   if (sql.lost > 0) problems.push(`${run}: ${sql.lost} rows were acknowledged and are not there`);
@@ -213,7 +213,7 @@ async function underLoad(run: string, work: () => Promise<void>, isLoss = false)
   const stored = await readOrders(direct, run);
   const { requests, lost, orders, violations, problems: void_ } = judgeRun(history, stored, []);
   const { total, safeFailed, unsafeFailed, held, longestWaitMs, failures } = requests;
-  say(
+  reportProgress(
     `${run}: ${total} requests, ${safeFailed + unsafeFailed} failed, ${held} held, longest wait ${Math.round(longestWaitMs)} ms; ${JSON.stringify(orders)}, lost ${JSON.stringify(lost)}`,
   );
   steps.push({ run, sql, requests, orders, lost });

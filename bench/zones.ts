@@ -49,7 +49,8 @@ if (survive !== "zone" && survive !== "region") refuse(`--survive is zone or reg
 for (const step of steps) if (!stepNames.includes(step)) refuse(`unknown step ${step}`);
 for (const missing of missingForNetworks()) refuse(missing);
 
-const say = (text: string) => console.log(`${(performance.now() / 1000).toFixed(0).padStart(4)} s  ${text}`);
+const reportProgress = (text: string) =>
+  console.log(`${(performance.now() / 1000).toFixed(0).padStart(4)} s  ${text}`);
 const results: object[] = [];
 const problems: string[] = [];
 using site = new Installation([...west, ...east, "north"]);
@@ -64,7 +65,7 @@ for (const step of steps) {
   }
   const result = faults[step] ? await inject(step) : await commitLatencies(site);
   if (step === "latency-bare") await setContinuity(true);
-  say(`${step}: ${JSON.stringify(result)}`);
+  reportProgress(`${step}: ${JSON.stringify(result)}`);
   results.push({ step, ...result });
 }
 await site.untilHealthy("east");
@@ -90,7 +91,7 @@ async function install(): Promise<void> {
   await site.init();
   for (const host of ["east", "north"]) await site.join("west", host);
   await Promise.all(["west-b", "west-c", "east-b"].map((host) => site.join("west", host)));
-  say("six hosts have joined");
+  reportProgress("six hosts have joined");
 }
 
 function setContinuity(sessionContinuity: boolean): Promise<unknown> {

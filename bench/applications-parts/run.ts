@@ -51,8 +51,15 @@ export class Run {
     const [port = 0] = await findFreePorts(1);
     const dev = await Dev.start({
       command: ["env", `USER_PASSWORD=${password}`, "sh", script, location],
-      ...{ folder, port, signal, own: null, healthPath: null },
-      ...{ dumps: [], requests: [], headers: {}, perSecond: 0 },
+      folder,
+      port,
+      signal,
+      own: null,
+      healthPath: null,
+      dumps: [],
+      requests: [],
+      headers: {},
+      perSecond: 0,
       report: (text) => console.error(`${name}: ${text}`),
       show: () => undefined,
     });

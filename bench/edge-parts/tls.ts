@@ -1,7 +1,7 @@
 /** What TLS costs an edge: a certificate towards other processes, which no request of a client needs, and HTTPS for clients, beside HAProxy. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { issueLeaf, makeAuthority } from "../../src/adapters/system/certificate-authority.ts";
+import { createCa, issueLeaf } from "../../src/adapters/system/certificate-authority.ts";
 import { makeCertificate } from "../../test/edge/parts/certificates.ts";
 import { benchTable, startEdge } from "../parts/edge.ts";
 import { type Compared, measureInTurn, type Subject } from "./in-turn.ts";
@@ -16,7 +16,7 @@ export async function measureTls(
   const { certFile, keyFile } = makeCertificate(folder, "clients", ["localhost"]);
   const pemFile = join(folder, "both.pem");
   writeFileSync(pemFile, readFileSync(certFile, "utf8") + readFileSync(keyFile, "utf8"));
-  const authority = await makeAuthority("bench");
+  const authority = await createCa("bench");
   const identity = { topology: "bench", region: "west", role: "edge", name: "edge-west" } as const;
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] }, Date.now());
   const first = { leaf: key + certificate, authorities: authority.certificate, revoked: "" };

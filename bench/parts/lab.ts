@@ -24,7 +24,10 @@ export async function startBenchLab(
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => stop.abort());
   const lab = await startLab({
     topology: {
-      ...{ profile, witness, replication: "synchronous", rpo: 1000 },
+      profile,
+      witness,
+      replication: "synchronous",
+      rpo: 1000,
       ...(profile === "fitted" && { delays: measuredMs }),
     },
     links: { delay, jitter: 0, lossPercent: 0, rateMbit: 0 },
@@ -32,7 +35,7 @@ export async function startBenchLab(
     withClocks: false,
     withNames: false,
     rtoMs: 60_000,
-    say: (text) => console.error(text),
+    reportProgress: (text) => console.error(text),
     compile(written, file) {
       const text = edit(written, file);
       const compiled = compileTopology({ text, file, baseDir: "/" }, digest);

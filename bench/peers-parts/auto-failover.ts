@@ -48,7 +48,7 @@ export function autoFailover(settings: AutoFailoverSettings): System {
 
 async function start(
   settings: AutoFailoverSettings,
-  { say, signal, roundTripMs = 0 }: Surroundings,
+  { reportProgress, signal, roundTripMs = 0 }: Surroundings,
 ): Promise<RunningSystem> {
   const { pace, replication } = settings;
   const lab = new PeerLab();
@@ -61,7 +61,7 @@ async function start(
     addMonitor(lab, third, pace).start();
     await untilRow(monitorUrl, "SELECT 1", signal);
     for (const region of lab.regions) {
-      say(`pg_auto_failover makes ${region.member}`);
+      reportProgress(`pg_auto_failover makes ${region.member}`);
       addMember(lab, region, monitorUrl, settings).start();
       await untilRow(
         monitorUrl,

@@ -37,7 +37,7 @@ export function holdfast(settings: HoldfastSettings): System {
 
 async function start(
   { profile, replication, withDefaults = false, witness = false, seedMegabytesPerSecond }: HoldfastSettings,
-  { say, signal, roundTripMs = 0 }: Surroundings,
+  { reportProgress, signal, roundTripMs = 0 }: Surroundings,
 ): Promise<RunningSystem> {
   // The PostgreSQL of the peers, or its speed would be compared as well.
   process.env.HOLDFAST_PG_BIN = postgresPrograms;
@@ -50,7 +50,7 @@ async function start(
     withClocks: false,
     withNames: false,
     rtoMs: 60_000,
-    say,
+    reportProgress,
     signal,
   });
   const { world, network } = lab;
@@ -70,7 +70,7 @@ async function start(
     // On its way, as the peers' are: what it may do wrong it does before it is whole.
     returnRegion: async (region) =>
       void world.returnRegion(region, closing.signal).catch((error: Error) => {
-        if (!closing.signal.aborted) say(error.message);
+        if (!closing.signal.aborted) reportProgress(error.message);
       }),
     close: () => {
       closing.abort();

@@ -56,7 +56,7 @@ function nameOf({ system, fault, round }: RunRequest): string {
 }
 
 async function measureRunning(request: RunRequest, running: RunningSystem): Promise<Figures> {
-  const { system, fault, round, say, signal } = request;
+  const { system, fault, round, reportProgress, signal } = request;
   const run = `${fault}-${randomUUID().slice(0, 8)}`;
   const [entry] = running.regions;
   await untilAnswered(entry?.writerUrl ?? "", writesTable, signal);
@@ -79,7 +79,7 @@ async function measureRunning(request: RunRequest, running: RunningSystem): Prom
     atMostMs: system.patienceMs + watchedMs,
     signal,
   });
-  say(`${fault} in ${region.name}`);
+  reportProgress(`${fault} in ${region.name}`);
   let endedAt: number;
   try {
     await untilSettled(request, outside, before, struck.at);

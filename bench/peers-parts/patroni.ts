@@ -39,7 +39,7 @@ export function patroni(settings: PatroniSettings): System {
 
 async function start(
   settings: PatroniSettings,
-  { say, signal, roundTripMs = 0 }: Surroundings,
+  { reportProgress, signal, roundTripMs = 0 }: Surroundings,
 ): Promise<RunningSystem> {
   const { pace, mode } = settings;
   const lab = new PeerLab();
@@ -50,10 +50,10 @@ async function start(
     if (!first) throw new Error("there is no region");
     for (const region of lab.regions) addPatroni(lab, region, settings);
     manager(lab, first.name).start();
-    say(`Patroni makes the first primary in ${first.name}`);
+    reportProgress(`Patroni makes the first primary in ${first.name}`);
     await manager(lab, first.name).ready(signal);
     for (const { name } of lab.regions) manager(lab, name).start();
-    say("its standbys are seeded");
+    reportProgress("its standbys are seeded");
     await untilStreaming(first, mode === "asynchronous" ? mode : "synchronous", signal);
     await untilKnown(first, signal);
     await prepareDatabase(lab, first);

@@ -21,7 +21,7 @@ export interface System {
 export interface Surroundings {
   /** Between any two regions, and between the clients and each region. Default: 0. */
   readonly roundTripMs?: number;
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
   readonly signal: AbortSignal;
 }
 

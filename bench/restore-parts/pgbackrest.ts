@@ -110,9 +110,16 @@ pg1-database=postgres
         port: 5432,
         hba_file: join(folder, "hba.conf"),
       },
-      ...{ hot_standby: "off", archive_mode: "off", fsync: "off", full_page_writes: "off" },
-      ...{ shared_buffers: "256MB", checkpoint_timeout: "1h", max_wal_size: "4GB", ssl: "off" },
-      ...{ autovacuum: "off", recovery_init_sync_method: "syncfs" },
+      hot_standby: "off",
+      archive_mode: "off",
+      fsync: "off",
+      full_page_writes: "off",
+      shared_buffers: "256MB",
+      checkpoint_timeout: "1h",
+      max_wal_size: "4GB",
+      ssl: "off",
+      autovacuum: "off",
+      recovery_init_sync_method: "syncfs",
     };
     const options = Object.entries(settings).map(([name, value]) => `-c ${name}='${value}'`);
     const control = (...args: readonly string[]) =>

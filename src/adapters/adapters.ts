@@ -132,11 +132,11 @@ export { createAdminKey, renewalKeyFor } from "./system/admin-key.ts";
 export { FileAuditCopy } from "./system/audit-file.ts";
 export {
   canIssue,
+  createCa,
   extendCertificate,
   issueLeaf,
   type LeafRequest,
   leafValidityMs,
-  makeAuthority,
 } from "./system/certificate-authority.ts";
 export { systemClock } from "./system/clock.ts";
 export { findFreePorts } from "./system/free-port.ts";
@@ -152,7 +152,7 @@ export {
   makeTrust,
   needsRenewal,
   openCredentials,
-  readAuthority,
+  readCa,
   readTrust,
   requestsCertificates,
   trustDirectoryOf,

@@ -33,12 +33,12 @@ export interface Agent {
   /** Maps each target (`service/region`) whose last health check failed to the error. */
   readonly healthProblems: ReadonlyMap<string, string>;
   readonly secrets: SecretsController;
-  readonly trail: RunningHistory;
+  readonly recentHistory: RunningHistory;
   readonly outcomes: Outcomes;
   readonly notifying: Alerting;
   readonly losses: Losses;
   readonly reviews: Reviews;
-  readonly rehearsals: DrillRecords;
+  readonly drillRecords: DrillRecords;
   readonly archiving: Archiving;
   readonly liveDrills: LiveDrills;
   readonly majorUpgrades: MajorUpgrades;
@@ -47,10 +47,10 @@ export interface Agent {
   /** Returns the last day's results of all periodic checks. */
   checks(): readonly CheckView[];
   /** Returns the counters since startup. */
-  counted(): AgentCounters;
+  counters(): AgentCounters;
   /** Responds to a request from another region's agent (LEASE-6). */
-  answerPeer(question: PeerRequest, timeoutMs: number): Promise<PeerResponse>;
-  takeSeal(notice: SealNotice): void;
+  respondToPeer(question: PeerRequest, timeoutMs: number): Promise<PeerResponse>;
+  receiveSeal(notice: SealNotice): void;
   /** Adds a member that was not in `parts.members` at the start. */
   addMember(name: MemberName, unit: MemberParts): void;
   /**
@@ -90,28 +90,28 @@ export function startAgent(options: AgentOptions): Agent {
     view,
     secrets: features.secrets,
     outcomes,
-    trail: features.trail,
+    recentHistory: features.recentHistory,
     notifying,
     losses: features.losses,
     reviews,
-    rehearsals: createDrillRecords(parts),
+    drillRecords: createDrillRecords(parts),
     archiving: features.archiving,
     liveDrills: features.liveDrills,
     majorUpgrades: features.majorUpgrades,
     demand,
     planning,
     checks: () => [...syntheticChecks.history(), ...dependencies.history()],
-    counted: () => ({
+    counters: () => ({
       ...machine.counters,
       unsent: notifying.unsent().size,
       journeys: syntheticChecks.view(),
       firing: notifying.firing(),
       ...outcomes.status(),
     }),
-    answerPeer: createPeerResponder(wiring, machine),
+    respondToPeer: createPeerResponder(wiring, machine),
     addMember,
     healthProblems,
-    takeSeal: ({ member, ...told }) => controller.tell({ kind: "seal-told", member, told }),
+    receiveSeal: ({ member, ...told }) => controller.dispatch({ kind: "seal-told", member, told }),
     async rest() {
       stopping.abort(new Error("the agent is being stopped"));
       controller.close();

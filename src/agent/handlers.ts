@@ -5,20 +5,20 @@ import { noUsers } from "../core/model/access/users.ts";
 import type { ReadinessView } from "../core/model/review/readiness.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { degradationsOf } from "../core/model/traffic/degradation.ts";
-import { beginningOf } from "../core/review/alert.ts";
+import { firstConditionAt } from "../core/review/alert.ts";
 import { headlineOf } from "../core/review/alert-text.ts";
 import { type IncidentRecord, titleOf } from "../core/review/incident.ts";
 import { type ReadinessFacts, readinessOf } from "../core/review/readiness.ts";
 import { trendsOf } from "../core/review/trends.ts";
 import { planNames } from "../features/plans/decisions/expand.ts";
 import { viewRun } from "../features/plans/decisions/run-view.ts";
-import { lateMs } from "../host/trust/credentials.ts";
+import { renewalOverdueMs } from "../host/trust/credentials.ts";
 import { refuse } from "../runtime/problem.ts";
 import type { Agent } from "./agent.ts";
 import type { ApiEvent, ApiHandlers, ReplayLags } from "./api/handlers.ts";
 import type { AgentParts } from "./parts.ts";
 import { createLiveView } from "./status/live-view.ts";
-import { computedFor, outlookOf, outlookWithout, withAccount } from "./status/outlook.ts";
+import { estimatesFor, outlookOf, outlookWithout, withAccount } from "./status/outlook.ts";
 import { readIncidents } from "./store/incidents.ts";
 import { agentMetrics } from "./telemetry/metrics.ts";
 
@@ -67,7 +67,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     try {
       const [changes, drills, demand] = await Promise.all([
         incidents(),
-        agent.rehearsals.all(),
+        agent.drillRecords.all(),
         agent.demand.all(),
       ]);
       records = { incidents: changes, drills, demand };
@@ -82,10 +82,10 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
       view,
       runs: runs(),
       now: clock.wall(),
-      certificateLateMs: lateMs,
+      certificateLateMs: renewalOverdueMs,
       planNames: planNames(topology),
       people: parts.people?.() ?? noUsers,
-      computed: computedFor(topology),
+      computed: estimatesFor(topology),
       outlook: (lost) => outlookWithout(topology, view, lost),
     });
     return judged;
@@ -101,7 +101,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
         : { ready: false, because: `the control store has not answered for ${Math.round(unseenMs)} ms` };
     },
     status: () => complete(status()),
-    recent: () => agent.trail.recent(),
+    recent: () => agent.recentHistory.recent(),
     outcomeHistory: (id) => agent.outcomes.history(id),
     outcomeReport: (edges) => agent.outcomes.report(edges),
     outlook: () => outlookOf(agent.state().topology, status()),
@@ -136,10 +136,10 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
           beganAt: new Date(one.impactAt).toISOString(),
           status: one.status,
         })),
-        ...(await agent.reviews.alarms()).map(({ id, openedAt, closedAt, conditions }) => ({
+        ...(await agent.reviews.alerts()).map(({ id, openedAt, closedAt, conditions }) => ({
           id,
           title: headlineOf({ conditions, openedAt }),
-          beganAt: new Date(beginningOf({ conditions, openedAt })).toISOString(),
+          beganAt: new Date(firstConditionAt({ conditions, openedAt })).toISOString(),
           status: closedAt === null ? "stands" : "ended",
         })),
         ...runs().map(({ id, plan, by, at, ended }) => ({
@@ -179,7 +179,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
       }
       return because;
     },
-    drills: () => agent.rehearsals.all(),
+    drills: () => agent.drillRecords.all(),
     plans: () => agent.planning.plans.view(),
     checkPlans: async () => ({ region: agent.state().self, steps: await agent.planning.check() }),
     runs: () => runs().map(viewRun),
@@ -195,12 +195,12 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     upgradeMajor: (body, signal) => agent.majorUpgrades.submit(body, signal),
     upgradePiece: async (member, index) =>
       (await parts.members.get(member)?.database.majorUpgrade?.readPiece(index)) ?? null,
-    fileDrill: (body, by, signal) => agent.rehearsals.file(body, by, signal),
+    fileDrill: (body, by, signal) => agent.drillRecords.file(body, by, signal),
     trends: async () =>
       trendsOf({
         incidents: await incidents(),
         evidence: await agent.reviews.evidence(),
-        drills: await agent.rehearsals.all(),
+        drills: await agent.drillRecords.all(),
         availabilities: agent.state().topology.services.map(({ objectives }) => objectives.availability),
         now: clock.wall(),
         measure: agent.outcomes.impact,
@@ -213,8 +213,8 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     tryNotifier: (name, by, signal) => agent.notifying.try(name, by, signal),
     secrets: () => agent.secrets.view(),
     changeSecrets: (body, signal) => agent.secrets.change(body, signal),
-    peer: (question) => agent.answerPeer(question, peerAnswerMs),
-    seal: (notice) => agent.takeSeal(notice),
+    peer: (question) => agent.respondToPeer(question, peerAnswerMs),
+    seal: (notice) => agent.receiveSeal(notice),
     wal: async ({ copy, from, length }, signal) => {
       const database = parts.members.get(copy)?.database;
       return (await (database?.readTail ?? database?.readSealed)?.(from, length, signal)) ?? null;
@@ -222,7 +222,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     metrics: () => {
       // The next scrape gets the result, so that no scrape waits for the control store.
       if (judged === null || judgedForMs < clock.wall() - judged.at) void readiness().catch(() => undefined);
-      const counted = { ...agent.counted(), archives: status().archives ?? [], readiness: judged };
+      const counted = { ...agent.counters(), archives: status().archives ?? [], readiness: judged };
       return agentMetrics(agent.state(), clock.now(), counted, parts.certificates);
     },
     async *events(signal): AsyncIterable<ApiEvent> {

@@ -49,7 +49,7 @@ export interface AgentParts
   /** Host -> the shortest recent round trip to it, in milliseconds. */
   readonly distances?: () => ReadonlyMap<string, number>;
   /** Returns the access section of the status. If omitted, the status has none. */
-  readonly toldOfAccess?: () => AccessStatus;
+  readonly accessStatus?: () => AccessStatus;
   /** Returns the users and their permissions. If omitted, this agent knows no users. */
   readonly people?: () => UsersRecord;
   /** Receives spans for a collector. If omitted, spans are not exported. */
@@ -78,7 +78,7 @@ export type PlanParts = RecordParts & Pick<EffectParts, "commands" | "note"> & P
 
 export interface Certificates {
   /** Returns an empty list if this host does not use TLS. */
-  sights(): readonly CertificateView[];
+  views(): readonly CertificateView[];
   /** Returns the revocation lists that have an expiry date. */
   revocationLists(): readonly RevocationListView[];
   /** Returns one message for each process that does not yet trust or present the newest certificates. */

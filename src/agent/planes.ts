@@ -54,7 +54,7 @@ export interface Planes {
   /** Checks all planes, and corrects differences. Never rejects. */
   check(signal: AbortSignal): Promise<void>;
   /** Sends all planes what they need to move sessions of a data store. Never rejects. */
-  tellRoles(store: StoreName, terms: SessionMoveSettings, signal: AbortSignal): Promise<void>;
+  sendRoleKeys(store: StoreName, terms: SessionMoveSettings, signal: AbortSignal): Promise<void>;
   /** Reads the state of all planes, without changes. Never rejects. */
   view(signal: AbortSignal): Promise<RoutersView>;
   /** Name -> recent traffic, of those among the named planes that measure it and respond. Never rejects. */
@@ -70,7 +70,7 @@ export interface Planes {
    */
   inject(names: readonly string[], fault: EdgeFault): Promise<string>;
   /** Latest reports of our edges about themselves, by name. */
-  spoken(): LocalProcessVersions;
+  reportedVersions(): LocalProcessVersions;
   /** Names of the planes of this region that have responded to no check for a while. */
   silent(): readonly string[];
   close(): Promise<void>;
@@ -105,7 +105,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
   const beside = watched.filter(({ isAway }) => !isAway);
 
   /** Logs each problem once, since a plane that is down for an hour is tried some thousand times. */
-  const say = (plane: Watched, level: "warning" | "alarm", trouble: string) => {
+  const reportProblem = (plane: Watched, level: "warning" | "alarm", trouble: string) => {
     if (trouble === plane.said) return;
     if (trouble !== "") log(level, trouble, { plane: plane.name, kind: plane.kind });
     else
@@ -137,7 +137,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
     switch (outcome.kind) {
       case "applied":
       case "unchanged":
-        say(plane, "warning", "");
+        reportProblem(plane, "warning", "");
         return true;
       case "refused":
         if (outcome.generation >= generation) {
@@ -146,14 +146,14 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
           return true;
         }
         plane.refused = outcome.because;
-        say(
+        reportProblem(
           plane,
           "alarm",
           `the data plane ${plane.name} refuses routing table ${generation}: ${outcome.because}`,
         );
         return false;
       case "unknown":
-        say(
+        reportProblem(
           plane,
           "warning",
           // The message omits the generation, because the next table would have the same problem.
@@ -174,7 +174,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
     // A silent plane continues with its table. The next new table logs the problem.
     if (sight === null || signal.aborted) return;
     const wrong = whatIsWrong(sight, table);
-    if (wrong === "") return say(plane, "warning", "");
+    if (wrong === "") return reportProblem(plane, "warning", "");
     // A plane refuses the same table again until an operator has solved the problem.
     if (!(await offer(plane, table, clock.timeout(mendTimeoutMs, signal)))) return;
     plane.mended++;
@@ -195,7 +195,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
     async check(signal) {
       await Promise.all(watched.map((plane) => check(plane, signal)));
     },
-    async tellRoles(store, terms, signal) {
+    async sendRoleKeys(store, terms, signal) {
       await Promise.allSettled(
         watched.map(async ({ router }) => {
           await router.setRoleKeys?.(store, terms, clock.timeout(lookTimeoutMs, signal));
@@ -250,7 +250,7 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
         );
       return (await Promise.all(each)).find(Boolean) ?? "";
     },
-    spoken: () =>
+    reportedVersions: () =>
       Object.fromEntries(
         watched.flatMap(({ kind, name, speaks }) => (speaks ? [[`${kind} ${name}`, speaks]] : [])),
       ),

@@ -9,7 +9,7 @@ import { createLossWatch } from "../features/plans/after-failover.ts";
 import { type Plans, startCatalog } from "../features/plans/catalog.ts";
 import { checkPlans } from "../features/plans/checks.ts";
 import { type Runs, startRuns } from "../features/plans/controller.ts";
-import { briefOf } from "../features/plans/decisions/run-view.ts";
+import { summarizeRun } from "../features/plans/decisions/run-view.ts";
 import { startDailyChecks } from "../features/plans/diagnostics.ts";
 import { createMeasurements } from "../features/plans/measurements.ts";
 import { createStandbyWatch } from "../features/plans/standby-demand.ts";
@@ -43,7 +43,7 @@ export interface Planning {
   /** Checks the prerequisites of plans without changing anything. */
   check(): Promise<readonly PlanCheck[]>;
   /** Returns the status fields about plans. */
-  told(): Pick<StatusView, "runs" | "planTroubles">;
+  statusFields(): Pick<StatusView, "runs" | "planTroubles">;
 }
 
 export function startPlanning(runtime: Runtime, options: Options): Planning {
@@ -59,7 +59,7 @@ export function startPlanning(runtime: Runtime, options: Options): Planning {
     keep: parts.plans?.keep,
     incidents: () => readIncidents(parts),
     whyNoDrain: (name) => whyNoDrain(state(), name, fullDrain)?.detail ?? "",
-    shortWithout: (status) => (left) => missingCapacity(topology, status.services, [left]),
+    shortageWithout: (status) => (left) => missingCapacity(topology, status.services, [left]),
   });
   const { expand } = plans;
   const losses = createLossWatch(topology, parts.clock);
@@ -96,8 +96,8 @@ export function startPlanning(runtime: Runtime, options: Options): Planning {
     ordering,
     guard,
     check,
-    told() {
-      const open = all().flatMap((run) => (run.ended === null ? [briefOf(run)] : []));
+    statusFields() {
+      const open = all().flatMap((run) => (run.ended === null ? [summarizeRun(run)] : []));
       return {
         ...(open.length > 0 && { runs: open }),
         ...(troubles().length > 0 && { planTroubles: troubles() }),

@@ -42,18 +42,18 @@ export function writePreparedConfig(stateDir: string, text: string): string {
 }
 
 /**
- * Returns why the edge must not get write access to its state directory, or an empty string if it may.
+ * Returns why the edge must not get write access to its state directory, or null if it may.
  * `folders` are the host's directories.
  */
 export function sharingRefusal(
   { dataStores, store, routers }: Topology,
   edge: Edge,
   folders: readonly string[],
-): string {
+): string | null {
   const paths = [...folders, ...textsIn([dataStores, store, routers], () => true)];
   const inside = paths.find((path) => `${path}/`.startsWith(`${edge.stateDir}/`));
   return inside === undefined
-    ? ""
+    ? null
     : `the stateDir of ${edge.name}, ${edge.stateDir}, contains ${inside}: give the edge a directory of its own`;
 }
 

@@ -27,7 +27,7 @@ import type { AgentParts } from "./parts.ts";
 
 export interface Readers {
   /** Call this periodically, and at once when a change of primary is announced. Never rejects. */
-  look(state: AgentState): Promise<void>;
+  reconcile(state: AgentState): Promise<void>;
   /** READERS-3. Never rejects. */
   end(member: MemberName, epoch: Epoch): Promise<void>;
 }
@@ -110,7 +110,7 @@ export function createReaders(
   };
 
   return {
-    async look(state) {
+    async reconcile(state) {
       await Promise.all(Object.values(state.dataStores).map((store) => lookAt(state, store)));
     },
     async end(member, epoch) {

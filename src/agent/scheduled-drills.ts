@@ -55,7 +55,7 @@ export function createScheduledDrills({ topology, parts, view, runs, guard }: Op
   const whyNot = (): string => {
     const sight = withAccount(topology, view());
     const asked = { act: "run-plan", on: {}, did: `start the plan ${drillPlanName}` } as const;
-    const guarded = guard.against(guard.actionsOf(asked, { plan: drillPlanName, now: "planned" }));
+    const guarded = guard.checkGuardrails(guard.actionsOf(asked, { plan: drillPlanName, now: "planned" }));
     if (guarded) return guarded.because;
     return sight.account
       ? scheduledDrillRefusal(sight, sight.account, outlookOf(topology, sight))

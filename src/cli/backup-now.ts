@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type ArchiveView, isBackupTarget } from "../core/model/archive.ts";
 import { HoldfastError } from "../core/model/error-code.ts";
 import { userName } from "../host/accounts.ts";
-import { type ConnectOptions, connect, orNotYet } from "./connect.ts";
+import { type ConnectOptions, connect, nullWhilePending } from "./connect.ts";
 import { withTimeLimit } from "./time-limit.ts";
 
 interface Options extends ConnectOptions {
@@ -23,7 +23,7 @@ export async function backUpNow(options: Options): Promise<void> {
 
   const awaitBackup = async (title: string, signal: AbortSignal) => {
     for (let shown = ""; ; await sleep(1000, undefined, { signal })) {
-      const archive = (await orNotYet(readStatus()))?.archives?.find((one) => titleOf(one) === title);
+      const archive = (await nullWhilePending(readStatus()))?.archives?.find((one) => titleOf(one) === title);
       if (archive === undefined) continue;
       const { lastBackup, completeAt, undone, problem, by } = archive;
       const isCopied = lastBackup !== undefined && requestedAt <= lastBackup.takenAt;

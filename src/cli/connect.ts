@@ -251,7 +251,7 @@ const lastHostAdvice =
   "\nIf most hosts are lost for good, run on a surviving one: holdfast server store recover --dry-run";
 
 /** For polling a request that was accepted: null while no agent responds, or none has read it yet. */
-export async function orNotYet<T>(answer: Promise<T>): Promise<T | null> {
+export async function nullWhilePending<T>(answer: Promise<T>): Promise<T | null> {
   try {
     return await answer;
   } catch (error) {

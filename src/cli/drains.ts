@@ -8,7 +8,7 @@ import type { DrainBody, DrainView, StatusView } from "../core/model/status.ts";
 import { type DrainOrder, type DrainRecord, drainName } from "../core/model/traffic/drain.ts";
 import { routedWithinMs } from "../features/plans/decisions/maintenance.ts";
 import { userName } from "../host/accounts.ts";
-import { type Connection, orNotYet } from "./connect.ts";
+import { type Connection, nullWhilePending } from "./connect.ts";
 import { firstOf } from "./output/rows.ts";
 
 export function order(
@@ -37,7 +37,7 @@ export async function untilRouted(
   const { number, percent } = record.order;
   let routed: Routed = { view: null, late: [] };
   for (const until = Date.now() + routedWithinMs; Date.now() < until; await sleep(50)) {
-    const view = await orNotYet(connection.ask((client) => client.status()));
+    const view = await nullWhilePending(connection.ask((client) => client.status()));
     const followed = view?.routing?.drains?.[drainName(record)];
     if (!view?.routing || followed !== (percent === 0 ? undefined : number)) continue;
     routed = { view, late: view.routing.waitsFor ?? [] };

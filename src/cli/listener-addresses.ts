@@ -77,11 +77,11 @@ export function dnsServerAddresses(
 }
 
 export function probeAddresses(candidates: readonly Address[], probe: Probe): Promise<Sample> {
-  return firstGood(candidates.map(probe));
+  return firstSuccessfulProbe(candidates.map(probe));
 }
 
 /** Returns the first successful sample, or else the first probe's failure. */
-export async function firstGood(probes: readonly Promise<Sample>[]): Promise<Sample> {
+export async function firstSuccessfulProbe(probes: readonly Promise<Sample>[]): Promise<Sample> {
   const good = probes.map((each) => each.then((sample) => (sample.ok ? sample : Promise.reject(sample))));
   return Promise.any(good).catch(() => probes[0] as Promise<Sample>);
 }

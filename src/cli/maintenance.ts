@@ -20,7 +20,7 @@ import type { RequestBody, StatusView } from "../core/model/status.ts";
 import {
   agentsRunMaintenance,
   drainOrder,
-  type MaintenanceAct,
+  type MaintenanceAction,
   type MaintenanceRequest,
   type MaintenanceStep,
   maintenanceNames,
@@ -30,7 +30,7 @@ import {
 } from "../features/plans/decisions/maintenance.ts";
 import { recoveryNeeds, unprotectedIn } from "../features/plans/decisions/protection.ts";
 import { userName } from "../host/accounts.ts";
-import { type Connection, orNotYet } from "./connect.ts";
+import { type Connection, nullWhilePending } from "./connect.ts";
 import { describeLagging, order, untilRouted } from "./drains.ts";
 import { exit, fail } from "./exit.ts";
 import { print, progress } from "./output/print.ts";
@@ -47,8 +47,8 @@ export interface Maintenance {
   readonly timeoutMs: number;
   /** The grace period for in-flight requests and connections. */
   readonly graceMs: number;
-  /** Returns why the control store needs the region's hosts, or "" if it does not. */
-  readonly storeNeeds: () => Promise<string>;
+  /** Returns why the control store needs the region's hosts, or null if it does not. */
+  readonly checkQuorum: () => Promise<string | null>;
 }
 
 export async function beginMaintenance(options: Maintenance): Promise<void> {
@@ -77,9 +77,9 @@ export async function beginMaintenance(options: Maintenance): Promise<void> {
     }
   }
   const left = await waitForBlockers(options, (now) => remainingNeeds(now, options));
-  const store = await options.storeNeeds();
-  const because = [...left.map((need) => need.because), ...(store === "" ? [] : [store])];
-  const helpsAlone = because.length > 0 && store === "" && left.every(({ isWaivable }) => isWaivable);
+  const store = await options.checkQuorum();
+  const because = [...left.map((need) => need.because), ...(store === null ? [] : [store])];
+  const helpsAlone = because.length > 0 && store === null && left.every(({ isWaivable }) => isWaivable);
   if (because.length > 0)
     fail(
       `${region} is in maintenance, but without its hosts ${because.join("; ")}${helpsAlone ? "; to allow that, run the same command with --alone before you switch them off: writes then do not pause, and no member can take over until the region is back" : ""}`,
@@ -179,12 +179,12 @@ async function startPlan(options: Maintenance, view: StatusView, request: Mainte
     const report = progress();
     const until = performance.now() + 2 * movedWithinMs;
     for (; performance.now() < until; await sleep(everyMs)) {
-      run = (await orNotYet(connection.ask((client) => client.run(run.id)))) ?? run;
+      run = (await nullWhilePending(connection.ask((client) => client.run(run.id)))) ?? run;
       // The run has no step for a primary that has moved meanwhile.
       if ((run.steps.find((step) => step.id === id)?.state ?? "done") === "done") return "";
       if (run.ended)
         return `${run.ended.because}${act.kind === "drain" ? ': see "holdfast traffic routers"' : ""}`;
-      const { requests = [] } = (await orNotYet(connection.ask((client) => client.status()))) ?? {};
+      const { requests = [] } = (await nullWhilePending(connection.ask((client) => client.status()))) ?? {};
       report(requests.find(({ kind, status }) => kind === act.kind && status === "pending")?.detail);
     }
     return `the maintenance plan is still running: see "holdfast plan runs ${run.id}"`;
@@ -192,7 +192,7 @@ async function startPlan(options: Maintenance, view: StatusView, request: Mainte
 }
 
 /** Performs a step without a run. Returns an error message, or "" on success. */
-async function sendOrder({ connection, region, why }: Maintenance, act: MaintenanceAct): Promise<string> {
+async function sendOrder({ connection, region, why }: Maintenance, act: MaintenanceAction): Promise<string> {
   if ("dataStore" in act) return await move(connection, act, why);
   const record = await order(connection, region, drainOrder(act, userName(), why));
   if (act.kind === "undrain") return "";
@@ -246,7 +246,7 @@ async function waitForBlockers(
 ) {
   const report = progress(print);
   for (const until = performance.now() + options.timeoutMs; ; await sleep(everyMs)) {
-    const view = await orNotYet(options.connection.ask((client) => client.status()));
+    const view = await nullWhilePending(options.connection.ask((client) => client.status()));
     const needs = view === null ? [transientBlocker("no agent answers")] : needsIn(view);
     if (until < performance.now() || needs.every(({ isPermanent }) => isPermanent)) return needs;
     report(`waiting: ${needs.map(({ because }) => because).join("; ")}`);

@@ -4,7 +4,7 @@ import type { ProcessCertificate } from "../adapters/adapters.ts";
 import { hostsOf } from "../core/model/hosts.ts";
 import { describeSpan } from "../core/model/primitives/describe.ts";
 import type { Address, Topology } from "../core/model/topology.ts";
-import { lateMs } from "../host/trust/credentials.ts";
+import { renewalOverdueMs } from "../host/trust/credentials.ts";
 
 export function certificateEndpoints({
   edges,
@@ -17,7 +17,7 @@ export function certificateEndpoints({
 }
 
 export function isCertificateHealthy({ shows }: ProcessCertificate): boolean {
-  return shows !== null && Date.now() + lateMs < shows.endsAt;
+  return shows !== null && Date.now() + renewalOverdueMs < shows.endsAt;
 }
 
 export function describeCertificate({ state, shows, because }: ProcessCertificate): string {
@@ -26,5 +26,5 @@ export function describeCertificate({ state, shows, because }: ProcessCertificat
   const leftMs = shows.endsAt - Date.now();
   if (leftMs < 0) return `EXPIRED ${describeSpan(-leftMs)} ago; the process is still running`;
   const until = `until ${new Date(shows.endsAt).toISOString().slice(0, 10)}`;
-  return leftMs < lateMs ? `${until}: its renewal is overdue; see the log of its agent` : until;
+  return leftMs < renewalOverdueMs ? `${until}: its renewal is overdue; see the log of its agent` : until;
 }

@@ -12,7 +12,7 @@ import type { RequestRecord } from "../core/model/record.ts";
 import type { RequestBody } from "../core/model/status.ts";
 import { targetName } from "../core/model/survival.ts";
 import { userName } from "../host/accounts.ts";
-import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "./connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect, nullWhilePending } from "./connect.ts";
 import { exit, fail, reportError } from "./exit.ts";
 import { reasonOption } from "./input/reason.ts";
 import { progress } from "./output/print.ts";
@@ -156,7 +156,7 @@ export async function follow(connection: Connection, submitted: RequestRecord): 
   ) {
     await sleep(100);
     if (isShown(record)) showProgress(record.detail);
-    record = (await orNotYet(connection.ask((client) => client.request(submitted.id)))) ?? record;
+    record = (await nullWhilePending(connection.ask((client) => client.request(submitted.id)))) ?? record;
   }
   return record;
 }

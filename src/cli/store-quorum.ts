@@ -19,7 +19,7 @@ export async function checkStoreQuorum(
   scope: Scope,
   connection: Connection,
   options: ConnectOptions,
-): Promise<string> {
+): Promise<string | null> {
   const { state } = connection;
   const loaded = runningTopology(state?.topologyFile ?? options.topology ?? defaultFile);
   const secretsDir = dirname(state?.tokenFile ?? options.tokenFile ?? "/etc/holdfast/secrets/token");
@@ -32,7 +32,7 @@ export async function checkStoreQuorum(
 }
 
 /**
- * Returns "" if the store keeps its quorum, or has no member in the scope. Members on other hosts in
+ * Returns null if the store keeps its quorum, or has no member in the scope. Members on other hosts in
  * maintenance count as switched off.
  */
 export async function storeQuorumProblem(
@@ -40,8 +40,8 @@ export async function storeQuorumProblem(
   view: StatusView,
   scope: Scope,
   secretsDir: string,
-): Promise<string> {
-  if (topology.store.kind !== "etcd") return "";
+): Promise<string | null> {
+  if (topology.store.kind !== "etcd") return null;
   const { endpoints } = topology.store;
   const outside = (...scopes: readonly Scope[]) => {
     const stoppedHosts = hostsOf(topology).filter(({ region, name }) =>
@@ -52,9 +52,9 @@ export async function storeQuorumProblem(
     );
   };
   // On one machine all members have the same host.
-  if ([endpoints.length, 0].includes(outside(scope).length)) return "";
+  if ([endpoints.length, 0].includes(outside(scope).length)) return null;
   const others = outside(scope, ...scopesInMaintenance(view));
   const statuses = others.length === 0 ? [] : await queryEtcdEndpoints(others, secretsDir, timeoutMs);
   const [alive, needed] = [statuses.filter((status) => status !== null).length, majorityOf(endpoints)];
-  return needed <= alive ? "" : `${alive} members of etcd would be alive, and its quorum is ${needed}`;
+  return needed <= alive ? null : `${alive} members of etcd would be alive, and its quorum is ${needed}`;
 }

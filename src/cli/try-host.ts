@@ -62,7 +62,7 @@ export async function tryHost(text: string, given: HostArguments): Promise<void>
   const here = new Set([region]);
   const lines = [
     ...[
-      ...(usedBefore === "" ? [] : [usedBefore]),
+      ...(usedBefore === null ? [] : [usedBefore]),
       ...obstacles,
       ...(await closedPorts(topology, region, token.address.host, isManagedEtcd)),
     ].map((obstacle) => (obstacle === lacks && isInstalledLater ? laterLine(lacks) : problemLine(obstacle))),

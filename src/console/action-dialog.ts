@@ -6,7 +6,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { RequestRecord } from "../core/model/record.ts";
 import type { DataStoreView, StatusView } from "../core/model/status.ts";
 import { type ApiError, apiGet } from "./api-client.ts";
-import { Command, pause, StatusIcon, typing } from "./components.ts";
+import { Command, inputHandler, pause, StatusIcon } from "./components.ts";
 import { useFeed } from "./feed.ts";
 import { type Content, html } from "./html.ts";
 import { useMe } from "./login.ts";
@@ -152,9 +152,9 @@ function Form(props: { readonly act: Action; readonly id: string; readonly name?
   return html`<form ref=${form} onSubmit=${run}>
     <h2 id="act-title">${act.title}</h2>
     <div class="effect">${act.effect}</div>
-    ${isReasonNeeded && html`<label>Reason <input value=${why} onInput=${typing(setWhy)} required maxlength="500" autofocus placeholder="for the record" /></label>`}
-    ${name === undefined && html`<label>Your name <input value=${by} onInput=${typing(setBy)} required maxlength="100" autocomplete="username" /></label>`}
-    ${act.typed !== undefined && html`<label>Type <b>${act.typed}</b> to confirm <input value=${typed} onInput=${typing(setTyped)} autocomplete="off" /></label>`}
+    ${isReasonNeeded && html`<label>Reason <input value=${why} onInput=${inputHandler(setWhy)} required maxlength="500" autofocus placeholder="for the record" /></label>`}
+    ${name === undefined && html`<label>Your name <input value=${by} onInput=${inputHandler(setBy)} required maxlength="100" autocomplete="username" /></label>`}
+    ${act.typed !== undefined && html`<label>Type <b>${act.typed}</b> to confirm <input value=${typed} onInput=${inputHandler(setTyped)} autocomplete="off" /></label>`}
     ${changes && html`<p class="outcome bad" role="alert"><${StatusIcon} tone="warn" /> ${outcome ? "Since you sent this" : "Nothing was sent"}: ${changes}. Close this, and look again.</p>`}
     ${!changes && outcome && html`<p class="outcome ${outcome.tone}" role=${outcome.isRefused ? "alert" : "status"}>${outcome.tone && html`<${StatusIcon} tone=${outcome.tone} /> `}${outcome.text}</p>`}
     <details><summary>The same as a command</summary><${Command} line=${act.command(why || "...")} /></details>

@@ -107,13 +107,13 @@ interface Lag {
   readonly little: number;
   readonly describe: (value: number) => string;
 }
-export const receipt: Lag = {
+export const receiveLag: Lag = {
   title: "Not yet received from the primary",
   of: ({ bytes }) => bytes,
   little: 1024 * 1024,
   describe: describeSize,
 };
-export const replay: Lag = {
+export const replayLag: Lag = {
   title: "Received, and not yet replayed",
   of: ({ bytes, replayMs }) => (bytes === null && replayMs === 0 ? null : replayMs),
   little: 1_000,

@@ -20,7 +20,7 @@ export function StatusIcon({ tone, title }: { readonly tone: Tone; readonly titl
 }
 
 /** Returns a function that re-renders a group of components, and the hook that subscribes to it. */
-export function redrawn(): readonly [all: () => void, useRedraw: (textOf?: () => string) => void] {
+export function createRedrawGroup(): readonly [all: () => void, useRedraw: (textOf?: () => string) => void] {
   const parts = new Set<() => void>();
   // With `textOf`, the component re-renders only when that text changes.
   const useRedraw = (textOf?: () => string) => {
@@ -37,7 +37,7 @@ export function redrawn(): readonly [all: () => void, useRedraw: (textOf?: () =>
   return [() => parts.forEach((draw) => void draw()), useRedraw];
 }
 
-const [tick, useSeconds] = redrawn();
+const [tick, useSeconds] = createRedrawGroup();
 
 /** Re-renders all subscribed components together, once a second. */
 export { tick, useSeconds };
@@ -81,7 +81,7 @@ export function timeOf(at: number): string {
 }
 
 /** The first `most` of a long list, and the button that shows the rest. */
-export function useBeginning<T>(entries: readonly T[], most = 12): readonly [readonly T[], VNode | null] {
+export function useTruncatedList<T>(entries: readonly T[], most = 12): readonly [readonly T[], VNode | null] {
   const [isWhole, setWhole] = useState(false);
   if (isWhole || entries.length <= most) return [entries, null];
   const more = html`<button onClick=${() => setWhole(true)}>Show all ${entries.length}</button>`;
@@ -129,7 +129,7 @@ export function Card(props: {
 }
 
 /** For `onInput` of a field. */
-export const typing = (set: (text: string) => void) => (event: InputEvent) =>
+export const inputHandler = (set: (text: string) => void) => (event: InputEvent) =>
   set((event.target as HTMLInputElement).value);
 
 export const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));

@@ -20,7 +20,7 @@ import {
 import { survivalText, targetName } from "../core/model/survival.ts";
 import { ActionButton } from "./action-dialog.ts";
 import { reseed, restart, switchover } from "./actions.ts";
-import { LagChart, PrimaryChart, receipt, replay } from "./charts.ts";
+import { LagChart, PrimaryChart, receiveLag, replayLag } from "./charts.ts";
 import { agentNow, Card, StatusIcon, type Tone } from "./components.ts";
 import type { Feed } from "./feed.ts";
 import { html } from "./html.ts";
@@ -66,7 +66,7 @@ function Store(props: {
       recent &&
       recent.samples.length > 1 &&
       html`<${PrimaryChart} store=${name} recent=${recent} />
-      <${LagChart} store=${name} recent=${recent} lag=${receipt} /><${LagChart} store=${name} recent=${recent} lag=${replay} />`
+      <${LagChart} store=${name} recent=${recent} lag=${receiveLag} /><${LagChart} store=${name} recent=${recent} lag=${replayLag} />`
     }
   <//>`;
 }

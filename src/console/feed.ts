@@ -6,7 +6,7 @@ import { liveRegions } from "../core/model/liveness.ts";
 import type { OutlookView, RecentView } from "../core/model/review/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { ApiError, cachedGet, call } from "./api-client.ts";
-import { pause, redrawn, setAgentClock } from "./components.ts";
+import { createRedrawGroup, pause, setAgentClock } from "./components.ts";
 import { reuseUnchanged } from "./memo.ts";
 import { storeConsoles } from "./other-consoles.ts";
 
@@ -40,7 +40,7 @@ let feed: Feed = {
   problem: "",
   isRefused: false,
 };
-const [redraw, useChanges] = redrawn();
+const [redraw, useChanges] = createRedrawGroup();
 
 function change(part: Partial<Feed>): void {
   feed = { ...feed, ...part };

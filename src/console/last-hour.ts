@@ -3,8 +3,8 @@ import type { VNode } from "preact";
 import type { Urgency } from "../core/model/notification.ts";
 import { withoutCommand } from "../core/model/primitives/describe.ts";
 import type { RecentView } from "../core/model/review/recent.ts";
-import { gatheredChanges } from "../core/review/causes.ts";
-import { Ago, Card, StatusIcon, type Tone, useBeginning } from "./components.ts";
+import { groupChanges } from "../core/review/causes.ts";
+import { Ago, Card, StatusIcon, type Tone, useTruncatedList } from "./components.ts";
 import { html } from "./html.ts";
 import { memo } from "./memo.ts";
 
@@ -12,10 +12,10 @@ export const tones: Readonly<Record<Urgency, Tone>> = { page: "bad", look: "warn
 
 export const LastHour = memo(function Changes({ recent }: { readonly recent: RecentView | null }): VNode {
   // A fault appears only after it has persisted, but with its start time.
-  const changes = gatheredChanges(recent?.changes ?? [])
+  const changes = groupChanges(recent?.changes ?? [])
     .toReversed()
     .toSorted((a, b) => b.at - a.at);
-  const [shown, more] = useBeginning(changes);
+  const [shown, more] = useTruncatedList(changes);
   return html`<${Card} title="The last hour">
     ${
       changes.length === 0

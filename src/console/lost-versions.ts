@@ -6,7 +6,7 @@ import type { VNode } from "preact";
 import type { LostVersion } from "../core/model/database/active-active.ts";
 import { type Action, ActionButton } from "./action-dialog.ts";
 import { call } from "./api-client.ts";
-import { Ago, Card, useBeginning } from "./components.ts";
+import { Ago, Card, useTruncatedList } from "./components.ts";
 import { html } from "./html.ts";
 import { useQuery } from "./use-query.ts";
 
@@ -16,7 +16,7 @@ export function LostVersions(): VNode | null {
   const open = (answer ?? []).filter(
     (one) => one.settled === "" && differing(one, one.values) !== differing(one, one.instead),
   );
-  const [shown, more] = useBeginning(open);
+  const [shown, more] = useTruncatedList(open);
   return html`<${Card} title="Versions that lost" id="lost-versions">
     ${problem && html`<p class="bad" role="alert">${problem}</p>`}
     ${answer !== null && open.length === 0 && html`<p class="quiet">No conflict in this region waits for a decision. <code>holdfast conflicts</code> queries all regions.</p>`}

@@ -9,7 +9,7 @@ import type { DrainView, RegionView, StatusView } from "../core/model/status.ts"
 import {
   agentsRunMaintenance,
   drainOrder,
-  type MaintenanceAct,
+  type MaintenanceAction,
   type MaintenanceRequest,
   maintenanceSteps,
   movedWithinMs,
@@ -108,7 +108,7 @@ async function runPlan(request: MaintenanceRequest, by: string, why: string): Pr
 }
 
 /** Performs a step without a run. */
-async function sendOrder(act: MaintenanceAct, by: string, why: string): Promise<void> {
+async function sendOrder(act: MaintenanceAction, by: string, why: string): Promise<void> {
   if (!("dataStore" in act)) return await send("PUT", `/v1/drains/${act.region}`, drainOrder(act, by, why));
   const { kind, dataStore, toRegion } = act;
   const body = { kind, dataStore, toRegion, ifEpoch: 0, by, why };

@@ -13,7 +13,7 @@ import { conditionsOf } from "../core/review/conditions.ts";
 import { operatorActionText } from "../core/review/situation.ts";
 import { ActionButton } from "./action-dialog.ts";
 import { acknowledgement, settlement } from "./actions.ts";
-import { Ago, Card, Command, StatusIcon, useBeginning, useSeconds } from "./components.ts";
+import { Ago, Card, Command, StatusIcon, useSeconds, useTruncatedList } from "./components.ts";
 import { Decisions, storesWithoutPrimary } from "./decisions.ts";
 import { type Feed, isLate } from "./feed.ts";
 import { html } from "./html.ts";
@@ -93,7 +93,7 @@ function Conditions(props: {
   const { byItself, byMorning, whenYouLike = [] } = account;
   // The first two cards say which writes are not served.
   const now = account.now.filter(({ key }) => !/^writes-(stopped|held)\//.test(key));
-  const [shown, more] = useBeginning(byMorning);
+  const [shown, more] = useTruncatedList(byMorning);
   if (now.length + byMorning.length + whenYouLike.length === 0) return null;
   const began = new Map<string, number>();
   for (const { key, kind, at } of recent?.changes ?? [])

@@ -1,12 +1,12 @@
 /** The open follow-up actions of all incident reviews. */
 import type { VNode } from "preact";
 import type { OpenAction } from "../core/model/review/review.ts";
-import { Card, Command, StatusIcon, useBeginning } from "./components.ts";
+import { Card, Command, StatusIcon, useTruncatedList } from "./components.ts";
 import { html } from "./html.ts";
 import { useQuery } from "./use-query.ts";
 
 export function OpenActions(): VNode | null {
-  const [actions, more] = useBeginning(useQuery<readonly OpenAction[]>("/v1/actions").answer ?? []);
+  const [actions, more] = useTruncatedList(useQuery<readonly OpenAction[]>("/v1/actions").answer ?? []);
   if (actions.length === 0) return null;
   return html`<${Card} title="Open actions">
     <ul class="conditions">${actions.map(

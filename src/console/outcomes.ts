@@ -19,7 +19,7 @@ import {
   worstFirst,
 } from "../core/review/outcomes/text.ts";
 import { termsOf } from "./charts.ts";
-import { agentNow, timeOf, typing } from "./components.ts";
+import { agentNow, inputHandler, timeOf } from "./components.ts";
 import { html } from "./html.ts";
 import { type Line, type TimeAxis, TimeChart } from "./time-chart.ts";
 import { useQuery } from "./use-query.ts";
@@ -41,9 +41,9 @@ export function Outcomes({ view, recent }: Props): VNode | null {
   const { kind, regions, budgetLeft } = subject;
   return html`<section class="card outcomes" aria-label="What users get">
     <div class="tools"><h2>What users get</h2>
-      <select aria-label="Subject of the charts" value=${subjectId(subject)} onInput=${typing(select)}>
+      <select aria-label="Subject of the charts" value=${subjectId(subject)} onInput=${inputHandler(select)}>
         ${subjects.map((one) => html`<option key=${subjectId(one)} value=${subjectId(one)}>${describeSubject(one)}</option>`)}</select>
-      <select aria-label="Period of the charts" value=${minutes} onInput=${typing(setMinutes)}><option value="15">15 min</option><option value="60">1 h</option></select>
+      <select aria-label="Period of the charts" value=${minutes} onInput=${inputHandler(setMinutes)}><option value="15">15 min</option><option value="60">1 h</option></select>
       ${budgetLeft !== null && html`<label class=${budgetLeft <= 0 ? "budget bad" : "budget"}>${describeBudgetLeft(budgetLeft)}<meter low="0.25" optimum="1" value=${Math.max(0, budgetLeft)}></meter></label>`}
     </div>
     <${Charts} view=${view} recent=${recent} id=${subjectId(subject)} noun=${kind === "sql" ? "Connections" : "Requests"} spanMs=${Number(minutes) * 60_000} />

@@ -7,10 +7,10 @@ import type { RunView } from "../core/model/run.ts";
 import {
   caseText,
   hasCases,
+  pastDurationText,
   planMarkdown,
   rescueSteps,
   stepsIn,
-  tookText,
 } from "../features/plans/decisions/page.ts";
 import { ActionButton } from "./action-dialog.ts";
 import { Card, Command, StatusIcon, timeOf } from "./components.ts";
@@ -45,7 +45,7 @@ export function Plans({ focus }: { readonly focus: string }): VNode {
           return html`<tr key=${plan.name}>
             <th><${StatusIcon} tone=${problemCount > 0 ? "warn" : "good"} title=${problemCount > 0 ? "a step would fail now" : "possible now"} /> <a href=${linkTo(plan)}>${plan.name}</a></th>
             <td data-name="steps">${steps.length}${problemCount > 0 && html`, <b class="warn-text">${problemCount} would fail now</b>`}</td>
-            <td data-name="took">${steps.flatMap((step) => (step.took ? [`${step.id} ${tookText(step)}`] : [])).join("; ")}</td></tr>`;
+            <td data-name="took">${steps.flatMap((step) => (step.took ? [`${step.id} ${pastDurationText(step)}`] : [])).join("; ")}</td></tr>`;
         })}</tbody>
       </table>
     <//>
@@ -87,6 +87,6 @@ function Step({ step }: { readonly step: PlanStepView }): VNode {
   const { text, command, until, undo, who, problem, isDone } = step;
   return html`<li><b>${text}</b>${isDone && html` <span class="quiet">(already true)</span>`}
     ${command && html`<br /><${Command} line=${command} />`}
-    <br /><span class="quiet">Done when ${until}. Took: ${tookText(step)}. By: ${who.join(", ")}.${undo !== null && html` Undo: <code>${undo}</code>`}</span>
+    <br /><span class="quiet">Done when ${until}. Took: ${pastDurationText(step)}. By: ${who.join(", ")}.${undo !== null && html` Undo: <code>${undo}</code>`}</span>
     ${problem && html`<br /><span class="warn-text">It would fail now: ${problem}</span>`}</li>`;
 }

@@ -49,7 +49,7 @@ const effects: Readonly<Record<RunResponse, string>> = {
   stop: "Everything stays as it is now. The plan does not continue.",
 };
 
-export function answerAction(
+export function responseAction(
   { id, plan }: Pick<RunView, "id" | "plan">,
   step: RunStepView,
   answer: RunResponse,
@@ -160,7 +160,7 @@ function Step({ run, step }: { readonly run: RunView; readonly step: RunStepView
         answers.length > 0 &&
         html`<p class="buttons">${answers.map(
           (answer, index) =>
-            html`<${ActionButton} key=${answer} class=${index === 0 && !isSkippable ? "main" : ""} act=${() => answerAction(run, step, answer)}>${verbs[answer]}\u2026<//>`,
+            html`<${ActionButton} key=${answer} class=${index === 0 && !isSkippable ? "main" : ""} act=${() => responseAction(run, step, answer)}>${verbs[answer]}\u2026<//>`,
         )}</p>`
       }
     </div></li>`;

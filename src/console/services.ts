@@ -9,7 +9,7 @@ import { describeResults } from "../core/review/conditions/traffic.ts";
 import { openAction } from "./action-dialog.ts";
 import { degrade } from "./actions.ts";
 import { Checks } from "./checks.ts";
-import { Ago, Card, StatusIcon, type Tone, typing, useBeginning } from "./components.ts";
+import { Ago, Card, inputHandler, StatusIcon, type Tone, useTruncatedList } from "./components.ts";
 import { html } from "./html.ts";
 import { memo } from "./memo.ts";
 import { useQuery } from "./use-query.ts";
@@ -40,10 +40,10 @@ export function Services({ view, focus }: { readonly view: StatusView; readonly 
       (service.name.includes(word) || service.targets.some((region) => region.includes(word))) &&
       (!isOnlyBad || bad.has(service)),
   );
-  const [shown, more] = useBeginning(found, shownFirst);
+  const [shown, more] = useTruncatedList(found, shownFirst);
   return html`<${Card} title="Services">
     <p class="tools">
-      <input type="search" aria-label="Name or region" placeholder="Name or region" value=${word} onInput=${typing(setWord)} />
+      <input type="search" aria-label="Name or region" placeholder="Name or region" value=${word} onInput=${inputHandler(setWord)} />
       <label class="check"><input type="checkbox" checked=${isOnlyBad} onChange=${() => setOnlyBad(!isOnlyBad)} /> only unhealthy (${bad.size})</label>
       <span class="quiet">${found.length} of ${view.services.length}</span>
     </p>

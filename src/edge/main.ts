@@ -28,7 +28,7 @@ async function start(): Promise<RunningEdge> {
   installDnsCache(join(config.stateDir, dnsCacheFile), config.names);
   if (config.gates.length > 0) raiseOwnPriority(niceWithLocalMember);
   const warning = openFilesWarning(config.connectionsMax);
-  if (warning !== "") logError(warning);
+  if (warning !== null) logError(warning);
   const workers = () => Object.values(cluster.workers ?? {}).flatMap((worker) => worker?.process.pid ?? []);
   startHangMonitor({ name: "the edge", warn: logError, workers });
   return startEdge(config, values.config);

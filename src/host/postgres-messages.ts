@@ -31,7 +31,7 @@ export function int32(value: number): Buffer {
 }
 
 /** A value with a length prefix, as in Bind. */
-export function sized(value: string): Buffer {
+export function lengthPrefixed(value: string): Buffer {
   return Buffer.concat([int32(value.length), Buffer.from(value, "latin1")]);
 }
 
@@ -93,7 +93,7 @@ export function textsIn(body: Buffer): readonly string[] {
 
 /** A FunctionCall message for the function with this OID, in text format. Outside a block it is a transaction of its own. */
 export function calledFunction(id: number, ...values: readonly string[]): Buffer {
-  return message("F", int32(id), 0, values.length, ...values.map(sized), 0);
+  return message("F", int32(id), 0, values.length, ...values.map(lengthPrefixed), 0);
 }
 
 /** Returns the value of a FunctionCallResponse. */

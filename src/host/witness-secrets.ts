@@ -26,7 +26,7 @@ export const renewalKeyFile = "renewal.key";
 /** Stands in for `etcd-ca.key` as the sign that Holdfast runs etcd. */
 export const managedEtcdFile = "etcd-managed";
 /** Instructs the agent of a witness that has `passwords.key` to delete it. */
-export const giveUpKeysFile = "give-up-keys";
+export const deleteKeysMarkerFile = "give-up-keys";
 
 export const edgeFiles = [
   "token",
@@ -85,9 +85,9 @@ export function isWithheld(text: string): boolean {
   return (jsonIfAny(text) as { readonly isWitness?: unknown } | null | undefined)?.isWitness === true;
 }
 
-/** Returns an error message if the directory lacks the passwords, and otherwise "". */
-export function whyNoPasswords(directory: string): string {
+/** Returns an error message if the directory lacks the passwords, and otherwise null. */
+export function whyNoPasswords(directory: string): string | null {
   return isWithheld(readTextIfAny(join(directory, passwordsFile)) ?? "")
     ? `${directory} belongs to a witness, and has no database passwords`
-    : "";
+    : null;
 }

@@ -34,7 +34,7 @@ export interface ControlParts {
   readonly topology: Topology;
   readonly token: string;
   readonly signal: AbortSignal;
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
 }
 
 const bodyMaxBytes = 4096;
@@ -113,7 +113,7 @@ export class DrillControl {
     const update = (change: Partial<DrillView>) => {
       this.#drills = this.#drills.map((one) => (one.id === drill.id ? { ...one, ...change } : one));
     };
-    parts.say(`drill ${drill.id}: ${drill.fault} in ${drill.region}: ${faultTexts[drill.fault]}`);
+    parts.reportProgress(`drill ${drill.id}: ${drill.fault} in ${drill.region}: ${faultTexts[drill.fault]}`);
     const at = Date.now();
     try {
       const { injection } = await runFault(
@@ -139,11 +139,11 @@ export class DrillControl {
         wholeAfterMs: monotonicNow() - injection.at,
       });
       await recordDrill(parts, this.get(drill.id) ?? drill, at);
-      parts.say(`drill ${drill.id}: every standby streams again`);
+      parts.reportProgress(`drill ${drill.id}: every standby streams again`);
     } catch (error) {
       update({ status: "failed", detail: (error as Error).message });
       if (!parts.signal.aborted) await recordDrill(parts, this.get(drill.id) ?? drill, at);
-      parts.say(`drill ${drill.id} failed: ${(error as Error).message}`);
+      parts.reportProgress(`drill ${drill.id} failed: ${(error as Error).message}`);
     }
   }
 
@@ -177,7 +177,11 @@ export class DrillControl {
 }
 
 /** Records the drill with the lab's agents. It has no objectives, because client impact is not measured. */
-async function recordDrill({ observer, say }: ControlParts, drill: DrillView, at: number): Promise<void> {
+async function recordDrill(
+  { observer, reportProgress }: ControlParts,
+  drill: DrillView,
+  at: number,
+): Promise<void> {
   const { fault, region, status, detail, epochBefore, committedAfterMs, wholeAfterMs } = drill;
   const change = [...observer.seen.incidents.values()]
     .filter(({ epoch }) => epochBefore < epoch)
@@ -201,7 +205,9 @@ async function recordDrill({ observer, say }: ControlParts, drill: DrillView, at
     version,
     report: "",
   };
-  await observer.file(body).catch((error: Error) => say(`the drill could not be recorded: ${error.message}`));
+  await observer
+    .file(body)
+    .catch((error: Error) => reportProgress(`the drill could not be recorded: ${error.message}`));
 }
 
 async function readJson(request: IncomingMessage): Promise<unknown> {

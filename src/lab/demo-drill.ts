@@ -41,11 +41,11 @@ import { openSession } from "./sql-session.ts";
 const afterMs = 1500;
 
 export async function runDemoDrill(options: DrillOptions): Promise<DrillReport> {
-  const { world, observer, topology, fault, say, signal } = options;
+  const { world, observer, topology, fault, reportProgress, signal } = options;
   const regionOf = regionsByMember(topology);
   await untilRedundant(observer, topology, 120_000, signal);
   const run = `drill-${randomUUID().slice(0, 8)}`;
-  say(
+  reportProgress(
     `load: ${options.rates.orders} orders/s and ${options.rates.reads} reads/s from ${world.layout.regions.length} locations`,
   );
   const result = await runDrill({
@@ -54,11 +54,11 @@ export async function runDemoDrill(options: DrillOptions): Promise<DrillReport> 
     baselineMs: 2000,
     async inject({ holder, epoch }) {
       const region = options.region ?? regionOf[holder] ?? "";
-      say(`fault: ${fault} in ${region}: ${faultTexts[fault]}`);
+      reportProgress(`fault: ${fault} in ${region}: ${faultTexts[fault]}`);
       const turnsBefore = observer.turns.length;
       observer.onTurn = ({ record }) => {
         if (record.phase === "committed" && !record.handover && epoch < record.epoch)
-          say(`promoted: ${record.holder} is primary (epoch ${record.epoch})`);
+          reportProgress(`promoted: ${record.holder} is primary (epoch ${record.epoch})`);
       };
       const durationMs = options.durationMs ?? faultDurationMs[fault];
       const ran = await runFault(options, region, durationMs, epoch).finally(() => {
@@ -67,7 +67,7 @@ export async function runDemoDrill(options: DrillOptions): Promise<DrillReport> 
       const recovery = observer.turns.findLast(
         ({ record }) => record.phase === "committed" && epoch < record.epoch,
       );
-      say(`the fault is over; waiting until ${region} is back as a standby`);
+      reportProgress(`the fault is over; waiting until ${region} is back as a standby`);
       return { ...ran, region, turnsBefore, recoveredAt: recovery?.at ?? null };
     },
     redundantWithinMs: recoveryWithinMs * 2,
@@ -77,7 +77,7 @@ export async function runDemoDrill(options: DrillOptions): Promise<DrillReport> 
     afterMs,
     async finish({ holder }) {
       const [home = "", hasMoved] = [regionOf[holder], leaseOf(observer).holder !== holder];
-      if (hasMoved) say(`failback: ${dataStoreName} to ${home}`);
+      if (hasMoved) reportProgress(`failback: ${dataStoreName} to ${home}`);
       const failback = hasMoved
         ? await requestChange(options, "failback", home, "the region is back and healthy")
         : null;

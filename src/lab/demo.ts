@@ -22,7 +22,7 @@ import { describeNetwork, type Network, removeNetwork, takeSlot } from "./net/ne
 import { Observer } from "./observer.ts";
 import type { DrillReport } from "./report/report.ts";
 import { type DemoResolver, startResolver } from "./resolver.ts";
-import { giveDelays, prepareDirectories, World } from "./world.ts";
+import { prepareDirectories, seedDelayHistory, World } from "./world.ts";
 
 export interface DemoOptions {
   readonly profile: ProfileName;
@@ -52,7 +52,7 @@ export interface DemoOptions {
   readonly archive?: (root: string) => NonNullable<Composition["archive"]>;
   readonly rates: { readonly orders: number; readonly reads: number };
   readonly version: string;
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
   /** Lets a benchmark change the topology. */
   readonly compile?: typeof compileLayout;
   readonly signal: AbortSignal;
@@ -65,7 +65,7 @@ export interface Demo {
   readonly control: DrillControl;
   readonly load: Load | null;
   /** Null unless clients use DNS names. */
-  readonly nameClient: DnsClient | null;
+  readonly dnsClient: DnsClient | null;
   /** Null if the regions share the loopback interface. */
   readonly network: Network | null;
   /** Between each two regions of `network`. */
@@ -93,7 +93,7 @@ export async function startDemo(options: DemoOptions): Promise<Demo> {
 
 /** Without `network`, the regions share the loopback interface. */
 async function startIn(network: Network | null, options: DemoOptions): Promise<Demo> {
-  const { say, signal } = options;
+  const { reportProgress, signal } = options;
   const root = options.folder ?? mkdtempSync(join(tmpdir(), "holdfast-"));
   const layout = await layOut({
     root,
@@ -111,7 +111,7 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
     }),
   });
   prepareDirectories(layout);
-  if (options.delaysMs !== undefined) await giveDelays(layout, options.delaysMs);
+  if (options.delaysMs !== undefined) await seedDelayHistory(layout, options.delaysMs);
   const topology = (options.compile ?? compileLayout)(layout.topologyText, layout.topologyFile);
   const secrets = loadOrMakeSecrets(layout.secretsDir);
   if (options.tls) await makeTrust(trustDirectoryOf(layout.secretsDir), topology.name);
@@ -132,10 +132,10 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
   let observer: Observer | null = null;
   let load: Load | null = null;
   let resolver: DemoResolver | null = null;
-  let nameClient: DnsClient | null = null;
+  let dnsClient: DnsClient | null = null;
   const close = async () => {
     await load?.[Symbol.asyncDispose]();
-    await nameClient?.[Symbol.asyncDispose]();
+    await dnsClient?.[Symbol.asyncDispose]();
     await resolver?.[Symbol.asyncDispose]();
     await observer?.close();
     await control.close();
@@ -145,28 +145,28 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
     if (options.folder !== null) rmSync(join(root, "state.json"), { force: true });
   };
   try {
-    say(`starting three regions in ${root}`);
+    reportProgress(`starting three regions in ${root}`);
     const links = linksWithRoundTrip(options.roundTripMs ?? 0);
     if (network) hub = await makeDistantNetwork(network, links, join(root, "hub.json"));
     if (options.withDisks) mountMemberDisks(layout);
     await world.start(signal);
     observer = await Observer.open(topology, layout.secretsDir);
-    say("all processes run; creating the first primary and its standbys");
+    reportProgress("all processes run; creating the first primary and its standbys");
     await untilRedundant(observer, topology, 120_000, signal);
     const lease = observer.seen.leases.get(topology.dataStores[0]?.name ?? "");
-    say(
+    reportProgress(
       `ready: ${lease?.holder} is primary (epoch ${lease?.epoch}), every standby streams, all edges have a routing table`,
     );
     if (layout.names) {
       resolver = await (options.startResolver ?? startResolver)(root, layout.names);
       const { domain, resolverPort } = layout.names;
-      say(
+      reportProgress(
         `DNS: ${domain} resolves to ${(await resolver.addresses()).join(" and ")} with a TTL of one second; clients query unbound on port ${resolverPort}`,
       );
       const [place] = clientLocationsOf(world);
-      if (place) nameClient = new DnsClient(place);
+      if (place) dnsClient = new DnsClient(place);
     }
-    control.serve({ world, observer, topology, token: secrets.token, signal, say });
+    control.serve({ world, observer, topology, token: secrets.token, signal, reportProgress });
     if (options.withLoad)
       load = startLoad({
         run: "demo",
@@ -184,7 +184,7 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
       topology,
       control,
       load,
-      nameClient,
+      dnsClient,
       network,
       setRoundTrips: (ms) => void hub?.stdin?.write(`${JSON.stringify(ms)}\n`),
       stats: () => load?.latest() ?? latest,
@@ -196,7 +196,7 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
           ...drill,
           rates: options.rates,
           version: options.version,
-          say,
+          reportProgress,
           signal,
           onLive: (stats) => {
             latest = stats;

@@ -26,7 +26,7 @@ export interface DrillOptions {
   readonly durationMs: SpanMs | null;
   readonly rates: { readonly orders: number; readonly reads: number };
   readonly version: string;
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
   readonly onLive?: (stats: LiveStats) => void;
   readonly signal: AbortSignal;
 }
@@ -34,7 +34,7 @@ export interface DrillOptions {
 export const recoveryWithinMs = 60_000;
 
 export interface Drill<Injected, Finished>
-  extends Pick<DrillOptions, "world" | "observer" | "topology" | "say" | "signal"> {
+  extends Pick<DrillOptions, "world" | "observer" | "topology" | "reportProgress" | "signal"> {
   /** Already started. The driver stops them, also when it fails. */
   readonly loads: readonly Load[];
   /** Time before the fault, in which the normal rate becomes visible. */
@@ -52,7 +52,7 @@ export interface Drill<Injected, Finished>
 
 /** Runs a fault under load and waits for the recovery. The caller judges the result. */
 export async function runDrill<Injected, Finished>(drill: Drill<Injected, Finished>) {
-  const { world, observer, topology, loads, say, signal } = drill;
+  const { world, observer, topology, loads, reportProgress, signal } = drill;
   try {
     await untilAcknowledged(loads, signal);
     await pause(drill.baselineMs, signal);
@@ -68,7 +68,7 @@ export async function runDrill<Injected, Finished>(drill: Drill<Injected, Finish
     );
     await pause(drill.afterMs, signal);
     const finished = await drill.finish(before);
-    say("stopping the load and checking the database");
+    reportProgress("stopping the load and checking the database");
     const histories = await Promise.all(loads.map((load) => load.stop()));
     const after = leaseOf(observer);
     const primary = world.layout.regions.find(({ member }) => member?.name === after.holder);
@@ -141,7 +141,7 @@ export function clientLocationsOf(world: World): ClientLocation[] {
 }
 
 export type FaultRun = Pick<DrillOptions, "world" | "observer" | "topology" | "fault" | "signal"> &
-  Partial<Pick<DrillOptions, "say">>;
+  Partial<Pick<DrillOptions, "reportProgress">>;
 
 /** Injects the fault and waits until it is over and, if it hits the primary, another member leads. */
 export async function runFault(
@@ -182,7 +182,7 @@ export async function runFault(
     return { injection: first, endedAt: monotonicNow() };
   }
   if (fault === "drop-table") {
-    const { at, until } = await dropAndRestore({ say: () => undefined, ...options });
+    const { at, until } = await dropAndRestore({ reportProgress: () => undefined, ...options });
     return { injection: { at, end: async () => undefined }, endedAt: until };
   }
   if (fault === "switchover") {

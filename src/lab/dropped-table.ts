@@ -46,19 +46,19 @@ export async function untilBackedUp({ dataStores }: Topology, signal: AbortSigna
 export async function dropAndRestore({
   world,
   topology,
-  say,
+  reportProgress,
   signal,
 }: {
   readonly world: World;
   readonly topology: Topology;
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
   readonly signal: AbortSignal;
 }): Promise<{ readonly at: number; readonly until: number }> {
   const [store] = topology.dataStores;
   const [place] = store?.archive?.places ?? [];
   const [region] = world.layout.regions;
   if (!store || !place || !region) throw new Error("this lab has no archive to restore the table from");
-  say("waiting for the first base backup in the archive");
+  reportProgress("waiting for the first base backup in the archive");
   await untilBackedUp(topology, signal);
   await using client = await openSession(world.databaseUrl(region.ports.edgeTcp, region.host));
   const at = monotonicNow();
@@ -69,8 +69,8 @@ export async function dropAndRestore({
   const to = rows[0]?.now.toISOString() ?? "";
   await client.query(`drop table ${table} cascade; commit`);
 
-  say(`the table ${table} was dropped at ${to}, and every standby has dropped it too`);
-  const run = (args: readonly string[]) => runRestore(world.layout, args, say, signal);
+  reportProgress(`the table ${table} was dropped at ${to}, and every standby has dropped it too`);
+  const run = (args: readonly string[]) => runRestore(world.layout, args, reportProgress, signal);
   await run(["--to", to]);
   await run(["--table", table]);
   const until = monotonicNow();
@@ -87,10 +87,10 @@ export function restoredCopyOf({ root }: Pick<LabLayout, "root">): string {
 export async function runRestore(
   { topologyFile, secretsDir, root }: LabLayout,
   args: readonly string[],
-  say: (text: string) => void,
+  reportProgress: (text: string) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  say(`holdfast restore ${args.join(" ")}`);
+  reportProgress(`holdfast restore ${args.join(" ")}`);
   const paths = ["--topology", topologyFile, "--secrets-dir", secretsDir, "--folder", join(root, "restored")];
   const child = spawn(process.execPath, [programFile("src/cli/cli.ts"), "restore", ...args, ...paths], {
     stdio: ["ignore", "pipe", "pipe"],
@@ -100,7 +100,7 @@ export async function runRestore(
   let last = "";
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding("utf8").on("data", (text: string) => {
-      for (const line of text.split("\n").filter(Boolean)) say(`  ${line}`);
+      for (const line of text.split("\n").filter(Boolean)) reportProgress(`  ${line}`);
       last = text;
     });
   const [code] = await once(child, "close");

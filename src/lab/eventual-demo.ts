@@ -15,7 +15,7 @@ import { asAdmin, openSession } from "./sql-session.ts";
 import { prepareDirectories, World } from "./world.ts";
 
 export interface EventualDemo {
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
   /** Prints results, as opposed to progress. */
   readonly print: (text: string) => void;
   readonly signal: AbortSignal;
@@ -35,7 +35,12 @@ const rows = "select product, quantity, note from cart_items order by product";
 const add = (product: string, quantity: number) =>
   `insert into cart_items values (7, '${product}', ${quantity}) on conflict (cart, product) do update set quantity = cart_items.quantity + ${quantity}`;
 
-export async function showEventual({ say, print, signal, stateFile }: EventualDemo): Promise<void> {
+export async function showEventual({
+  reportProgress,
+  print,
+  signal,
+  stateFile,
+}: EventualDemo): Promise<void> {
   const root = mkdtempSync(join(tmpdir(), "holdfast-"));
   const layout = await layOut({
     ...({ root, profile: "fast", witness: false, store: "embedded", rtoMs: 5000 } as const),
@@ -82,7 +87,7 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     if (isCut) await asAdmin(world, region, sessions);
   };
   try {
-    say(`starting three regions in ${root}: each has a PostgreSQL of its own that accepts writes`);
+    reportProgress(`starting three regions in ${root}: each has a PostgreSQL of its own that accepts writes`);
     await world.start(signal);
     // Until the local member is ready, writes go to another region.
     for (const { name, member } of layout.regions)
@@ -95,23 +100,23 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     await query(west, add("jam", 1));
     await until('the item "jam" is in all regions', hasConverged);
     await query(west, add("tea", 1));
-    say(
+    reportProgress(
       `${west} puts a tea into cart 7: it is in all regions after ${await until('the item "tea" is in all regions', hasConverged)} ms`,
     );
     const before = await query(west, rows);
     for (const region of [west, central]) await setPartitioned(region, true);
-    say(`${west} and ${central} are cut off from all other regions; both keep accepting writes`);
+    reportProgress(`${west} and ${central} are cut off from all other regions; both keep accepting writes`);
     await query(west, add("tea", 1));
     await query(west, "update cart_items set note = 'a gift' where product = 'tea'");
     await query(west, "delete from cart_items where product = 'jam'");
-    say(`${west} adds a tea, notes "a gift", and removes the jam`);
+    reportProgress(`${west} adds a tea, notes "a gift", and removes the jam`);
     await query(central, add("tea", 2));
     await query(central, "update cart_items set note = 'fragile' where product = 'tea'");
     await query(central, add("milk", 1));
-    say(`${central} adds two teas, notes "fragile", and adds milk`);
+    reportProgress(`${central} adds two teas, notes "fragile", and adds milk`);
     const diverged = [await query(west, rows), await query(central, rows)];
     for (const region of [west, central]) await setPartitioned(region, false);
-    say(
+    reportProgress(
       `the partition has healed: all regions are equal after ${await until("all regions are equal", hasConverged)} ms`,
     );
     print(tableOf([before, ...diverged, await query(west, rows)]));
@@ -124,12 +129,12 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     if (stateFile === null)
       return print("  To try that, and your own SQL: holdfast demo --eventual --no-load\n\n");
     print(`\nWEST='${urlOf(west)}'\nCENTRAL='${urlOf(central)}'\n\n`);
-    say(
+    reportProgress(
       `ready: "holdfast conflicts --state ${stateFile}", or write as examples/cart does; Ctrl-C stops and removes everything`,
     );
     if (!signal.aborted) await once(signal, "abort");
   } finally {
-    say("stopping all processes");
+    reportProgress("stopping all processes");
     await world.close();
   }
 }

@@ -31,7 +31,7 @@ export class LiveView {
     process.stdout.write("\u001b[?25l");
   }
 
-  say(text: string): void {
+  reportProgress(text: string): void {
     this.#events.push(`${((Date.now() - this.#startedAt) / 1000).toFixed(1).padStart(6)} s  ${text}`);
     if (this.#events.length > eventsMax) this.#events.shift();
   }

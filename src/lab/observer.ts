@@ -13,7 +13,7 @@ import { createDrillRecords } from "../features/drills/record.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import type { Store, StoredRecord } from "../ports/store.ts";
 
-export interface Seen {
+export interface ObservedState {
   readonly leases: ReadonlyMap<string, LeaseRecord>;
   readonly agents: ReadonlyMap<string, AgentRecord>;
   /** Region -> when its agent last rewrote its record, by CLOCK_MONOTONIC in milliseconds. */
@@ -24,7 +24,7 @@ export interface Seen {
 }
 
 /** A change of the lease, with the time at which the lab saw it. */
-export interface LeaseTurn {
+export interface LeaseChange {
   /** By CLOCK_MONOTONIC in milliseconds. */
   readonly at: number;
   readonly record: LeaseRecord;
@@ -42,9 +42,9 @@ export class Observer {
   #table: SignedTable | null = null;
   #waiting = new Set<() => void>();
   /** Changes of epoch, phase or handover, without renewals. */
-  readonly turns: LeaseTurn[] = [];
+  readonly turns: LeaseChange[] = [];
   /** Called with each new entry of `turns`. */
-  onTurn: ((turn: LeaseTurn) => void) | null = null;
+  onTurn: ((turn: LeaseChange) => void) | null = null;
 
   constructor(store: Store) {
     this.#store = store;
@@ -55,7 +55,7 @@ export class Observer {
     return new Observer(await openStore(topology, secretsDir, timing(topology.profile).storeTimeoutMs));
   }
 
-  get seen(): Seen {
+  get seen(): ObservedState {
     return {
       leases: this.#leases,
       agents: this.#agents,
@@ -70,7 +70,7 @@ export class Observer {
   async until(
     what: string,
     timeoutMs: number,
-    holds: (seen: Seen) => boolean,
+    holds: (seen: ObservedState) => boolean,
     signal?: AbortSignal,
   ): Promise<void> {
     const deadline = AbortSignal.timeout(timeoutMs);

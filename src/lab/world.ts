@@ -353,7 +353,7 @@ export function prepareDirectories(layout: LabLayout): void {
 }
 
 /** Seeds each agent with an hour of scheduling history, with delays of up to `longestMs`. */
-export async function giveDelays({ regions }: LabLayout, longestMs: SpanMs): Promise<void> {
+export async function seedDelayHistory({ regions }: LabLayout, longestMs: SpanMs): Promise<void> {
   for (const { dir } of regions) {
     mkdirSync(join(dir, "state"), { recursive: true, mode: 0o755 });
     await writeDelays(join(dir, "state"), { hours: [longestMs], longestMs: 0, ranMs: 0 });

@@ -217,7 +217,7 @@ export interface Database {
    * Stops a primary without clients after all connected standbys have received its WAL, or have had some seconds to. `position` is
    * the end of that WAL. If the signal aborts, kills the member with `end` and resolves with `unknown`.
    */
-  stopInOrder(signal: AbortSignal): Promise<Outcome<{ readonly position: Lsn }>>;
+  stopGracefully(signal: AbortSignal): Promise<Outcome<{ readonly position: Lsn }>>;
   /** Kills the whole process tree (SIGKILL) and resolves when no process is left: this is the fence. Idempotent. */
   end(signal: AbortSignal): Promise<Outcome<object>>;
   close(): Promise<void>;

@@ -16,7 +16,7 @@ export interface MajorUpgrade {
   /** Whether this host can run the member's data with version `to`. */
   check(to: number, context: StepContext): Promise<StepResult>;
   /** Whether this host can return to data that it has kept. */
-  checkKept(incarnation: Incarnation, context: StepContext): Promise<StepResult>;
+  checkRetainedData(incarnation: Incarnation, context: StepContext): Promise<StepResult>;
   /** Upgrades a scratch copy, and measures it. */
   rehearse(to: number, context: StepContext): Promise<StepResult>;
   /** Makes a scratch copy, and resolves when it has caught up. It follows the member until `replay`, `clean` or the agent's exit. */

@@ -11,7 +11,7 @@ export type SendOutcome =
    */
   | { readonly kind: "failed"; readonly because: string; readonly isPartly?: boolean };
 
-export interface Messenger {
+export interface NotificationSender {
   /** Never rejects. Receivers deduplicate notifications by ID. */
   send(notice: NotificationMessage, signal: AbortSignal): Promise<SendOutcome>;
   /** Verifies and parses a webhook from the channel's service. Not set if the service sends none. */
@@ -50,5 +50,5 @@ export interface AlertContext {
  * An opened notifier. It either notifies users directly, or posts alerts to a system such as Alertmanager.
  */
 export type OpenChannel =
-  | { readonly kind: "messenger"; readonly messenger: Messenger }
+  | { readonly kind: "messenger"; readonly messenger: NotificationSender }
   | { readonly kind: "alerts"; readonly sink: AlertSink };

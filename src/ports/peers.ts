@@ -35,7 +35,7 @@ export interface WalRequest {
 export interface Peers {
   sendSeal(region: RegionName, notice: SealNotice, signal: AbortSignal): Promise<void>;
   /** Keeps a connection to each agent open, so that a message takes only half a round trip. Never rejects. */
-  keepNear(signal: AbortSignal): Promise<void>;
+  keepConnectionsWarm(signal: AbortSignal): Promise<void>;
   requestPromise(region: RegionName, request: PeerRequest, signal: AbortSignal): Promise<PeerResponse>;
   /** Reads WAL from the copy on the host of `region`. */
   readWal(region: RegionName, request: WalRequest, signal: AbortSignal): Promise<WalChunk>;

@@ -5,7 +5,7 @@ import { z } from "zod";
 export const readRoute = {
   method: "get",
   needs: ["see"],
-  takes: null,
+  requestSchema: null,
   contentType: "application/json",
 } as const;
 

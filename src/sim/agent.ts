@@ -55,13 +55,13 @@ interface Surroundings extends ProbedWorld {
     question: { readonly dataStore: string; readonly epoch: number; readonly revision: number },
     answer: (promised: boolean, because: string) => void,
   ): void;
-  tellPeer(from: string, to: string, event: AgentEventBody): void;
+  sendToPeer(from: string, to: string, event: AgentEventBody): void;
   /** Whether a probe from `from` reaches the service in `region`. */
   serves(from: string, region: string): boolean;
   /** Returns why a synthetic check through the edge of `region` fails, or an empty string if it passes. */
   whyNotServing(region: string, dataStore: string): string;
   onPromised(): void;
-  onRival(agent: Agent): void;
+  onDuplicateAgent(agent: Agent): void;
   onTransition(
     agent: Agent,
     before: AgentState,
@@ -154,7 +154,7 @@ export class Agent {
     this.#probeLater(life);
     if (this.#world.options.shape.probesPorts) startPortProbes(this.#world, this.#site, this);
     if (this.#world.options.shape.hasReadOnlyFallback)
-      this.tell({ kind: "standby-wanted", dataStore: storeName, isWanted: true });
+      this.dispatch({ kind: "standby-wanted", dataStore: storeName, isWanted: true });
   }
 
   kill(): void {
@@ -172,7 +172,7 @@ export class Agent {
   }
 
   /** Passes an event to the machine, now or when the process resumes. */
-  tell(body: AgentEventBody): void {
+  dispatch(body: AgentEventBody): void {
     this.process.deliver(() => this.#take(body));
   }
 
@@ -229,7 +229,7 @@ export class Agent {
    */
   #hear(stored: Stored): void {
     const rival = this.#findRival({ kind: "record-changed", ...stored }, this.state?.heartbeat.sequence ?? 0);
-    if (rival !== null) this.#world.onRival(this);
+    if (rival !== null) this.#world.onDuplicateAgent(this);
     if (rival === null || rival === "later") return this.#takeStored(stored);
     this.kill();
     const { life } = this.process;
@@ -332,7 +332,7 @@ export class Agent {
         next.set(target, window);
         if (window.sight === before?.sight) continue;
         const hasSeenAll = next.size === targets.length || windows.size > 0;
-        this.tell({
+        this.dispatch({
           kind: "sighted",
           sees: { [target]: window.sight },
           ...(hasSeenAll && { unlisted: "up" }),
@@ -363,7 +363,7 @@ export class Agent {
             for (const route of Object.values(table.stores))
               if (route.writer?.member !== this.#site.postgres?.name) gate.see(route.epoch);
           });
-          if (!edge) return this.tell({ kind: "table-applied", generation: table.generation });
+          if (!edge) return this.dispatch({ kind: "table-applied", generation: table.generation });
           edge.process.deliver(() => {
             if (edge.apply(table))
               this.process.deliverTo(life, () =>
@@ -419,7 +419,7 @@ export class Agent {
       }
       case "tell-seal":
         for (const region of command.regions)
-          world.tellPeer(this.region, region, {
+          world.sendToPeer(this.region, region, {
             kind: "seal-told",
             member: command.member,
             told: command.told,
@@ -442,7 +442,7 @@ export class Agent {
         return;
       case "note":
         if (kernel.story)
-          kernel.tell(
+          kernel.dispatch(
             "part",
             `agent ${this.region}`,
             `${command.level === "alarm" ? "ALARM " : ""}${command.text}`,
@@ -530,7 +530,7 @@ export class Agent {
       });
     if (op.kind === "drain") gate?.process.deliver(() => gate.drain());
     if (this.#kernel.story && op.kind !== "drain")
-      this.#kernel.tell("part", `agent ${this.region}`, `${op.kind} ${member}`);
+      this.#kernel.dispatch("part", `agent ${this.region}`, `${op.kind} ${member}`);
     // Seeding runs in the agent's process and ends with it. Work that SQL has begun continues.
     const isWanted = () => !done && (op.kind !== "rejoin" || life === this.process.life);
     operations.perform(op, isWanted, finish);

@@ -126,7 +126,7 @@ export class FaultInjector {
     const other = sites[fault.b % sites.length] as Site;
     const { postgres, gate, fencer, agent, edge } = site;
     this.inflicted.set(fault.kind, (this.inflicted.get(fault.kind) ?? 0) + 1);
-    kernel.tell("fault", "fault", describeFault(fault, site.region, other.region));
+    kernel.dispatch("fault", "fault", describeFault(fault, site.region, other.region));
     switch (fault.kind) {
       case "kill-region":
         if (!site.host.up) return;

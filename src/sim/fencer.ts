@@ -113,7 +113,7 @@ export class Fencer {
         }
         if (first) {
           this.#kernel.hit("fencer fired");
-          this.#kernel.tell(
+          this.#kernel.dispatch(
             "part",
             `fencer ${this.#postgres.name}`,
             `ends ${this.#postgres.name}: no keepalive in epoch ${this.epoch}`,

@@ -7,7 +7,7 @@ import { Random } from "../core/model/primitives/random.ts";
 import { nothingAblated } from "./ablation.ts";
 import { type Fault, type FaultKind, fault, forever } from "./fault.ts";
 import { millis, seconds } from "./kernel.ts";
-import { isFair, nothingPromised, type Plan } from "./plan.ts";
+import { isFair, noTimingGuarantees, type Plan } from "./plan.ts";
 import { plainShape, type Shape } from "./shapes.ts";
 import type { WorldOptions } from "./world.ts";
 
@@ -96,7 +96,7 @@ function lostDiskPlan(chance: Random, world: WorldOptions): Plan {
     faults.push(hit("kill-region", 0, 0));
   }
   const fair = faults.filter(({ kind }) => isFair(kind, world.ablation, 0));
-  return { ...nothingPromised, world, faults: fair, healAt: at + seconds(20) };
+  return { ...noTimingGuarantees, world, faults: fair, healAt: at + seconds(20) };
 }
 
 /** The primary's region is lost, and its successor is hit during the takeover (TRAP-3, TRAP-7, TRAP-10). */
@@ -126,7 +126,7 @@ function badPromotionPlan(chance: Random, world: WorldOptions): Plan {
       }),
     );
   }
-  return { ...nothingPromised, world, faults, healAt: at + seconds(45) };
+  return { ...noTimingGuarantees, world, faults, healAt: at + seconds(45) };
 }
 
 /**
@@ -146,7 +146,7 @@ function deafPlan(chance: Random, world: WorldOptions): Plan {
         }),
       );
   if (chance.chance(0.3)) faults.push(fault("pause-agent", at + seconds(1), { lasts: seconds(6) }));
-  return { ...nothingPromised, world, faults, healAt: at + seconds(27) };
+  return { ...noTimingGuarantees, world, faults, healAt: at + seconds(27) };
 }
 
 /**
@@ -170,7 +170,7 @@ function staleSealPlan(chance: Random, world: WorldOptions): Plan {
     fault("kill-region", later + millis(chance.between(1000, 3000)), { lasts: seconds(25) }),
   ];
   return {
-    ...nothingPromised,
+    ...noTimingGuarantees,
     world: { ...world, shape, ablation: nothingAblated },
     faults,
     healAt: later + seconds(22),
@@ -215,7 +215,7 @@ function asynchronousPlan(chance: Random, world: WorldOptions): Plan {
       }),
     );
   return {
-    ...nothingPromised,
+    ...noTimingGuarantees,
     world: { ...world, shape, ablation: nothingAblated },
     faults,
     healAt: last + seconds(20),
@@ -247,7 +247,7 @@ function handoverPlan(chance: Random, world: WorldOptions): Plan {
         lasts: seconds(chance.between(4, 12)),
       }),
     );
-    return { ...nothingPromised, world, faults, healAt: at + seconds(20) };
+    return { ...noTimingGuarantees, world, faults, healAt: at + seconds(20) };
   }
   const kinds: readonly FaultKind[] = [
     "kill-region",
@@ -277,7 +277,7 @@ function handoverPlan(chance: Random, world: WorldOptions): Plan {
       });
     else faults.push({ ...struck, at: at + millis(chance.skewed(1, 1500)) });
   }
-  return { ...nothingPromised, world, faults, healAt: at + seconds(20) };
+  return { ...noTimingGuarantees, world, faults, healAt: at + seconds(20) };
 }
 
 /**
@@ -297,7 +297,7 @@ function slowStorePlan(chance: Random, world: WorldOptions): Plan {
   faults.push(fault("store-loses-replies", at, { lasts: seconds(24), size: chance.pick([0, 0.2, 0.6]) }));
   if (chance.chance(0.5))
     faults.push(fault("store-deaf", at + chance.below(seconds(20)), { lasts: seconds(9) }));
-  return { ...nothingPromised, world, faults, healAt: at + seconds(26) };
+  return { ...noTimingGuarantees, world, faults, healAt: at + seconds(26) };
 }
 
 /**
@@ -315,7 +315,7 @@ function lostLeasePlan(chance: Random, world: WorldOptions): Plan {
   if (chance.chance(0.3))
     for (let a = 0; a < world.shape.members; a++)
       faults.push(fault("wipe", at - chance.below(seconds(2)), { a }));
-  return { ...nothingPromised, world, faults, healAt: at + seconds(10) };
+  return { ...noTimingGuarantees, world, faults, healAt: at + seconds(10) };
 }
 
 /** Several agents restart at about the same time, as in a hasty upgrade. */
@@ -329,7 +329,7 @@ function restartedAgentsPlan(chance: Random, world: WorldOptions): Plan {
       if (region > 0 || chance.chance(0.4))
         faults.push(fault("crash-agent", at, { a: region, lasts: lasts + chance.below(millis(300)) }));
   }
-  return { ...nothingPromised, world, faults, healAt: seconds(38) };
+  return { ...noTimingGuarantees, world, faults, healAt: seconds(38) };
 }
 
 /**
@@ -342,7 +342,7 @@ function restoredWithinEpochPlan(chance: Random, world: WorldOptions): Plan {
   const restoredAt = at + lasts + seconds(chance.between(2, 8));
   const backupAt = at + lasts - chance.below(seconds(4));
   return {
-    ...nothingPromised,
+    ...noTimingGuarantees,
     world: { ...world, ablation: nothingAblated },
     faults: [
       fault("kill-region", at, { a: chance.between(1, world.shape.members - 1), lasts }),
@@ -369,7 +369,7 @@ function restoredStorePlan(chance: Random, world: WorldOptions): Plan {
     fault("store-restored", restoredAt, { size: since / 1000 }),
   ];
   return {
-    ...nothingPromised,
+    ...noTimingGuarantees,
     world: { ...world, ablation: nothingAblated },
     faults,
     healAt: restoredAt + seconds(20),

@@ -4,8 +4,8 @@ import { Random } from "../core/model/primitives/random.ts";
 import { nothingAblated } from "./ablation.ts";
 import { type Fault, type FaultKind, fault, faultKinds } from "./fault.ts";
 import { type Micros, millis, seconds } from "./kernel.ts";
-import { isFair, nothingPromised, type Plan } from "./plan.ts";
-import { faultFor, leftOut } from "./random-faults.ts";
+import { isFair, noTimingGuarantees, type Plan } from "./plan.ts";
+import { excludedFaults, faultFor } from "./random-faults.ts";
 import { plainShape, type Shape } from "./shapes.ts";
 import type { WorldOptions } from "./world.ts";
 
@@ -67,7 +67,7 @@ export function hostPlan(seed: number, tellStory: boolean): Plan {
     seed % 20 === 19
       ? [lateRenewal, slowNeighbour, onlyStandbyLost, unsuitedRegion, newStandby]
       : [oneLoss, split, split, lagThenLoss, mixed, mixed];
-  return { ...nothingPromised, world, ...chance.pick(scenes)(scene) };
+  return { ...noTimingGuarantees, world, ...chance.pick(scenes)(scene) };
 }
 
 interface Scene {
@@ -150,7 +150,7 @@ function lagThenLoss({ chance, at, where }: Scene): Faults {
 function mixed({ chance, world: { shape }, at }: Scene): Faults {
   const span = seconds(4);
   const kinds = (Object.keys(faultKinds) as FaultKind[]).filter(
-    (kind) => !leftOut.has(kind) && isFair(kind, nothingAblated, chance.fraction()),
+    (kind) => !excludedFaults.has(kind) && isFair(kind, nothingAblated, chance.fraction()),
   );
   const kind = chance.pick([
     "kill-region",

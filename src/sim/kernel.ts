@@ -10,7 +10,7 @@ export const millis = (count: number): Micros => Math.round(count * 1000);
 export const seconds = (count: number): Micros => Math.round(count * 1_000_000);
 
 /** One line of the story: who (a symbol and a name) did what. */
-export interface StoryLine {
+export interface TraceLine {
   readonly at: Micros;
   readonly who: string;
   readonly text: string;
@@ -35,7 +35,7 @@ export class Kernel {
   violation: Violation | null = null;
   /** Events that a set of runs must contain to prove something; name -> number of times. */
   readonly sometimes = new Map<string, number>();
-  readonly story: StoryLine[] | null;
+  readonly story: TraceLine[] | null;
   readonly #queue = new Queue();
   readonly #streams = new Map<string, Random>();
 
@@ -82,13 +82,13 @@ export class Kernel {
     this.sometimes.set(name, (this.sometimes.get(name) ?? 0) + 1);
   }
 
-  tell(voice: StoryLine["voice"], who: string, text: string): void {
+  dispatch(voice: TraceLine["voice"], who: string, text: string): void {
     this.story?.push({ at: this.now, who, text, voice });
   }
 
   violate(invariant: string, text: string): void {
     if (this.violation !== null) return;
     this.violation = { at: this.now, invariant, text };
-    this.tell("oracle", invariant, text);
+    this.dispatch("oracle", invariant, text);
   }
 }

@@ -132,7 +132,7 @@ export class Operations {
       case "restart":
         return this.#restart(op.as, isWanted, takes, succeed, fail);
       case "stop-in-order":
-        return this.#stopInOrder(isWanted, takes, succeed, fail);
+        return this.#stopGracefully(isWanted, takes, succeed, fail);
       case "end":
         return this.#later(5, 40, () => {
           const end = () => {
@@ -375,7 +375,7 @@ export class Operations {
     });
   }
 
-  #stopInOrder(isWanted: () => boolean, takes: Takes, succeed: Succeed, fail: Fail): void {
+  #stopGracefully(isWanted: () => boolean, takes: Takes, succeed: Succeed, fail: Fail): void {
     if (!this.#member.isPrimary) return fail("it is not a running primary");
     takes(20, 200, () => {
       if (!this.#member.isPrimary) return fail("it is not a running primary");

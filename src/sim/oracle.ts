@@ -183,7 +183,11 @@ export class Oracle {
       if (after.phase !== "claimed")
         return this.#violate("SAFE-3", `epoch ${after.epoch} began as ${after.phase}`);
       this.#claims.set(after.epoch, after.holder);
-      kernel.tell("part", "lease", `epoch ${after.epoch} is claimed for ${after.holder}: ${after.because}`);
+      kernel.dispatch(
+        "part",
+        "lease",
+        `epoch ${after.epoch} is claimed for ${after.holder}: ${after.because}`,
+      );
       if (after.because.includes("accepts the loss of writes")) this.lossAcceptedEpoch = after.epoch;
       if (this.#world.options.shape.survive && after.lossAt === after.epoch && after.lossMaxMs)
         this.rpoEpoch = after.epoch;
@@ -221,7 +225,7 @@ export class Oracle {
    * lease. Then the next claim shows whether the original is fenced.
    */
   #checkEnded(lease: LeaseRecord, quiet: Micros): void {
-    this.#world.kernel.tell("part", "lease", `epoch ${lease.epoch} is vacant: ${lease.because}`);
+    this.#world.kernel.dispatch("part", "lease", `epoch ${lease.epoch} is vacant: ${lease.because}`);
     const member = this.#world.members.get(lease.holder);
     const isByCopy = this.#world.copied.has(member?.region ?? "");
     if (isByCopy && quiet >= millis(this.#world.topology.profile.leaseMs)) return;
@@ -255,7 +259,7 @@ export class Oracle {
     this.highestCommitted = lease.epoch;
     this.#committedAt = this.#world.kernel.now;
     const { kernel, topology } = this.#world;
-    kernel.tell("part", "lease", `epoch ${lease.epoch} is committed: ${lease.holder} is the primary`);
+    kernel.dispatch("part", "lease", `epoch ${lease.epoch} is committed: ${lease.holder} is the primary`);
     const member = this.#world.members.get(lease.holder);
     const store = topology.dataStores[0];
     if (!member || !store) return;
@@ -366,7 +370,7 @@ export class Oracle {
   onPromoted(member: Postgres, epoch: number): void {
     const { kernel } = this.#world;
     kernel.hit("promoted");
-    kernel.tell("part", member.name, `is promoted in epoch ${epoch}`);
+    kernel.dispatch("part", member.name, `is promoted in epoch ${epoch}`);
     const other = this.#promotedEpochs.get(epoch);
     if (other !== undefined && other !== member.name)
       return this.#violate("SAFE-3", `${other} and ${member.name} were both promoted in epoch ${epoch}`);

@@ -30,7 +30,7 @@ export interface Plan {
 }
 
 /** Too much happens for a promise of times, and everything is healed. */
-export const nothingPromised = { broken: null, resumesWithin: null, changesMax: null } as const;
+export const noTimingGuarantees = { broken: null, resumesWithin: null, changesMax: null } as const;
 
 /** Whether a fault is fair: with a guard switched off, the others need not handle what only that guard can. */
 export function isFair(kind: FaultKind, ablation: Ablation, seedShare: number): boolean {

@@ -25,7 +25,7 @@ export interface ProbedWorld {
 interface ProbingAgent {
   readonly process: Process;
   readonly state: AgentState | null;
-  tell(event: AgentEventBody): void;
+  dispatch(event: AgentEventBody): void;
 }
 
 /** Probes until the agent's current process ends. */
@@ -67,7 +67,7 @@ export function startPortProbes(
     lastRoundAt = now;
     for (const port of watch.ports) if (port.action !== "none") send(port);
     if (watch.report !== before?.report)
-      agent.tell({ kind: "ports-probed", dataStore: storeName, report: watch.report });
+      agent.dispatch({ kind: "ports-probed", dataStore: storeName, report: watch.report });
   };
   round();
 }

@@ -6,7 +6,7 @@ import { millis } from "./kernel.ts";
 import type { Shape } from "./shapes.ts";
 
 /** Faults that come from plans of their own, or from a function of `swarm.ts` that adds them. */
-export const leftOut: ReadonlySet<FaultKind> = new Set([
+export const excludedFaults: ReadonlySet<FaultKind> = new Set([
   "store-restored",
   "damage",
   "reseed",

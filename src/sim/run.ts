@@ -6,7 +6,7 @@ import { regionOf } from "../core/model/topology.ts";
 import type { Coverage } from "./coverage.ts";
 import { forever } from "./fault.ts";
 import { FaultInjector } from "./fault-injector.ts";
-import { type Micros, millis, type StoryLine, seconds, type Violation } from "./kernel.ts";
+import { type Micros, millis, seconds, type TraceLine, type Violation } from "./kernel.ts";
 import { expectService } from "./liveness/oracle.ts";
 import { replaceSlowLeaders } from "./liveness/store-leader.ts";
 import type { Plan } from "./plan.ts";
@@ -28,7 +28,7 @@ export interface RunResult {
   readonly longestGap: Micros;
   readonly inflicted: ReadonlyMap<string, number>;
   readonly sometimes: ReadonlyMap<string, number>;
-  readonly story: readonly StoryLine[];
+  readonly story: readonly TraceLine[];
 }
 
 /**
@@ -120,7 +120,7 @@ function expectLocal({
 function settle(world: World, inflictor: FaultInjector, plan: Plan): void {
   const { kernel, oracle } = world;
   const { broken } = plan;
-  kernel.tell("fault", "heal", broken ? "all is healed but one region" : "everything is healed");
+  kernel.dispatch("fault", "heal", broken ? "all is healed but one region" : "everything is healed");
   if (broken) inflictor.healAllBut({ ...broken, at: 0, lasts: forever });
   else inflictor.healAll();
   const { lost } = inflictor;
@@ -131,7 +131,7 @@ function settle(world: World, inflictor: FaultInjector, plan: Plan): void {
     if (kernel.violation) return;
     const since = kernel.now - healedAt;
     const writing = oracle.lastAckAt > kernel.now - seconds(1) && oracle.lastAckAt > healedAt;
-    if (writing && whyNotWhole(world, lost) === "") return;
+    if (writing && incompleteRecoveryReason(world, lost) === "") return;
     const reason = holdingReason(world);
     if (oracle.storeRestored && since > resumeWithin && reason !== "") {
       kernel.hit("stuck: the store was restored");
@@ -177,7 +177,7 @@ function settle(world: World, inflictor: FaultInjector, plan: Plan): void {
     if (since > wholeWithin)
       return kernel.violate(
         "liveness",
-        `not fully recovered ${Math.round(since / 1e6)} s after the faults ended: ${whyNotWhole(world, lost)}; the agents say: ${reason || "nothing"}`,
+        `not fully recovered ${Math.round(since / 1e6)} s after the faults ended: ${incompleteRecoveryReason(world, lost)}; the agents say: ${reason || "nothing"}`,
       );
   }
 }
@@ -240,7 +240,7 @@ function isAllowed({ topology }: World, member: Postgres): boolean {
   return jurisdictions.length === 0 || jurisdictions.includes(region?.jurisdiction ?? "");
 }
 
-function whyNotWhole(world: World, lost: ReadonlySet<Site>): string {
+function incompleteRecoveryReason(world: World, lost: ReadonlySet<Site>): string {
   const lease = leaseOf(world);
   if (lease?.phase !== "committed") return `the lease is ${lease?.phase ?? "missing"}`;
   for (const member of world.members.values()) {

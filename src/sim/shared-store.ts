@@ -198,7 +198,7 @@ export class SharedStore {
       if (able.length === 0) return;
       this.leader = this.#chance.pick(able);
       this.#kernel.hit("the store's leader changed");
-      this.#kernel.tell("part", "store", `${this.leader} leads the store`);
+      this.#kernel.dispatch("part", "store", `${this.leader} leads the store`);
       this.reconsider();
     });
   }
@@ -255,7 +255,7 @@ export class SharedStore {
       if (!this.hasQuorum() || (!arrived && this.#path(region) === null)) return;
       if (!this.#fits(swap)) return;
       this.#kernel.hit("an unknown write was applied later");
-      this.#kernel.tell(
+      this.#kernel.dispatch(
         "part",
         "store",
         `applies a write of ${region} to ${swap.key} after its caller stopped waiting`,

@@ -5,7 +5,7 @@ import { Random } from "../core/model/primitives/random.ts";
 import { nothingAblated } from "./ablation.ts";
 import { type Fault, type FaultKind, fault } from "./fault.ts";
 import { millis, seconds } from "./kernel.ts";
-import { nothingPromised, type Plan } from "./plan.ts";
+import { noTimingGuarantees, type Plan } from "./plan.ts";
 import { longestLease } from "./shapes.ts";
 
 /** Short enough for a run to reach each limit. */
@@ -27,7 +27,7 @@ export function withStorageFaults(drawn: Plan): Plan {
   const members = Array.from({ length: shape.members }, (_, index) => index);
   const size = chance.between(400, 900);
   const alone = (faults: readonly Fault[], until: number, changesMax: number | null): Plan => ({
-    ...nothingPromised,
+    ...noTimingGuarantees,
     world: { ...world, ablation: nothingAblated },
     faults,
     healAt: from + seconds(until),

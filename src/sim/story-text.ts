@@ -1,11 +1,11 @@
 /** Formats a story as lines: when, who with a symbol, and what. */
-import type { StoryLine } from "./kernel.ts";
+import type { TraceLine } from "./kernel.ts";
 
-export function storyText(story: readonly StoryLine[]): string {
+export function storyText(story: readonly TraceLine[]): string {
   return story.map(lineOf).join("\n");
 }
 
-function lineOf({ at, who, text, voice }: StoryLine): string {
+function lineOf({ at, who, text, voice }: TraceLine): string {
   const mark = voice === "fault" ? "!" : voice === "oracle" ? "X" : symbolOf(who);
   return `${(at / 1_000_000).toFixed(4).padStart(10)}  ${mark} ${who.padEnd(14)} ${text}`;
 }

@@ -7,8 +7,8 @@ import { type Fault, type FaultKind, fault, faultKinds, forever } from "./fault.
 import { focusedPlans } from "./focus.ts";
 import { firstHostSeed, hostPlan } from "./host-plans.ts";
 import { millis, seconds } from "./kernel.ts";
-import { isFair, nothingPromised, type Plan } from "./plan.ts";
-import { faultFor, leftOut } from "./random-faults.ts";
+import { isFair, noTimingGuarantees, type Plan } from "./plan.ts";
+import { excludedFaults, faultFor } from "./random-faults.ts";
 import { plainShape, type Shape } from "./shapes.ts";
 import { withStorageFaults } from "./storage-plans.ts";
 import type { WorldOptions } from "./world.ts";
@@ -104,7 +104,7 @@ function withTwoLosses(plan: Plan): Plan {
     fault(chance.pick(kinds), at + alone, { a: -1, lasts: chance.chance(0.5) ? forever : seconds(40) }),
   ];
   const world = { ...plan.world, ablation: nothingAblated };
-  return { ...plan, ...nothingPromised, world, faults, healAt: at + away + seconds(30) };
+  return { ...plan, ...noTimingGuarantees, world, faults, healAt: at + away + seconds(30) };
 }
 
 /** Adds full disks to a plan, from a random stream of their own. */
@@ -204,7 +204,7 @@ function drawPlan(chance: Random, world: WorldOptions): Plan {
   const from = chance.chance(0.15) ? seconds(0.3) : seconds(8);
   const faults: Fault[] = [];
   const kinds = (Object.keys(faultKinds) as FaultKind[]).filter(
-    (kind) => !leftOut.has(kind) && chance.chance(0.3) && isFair(kind, ablation, chance.fraction()),
+    (kind) => !excludedFaults.has(kind) && chance.chance(0.3) && isFair(kind, ablation, chance.fraction()),
   );
   if (kinds.length === 0) kinds.push("kill-region");
   const count = chance.skewed(1, 25);

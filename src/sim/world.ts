@@ -143,7 +143,7 @@ export class World {
       fencer:
         postgres && !isWalCopy
           ? new Fencer(kernel, host, postgres, options.ablation.fencer, (epoch) =>
-              site.agent.tell({ kind: "fencer-fired", member: postgres.name, epoch }),
+              site.agent.dispatch({ kind: "fencer-fired", member: postgres.name, epoch }),
             )
           : null,
       edge: this.topology.edges.some((edge) => hostOf(edge) === region)
@@ -218,8 +218,8 @@ export class World {
     );
   }
 
-  tellPeer(from: string, to: string, event: AgentEventBody): void {
-    this.network.send(from, to, () => this.site(to).agent.tell(event));
+  sendToPeer(from: string, to: string, event: AgentEventBody): void {
+    this.network.send(from, to, () => this.site(to).agent.dispatch(event));
   }
 
   /** The site to which an edge of `region`, or of the nearest region with an edge, would send a write. */
@@ -280,7 +280,7 @@ export class World {
   }
 
   /** RIVAL-1. */
-  onRival({ region }: Agent): void {
+  onDuplicateAgent({ region }: Agent): void {
     if (this.copied.has(region)) this.kernel.hit("an agent found a copy of itself");
     else
       this.kernel.violate(

@@ -81,11 +81,11 @@ test("LOOP-1: what an event's commands bring about waits until the event is done
     // A port that answers at once, in the middle of a step.
     if (seenInside.length > 0) return;
     seenInside.push(at.events.length);
-    at.controller.tell({ kind: "store-heard" });
+    at.controller.dispatch({ kind: "store-heard" });
     seenInside.push(at.events.length);
   });
-  at.controller.tell({ kind: "store-loaded" });
-  at.controller.tell(looked);
+  at.controller.dispatch({ kind: "store-loaded" });
+  at.controller.dispatch(looked);
   at.controller.close();
   assert.equal(seenInside.length, 2, "some command was performed");
   assert.equal(seenInside[0], seenInside[1]);
@@ -94,12 +94,12 @@ test("LOOP-1: what an event's commands bring about waits until the event is done
 
 test("LOOP-2: after a pause the time is told before what waited for it, and after none it is not", () => {
   const at = place();
-  at.controller.tell({ kind: "store-heard" });
+  at.controller.dispatch({ kind: "store-heard" });
   at.pass(100);
-  at.controller.tell({ kind: "store-heard" });
+  at.controller.dispatch({ kind: "store-heard" });
   assert.deepEqual(at.kinds(), ["store-heard", "store-heard"]);
   at.pass(101);
-  at.controller.tell({ kind: "store-heard" });
+  at.controller.dispatch({ kind: "store-heard" });
   at.controller.close();
   assert.deepEqual(at.kinds().slice(2), ["woken", "store-heard"]);
 });
@@ -109,13 +109,13 @@ test("LOOP-3: when a step fails, the agent is told once and takes no event any m
     throw new Error("a state that cannot be");
   });
   try {
-    at.controller.tell({ kind: "store-loaded" });
+    at.controller.dispatch({ kind: "store-loaded" });
     at.pass(60);
-    at.controller.tell(looked);
+    at.controller.dispatch(looked);
     at.pass(2000);
-    at.controller.tell({ kind: "woken" });
+    at.controller.dispatch({ kind: "woken" });
     const told = at.kinds().length;
-    at.controller.tell({ kind: "store-heard" });
+    at.controller.dispatch({ kind: "store-heard" });
     assert.equal(at.bugs.length, 1);
     assert.equal(at.kinds().length, told);
   } finally {
@@ -126,7 +126,7 @@ test("LOOP-3: when a step fails, the agent is told once and takes no event any m
 test("after its end it takes no event", () => {
   const at = place();
   at.controller.close();
-  at.controller.tell({ kind: "store-heard" });
+  at.controller.dispatch({ kind: "store-heard" });
   assert.deepEqual(at.kinds(), []);
 });
 
@@ -140,10 +140,10 @@ test("what was recorded, run again, comes out the same to the letter; and a line
   ];
   for (const body of story) {
     at.pass(60);
-    at.controller.tell(body);
+    at.controller.dispatch(body);
   }
   at.pass(2000);
-  at.controller.tell({ kind: "woken" });
+  at.controller.dispatch({ kind: "woken" });
   at.controller.close();
   assert.ok(at.commands.length > 0, "the machine did something");
   assert.equal(replayAll(at.lines), "same: 5 steps");

@@ -126,8 +126,8 @@ test("an approval is for the primary that is lost now, and for no later one", as
 test("metrics tell how far each archive is behind", () => {
   const agent = {
     state: () => initialState({ self: "west", boot: "b", topology, at: 0 }),
-    counted: () => ({ transitions: 0, commands: 0 }),
-    rehearsals: { all: async () => [] },
+    counters: () => ({ transitions: 0, commands: 0 }),
+    drillRecords: { all: async () => [] },
     demand: { all: async () => [] },
     view: () => ({
       archives: [{ dataStore: "orders-db", place: "bucket", behindMs: 2000, restoreMs: null, proof: null }],

@@ -57,7 +57,7 @@ function start(services: readonly Service[], isCautious = false) {
         return { ok, tookMs: 0, problem: ok ? "" : `GET ${url}: status 400` };
       },
     },
-    tell: (event) => {
+    dispatch: (event) => {
       if (event.kind === "sighted") told.push(event);
     },
     signal: stopping.signal,

@@ -66,12 +66,12 @@ function start(
 test("clients read until what the standby has replayed is too old, and leave before", async () => {
   const { orders, readers, now } = start(async () => true);
   const at = now();
-  await readers.look(stateAt(at, 100, 100));
+  await readers.reconcile(stateAt(at, 100, 100));
   assert.deepEqual(orders.at(-1), { member: "pg-east", epoch: 4, until: at + 1000, leave: false });
   // Replay stands still while the primary writes on.
-  await readers.look(stateAt(at + 1, 200, 150));
+  await readers.reconcile(stateAt(at + 1, 200, 150));
   assert.equal(orders.at(-1)?.until, at + 1000);
-  await readers.look(stateAt(at + 2, 200, 200, { handover: { to: "pg-east", request: "" } }));
+  await readers.reconcile(stateAt(at + 2, 200, 200, { handover: { to: "pg-east", request: "" } }));
   assert.deepEqual(orders.at(-1), { member: "pg-east", epoch: 4, until: at + 1002, leave: true });
   await readers.end("pg-east", 5);
   assert.deepEqual(
@@ -84,10 +84,10 @@ test("clients read until what the standby has replayed is too old, and leave bef
 test("neither a record that may be old nor a primary that the standby does not follow makes its data newer", async () => {
   const { orders, readers, now } = start(async () => true);
   const at = now();
-  await readers.look(stateAt(at, 100, 100, {}, { aliveSince: at }));
-  await readers.look(stateAt(at + 1, 100, 200, {}, { follows: 3 }));
+  await readers.reconcile(stateAt(at, 100, 100, {}, { aliveSince: at }));
+  await readers.reconcile(stateAt(at + 1, 100, 200, {}, { follows: 3 }));
   assert.equal(orders.length, 0);
-  await readers.look(stateAt(at + 2, 100, 100, {}, { aliveSince: at }));
+  await readers.reconcile(stateAt(at + 2, 100, 100, {}, { aliveSince: at }));
   assert.equal(orders.at(-1)?.until, at + 1002);
 });
 
@@ -121,10 +121,10 @@ test("read-only service gets short permissions, none beyond its maximum age, and
       ...state,
       dataStores: { db: { ...state.dataStores["orders-db"], holderState: { isMemberStopped: ended } } },
     }) as unknown as AgentState;
-  await readers.look(state);
-  await readers.look(asHolder(false));
+  await readers.reconcile(state);
+  await readers.reconcile(asHolder(false));
   deadline = 5500;
-  await readers.look(asHolder(true));
+  await readers.reconcile(asHolder(true));
   await readers.end("pg-east", 5);
   assert.deepEqual(
     orders.map(({ until, leave, fallback }) => [until, leave, fallback?.freshAt]),

@@ -54,7 +54,7 @@ function agent(records: Map<string, string>, alarm: AlertRecord | null, since = 
       planes: planes as unknown as Parameters<typeof createReviews>[0]["parts"]["planes"],
       log: () => undefined,
     },
-    trail: { recent: () => ({ since, changes: [], samples: [] }), standing: () => [] },
+    recentHistory: { recent: () => ({ since, changes: [], samples: [] }), activeConditions: () => [] },
     alarm: () => alarm,
   });
 }
@@ -63,7 +63,7 @@ test("the oldest evidence goes when there is too much, but not what people have 
   const ids = Array.from({ length: 60 }, (_, index) => `alarm-${1_000_000 + index}`);
   const records = new Map(ids.map((id) => [`evidence/${id}/west`, JSON.stringify({ schema: 1 })]));
   records.set("review/alarm-1000000", JSON.stringify({ schema: 1, notes: [], actions: [] }));
-  await agent(records, alarmOf("alarm-1000060")).look();
+  await agent(records, alarmOf("alarm-1000060")).collect();
   const kept = [...records.keys()].filter((key) => key.startsWith("evidence/"));
   assert.equal(kept.length, 51);
   assert.equal(kept[0], "evidence/alarm-1000000/west");
@@ -72,7 +72,7 @@ test("the oldest evidence goes when there is too much, but not what people have 
 
 test("a region that was down during the whole alarm leaves no evidence", async () => {
   const records = new Map<string, string>();
-  await agent(records, alarmOf("alarm-1"), now).look();
+  await agent(records, alarmOf("alarm-1"), now).collect();
   assert.equal(records.size, 0);
 });
 

@@ -27,7 +27,7 @@ for (const [text, outlives] of [
         ["pg-west", { database: { roleKeys: async () => ({ storedKeys: { app: "key" } }) } }],
       ]),
       planes: {
-        async tellRoles(_: string, { isSynchronous }: { readonly isSynchronous: boolean }) {
+        async sendRoleKeys(_: string, { isSynchronous }: { readonly isSynchronous: boolean }) {
           told.push(isSynchronous);
           ending.abort();
         },

@@ -79,7 +79,7 @@ test("an edge's changed fields are told, and a disk that is damaged or hangs kee
       },
       ahead: () => 0,
       silent: () => [],
-      spoken: () => ({ "edge a": { version: "1", reads: [] } }),
+      reportedVersions: () => ({ "edge a": { version: "1", reads: [] } }),
     };
     const parts = { planes, members: new Map(), awaiting } as unknown as AgentParts;
     const runtime = timedRuntime({}, stopping.signal);

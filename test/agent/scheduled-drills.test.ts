@@ -61,7 +61,7 @@ test("a rehearsal begins once all was well for a minute, and never where the top
           return { kind: "taken", view: {} as never };
         },
       },
-      guard: { actionsOf: () => [], against: () => null },
+      guard: { actionsOf: () => [], checkGuardrails: () => null },
     });
     for (; seconds <= 300; seconds += 15) await look();
     return begun;

@@ -38,14 +38,14 @@ test("a table that agents of 0.1.0 can read stands as they write it, to the lett
 test("a table of five thousand services fits the control store, and comes out whole", () => {
   const signed = tableOf(5000);
   const text = encodeTable(signed);
-  assert.equal(tableSizeProblem(text), "");
+  assert.equal(tableSizeProblem(text), null);
   assert.deepEqual(decodeRecord("routing", text), { kind: "decoded", record: signed });
 });
 
 test("a table that no store takes is told with its size and what helps", () => {
   const text = encodeTable(tableOf(2000, () => `http://${randomBytes(500).toString("hex")}`));
   assert.match(
-    tableSizeProblem(text),
+    tableSizeProblem(text) ?? "",
     /is \d+ KiB compressed, but the control store accepts at most 1024 KiB: .*split the topology/,
   );
 });

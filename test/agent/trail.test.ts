@@ -38,7 +38,7 @@ test("another topology makes an agent forget nothing of the last hour, and end n
   view = calm;
   pass(2);
   view = troubled;
-  assert.equal(next.trail.standing().length, 1);
+  assert.equal(next.trail.activeConditions().length, 1);
   pass(6);
   assert.deepEqual(next.trail.recent().changes, before.changes);
   assert.equal(next.trail.recent().since, before.since);

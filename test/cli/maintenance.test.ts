@@ -63,7 +63,7 @@ test("GUARD-2: a guardrail against the failback does not keep a region in mainte
   const connection = { ask: (question) => AgentClient.ask({ address, token: "t" }, question) } as Connection;
   const asked = { connection, region: "central", why: "", alone: false, timeoutMs: 0, graceMs: 0 };
 
-  await assert.rejects(endMaintenance({ ...asked, storeNeeds: async () => "" }, false), {
+  await assert.rejects(endMaintenance({ ...asked, checkQuorum: async () => null }, false), {
     code: "HOLDFAST_REQUEST_FORBIDDEN",
   });
   assert.deepEqual(
@@ -85,7 +85,7 @@ test("--end fails while a standby has yet to become able to take over, but not f
       alone: false,
       timeoutMs: 0,
       graceMs: 0,
-      storeNeeds: async () => "",
+      checkQuorum: async () => null,
     });
   };
   const takeover = { region: null, needs: "repair", text: "no member can take over" } as const;

@@ -1,7 +1,7 @@
 /** Before a host joins, it names the ports at which the others do not answer it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { closedPorts, silentStore } from "../../src/cli/setup/reachability.ts";
+import { closedPorts, unreachableStoreProblem } from "../../src/cli/setup/reachability.ts";
 import { formatAddress } from "../../src/core/config/decoding/units.ts";
 import { compileTopology } from "../../src/core/config/spec.ts";
 import { starterText } from "../../src/core/config/starter.ts";
@@ -56,9 +56,9 @@ test("a name that means nothing here is named in the error", async () => {
 test("an etcd of yours must answer at one endpoint at least", async () => {
   const only = (open: string) => async (address: { readonly host: string }) =>
     address.host === open ? "" : "connect ECONNREFUSED";
-  assert.equal(await silentStore(topology, only("10.2.0.5")), "");
+  assert.equal(await unreachableStoreProblem(topology, only("10.2.0.5")), null);
   assert.match(
-    await silentStore(topology, only("")),
+    (await unreachableStoreProblem(topology, only(""))) ?? "",
     /no answer .*https:\/\/10\.1\.0\.5:2379, .*ECONNREFUSED$/,
   );
 });

@@ -30,12 +30,12 @@ test("an address that means another host everywhere is refused among others, and
   const among = (...hosts: readonly string[]) =>
     incompatibleRegionsReason(hosts.map((host, at) => parseRegion(`r${at}=${host}`, false)));
   assert.match(
-    among("10.1.0.5", "localhost", "10.1.0.7"),
+    among("10.1.0.5", "localhost", "10.1.0.7") ?? "",
     /^localhost refers to the local host in every region: give r1 /,
   );
-  assert.match(among("0.0.0.0", "0.0.0.0", "0.0.0.0"), /^0\.0\.0\.0 refers to the local host/);
-  assert.equal(among("127.0.0.1", "127.0.0.2", "127.0.0.3"), "");
-  assert.equal(among("10.1.0.5", "b.example", "2001:db8::7"), "");
+  assert.match(among("0.0.0.0", "0.0.0.0", "0.0.0.0") ?? "", /^0\.0\.0\.0 refers to the local host/);
+  assert.equal(among("127.0.0.1", "127.0.0.2", "127.0.0.3"), null);
+  assert.equal(among("10.1.0.5", "b.example", "2001:db8::7"), null);
 });
 
 test("two regions on one host, or with one name, are told in a sentence", () => {

@@ -18,10 +18,10 @@ test("a page that leaves little room is warned of, and one that leaves none is r
     const levels = `  levels: { steps: [{ name: closed, mode: static }], page: { body: "${noise(bytes)}" } }\n`;
     const read = compile(edit(three, "  rules:\n", `${levels}  rules:\n`));
     assert.ok(read.kind === "valid");
-    const { room, doubts } = tableSizeWarnings({ ...read, file: "holdfast.yaml" }, sha256);
+    const { room, warnings } = tableSizeWarnings({ ...read, file: "holdfast.yaml" }, sha256);
     return [
       Math.round(room.bytes / room.bytesMax / 0.1),
-      ...doubts.map(({ severity, line }) => `${severity} ${line}`),
+      ...warnings.map(({ severity, line }) => `${severity} ${line}`),
     ];
   };
   assert.deepEqual(doubtsWith(100), [0]);

@@ -1,7 +1,7 @@
 /** A browser that asks in plain text for the console of an agent that speaks TLS. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../src/adapters/system/certificate-authority.ts";
+import { createCa, issueLeaf } from "../../src/adapters/system/certificate-authority.ts";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import { type Api, createApi } from "../../src/agent/api/api.ts";
 import { Credentials } from "../../src/host/trust/credentials.ts";
@@ -13,7 +13,7 @@ let api: Api;
 let host = "";
 
 before(async () => {
-  const authority = await makeAuthority("shop");
+  const authority = await createCa("shop");
   const { certificate, key } = await issueLeaf(authority, {
     identity: agentOf("shop", "eu-west"),
     hosts: [],

@@ -252,7 +252,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
   await fact("leadership moves in order, losing nothing, five times over", async (t) => {
     const took = {
       prepareStop: [] as number[],
-      stopInOrder: [] as number[],
+      stopGracefully: [] as number[],
       seal: [] as number[],
       promote: [] as number[],
       follow: [] as number[],
@@ -326,7 +326,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
 
 interface Switchover {
   readonly prepareStop: number;
-  readonly stopInOrder: number;
+  readonly stopGracefully: number;
   readonly seal: number;
   readonly promote: number;
   readonly follow: number;
@@ -347,7 +347,7 @@ async function switchOver(
   const lap = () => at.push(performance.now());
   ok(await from.prepareStop(within(10_000)));
   lap();
-  const stopped = ok(await from.stopInOrder(within(10_000)));
+  const stopped = ok(await from.stopGracefully(within(10_000)));
   lap();
   const sealed = ok(await to.seal({ basis: epoch }, within(5000)));
   lap();
@@ -361,7 +361,7 @@ async function switchOver(
   return {
     kind: "succeeded",
     prepareStop: b - a,
-    stopInOrder: c - b,
+    stopGracefully: c - b,
     seal: d - c,
     promote: e - d,
     follow: ms(began),

@@ -82,11 +82,11 @@ type Decode = (scope: Scope, shape: Shape, node: TextDocument["content"], at: Ra
 
 /** What is missing in an example is elsewhere in the file. */
 function misfitsOf(document: TextDocument, shape: Shape): readonly DecodeProblem[] {
-  const misfits: DecodeProblem[] = [];
-  const scope = { document, names: {}, misfits, doubtful: [], nodesLeft: nodesMax };
+  const mismatches: DecodeProblem[] = [];
+  const scope = { document, names: {}, mismatches, suspiciousValues: [], nodesLeft: nodesMax };
   // Its own type would follow every shape there is.
   (decode as Decode)(scope, shape, document.content, [0, 1]);
-  return misfits.filter(({ absent }) => !absent);
+  return mismatches.filter(({ absent }) => !absent);
 }
 
 function shapesFor(document: TextDocument): readonly Shape[] {

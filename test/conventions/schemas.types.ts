@@ -45,7 +45,7 @@ interface Bodies {
 type AllBodies = Bodies & { [Name in Exclude<keyof ApiHandlers, keyof Bodies | "events">]: Result<Name> };
 type Mismatches = {
   [Name in keyof AllBodies &
-    keyof Routes]: `${Name}${FieldMismatch<NonNullable<AllBodies[Name]>, z.output<Routes[Name]["gives"]>>}`;
+    keyof Routes]: `${Name}${FieldMismatch<NonNullable<AllBodies[Name]>, z.output<Routes[Name]["responseSchema"]>>}`;
 };
 
 export type OpenApiIsComplete = AssertNone<Mismatches[keyof Mismatches]>;

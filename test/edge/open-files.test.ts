@@ -8,10 +8,10 @@ const limits = (files: string) =>
 
 test("an open file limit too low for connectionsMax produces a warning", () => {
   assert.match(
-    openFilesWarning(20_000, limits("4096")),
+    openFilesWarning(20_000, limits("4096")) ?? "",
     /4096 files open.* about 2048 clients, and not for 20000/,
   );
-  assert.equal(openFilesWarning(20_000, limits("65536")), "");
-  assert.equal(openFilesWarning(20_000, limits("unlimited")), "");
-  assert.equal(openFilesWarning(1), "", "this process may open two");
+  assert.equal(openFilesWarning(20_000, limits("65536")), null);
+  assert.equal(openFilesWarning(20_000, limits("unlimited")), null);
+  assert.equal(openFilesWarning(1), null, "this process may open two");
 });

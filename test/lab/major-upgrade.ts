@@ -52,7 +52,7 @@ export async function startOldDeployment({ from, to, megabytes, ...options }: Op
     withLoad: false,
     rates: { orders: 0, reads: 0 },
     version: "test",
-    say() {},
+    reportProgress() {},
     compile(text, file) {
       const compiled = compileTopology({ text, file, baseDir: "/" }, digest);
       assert.ok(compiled.kind === "valid");

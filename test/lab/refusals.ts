@@ -3,7 +3,7 @@ import { connect as connectPlain } from "node:net";
 import { connect as connectByTls, createSecureContext, type SecureContext } from "node:tls";
 import { Client } from "pg";
 import { Agent, request } from "undici";
-import { type Authority, issueLeaf } from "../../src/adapters/system/certificate-authority.ts";
+import { type CertificateAuthority, issueLeaf } from "../../src/adapters/system/certificate-authority.ts";
 import type { Address } from "../../src/core/model/topology.ts";
 import { connectorTo } from "../../src/host/trust/connector.ts";
 import { Credentials } from "../../src/host/trust/credentials.ts";
@@ -14,7 +14,7 @@ export type Shows = SecureContext | null;
 
 export async function contextOf(
   believed: string,
-  by: Authority,
+  by: CertificateAuthority,
   identity: Identity,
   at = Date.now(),
 ): Promise<{ readonly context: SecureContext; readonly leaf: string }> {

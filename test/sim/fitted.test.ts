@@ -5,7 +5,7 @@ import type { ProfileName } from "../../src/core/model/profile.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
 import { type Fault, fault } from "../../src/sim/fault.ts";
 import { millis, seconds } from "../../src/sim/kernel.ts";
-import { nothingPromised } from "../../src/sim/plan.ts";
+import { noTimingGuarantees } from "../../src/sim/plan.ts";
 import { run } from "../../src/sim/run.ts";
 import { plainShape } from "../../src/sim/shapes.ts";
 
@@ -23,7 +23,7 @@ function withoutWritesMs(profile: ProfileName, faults: readonly Fault[]): number
     },
     faults,
     healAt: seconds(50),
-    ...nothingPromised,
+    ...noTimingGuarantees,
   });
   assert.equal(violation, null);
   assert.equal(changes, 1);

@@ -1,7 +1,7 @@
 /** Translates a routing table into HAProxy's slot states and map entries. */
 import type { RoutingTable, ServiceRoute, Target } from "../../core/model/routing.ts";
 import { groupKey, type Instance } from "../../core/model/traffic/instances.ts";
-import { lotsOf } from "./instance-slots.ts";
+import { weightedServersOf } from "./instance-slots.ts";
 import { backendOf, groupOf, type HaproxyLayout, type Slot, slotsOf } from "./layout.ts";
 
 /** HAProxy's own weights: 0 to 256. */
@@ -63,7 +63,7 @@ export function desiredStateOf(
     const takesAll = first !== undefined && first.keeps === undefined;
     entries.set(`first/${name}`, takesAll ? groupOf(slotsFor(first)[0] as Slot) : "none");
     if (!takesAll) entries.set(`fallback/${name}`, first ? groupOf(slotsFor(first)[0] as Slot) : "none");
-    const lots = takesAll ? lotsOf(assigned.get(first) ?? new Map()) : [];
+    const lots = takesAll ? weightedServersOf(assigned.get(first) ?? new Map()) : [];
     for (const [lot, server] of lots.entries()) entries.set(`lot/${name}/${lot}`, server);
   }
   return { slots, entries };

@@ -45,7 +45,7 @@ function fits({ source }: Slot, { url, serverName }: Instance): boolean {
 }
 
 /** The server for each of the `drawsMax` lots, in proportion to the weights. */
-export function lotsOf(assigned: ReadonlyMap<Slot, Instance>): readonly string[] {
+export function weightedServersOf(assigned: ReadonlyMap<Slot, Instance>): readonly string[] {
   const total = [...assigned.values()].reduce((sum, { weight }) => sum + weight, 0);
   const lots: string[] = [];
   let upTo = 0;

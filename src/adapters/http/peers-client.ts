@@ -135,7 +135,7 @@ export class PeersClient implements Peers {
     await this.#sendOneWay(region, "POST", "/v1/peer/seal", JSON.stringify(notice), signal);
   }
 
-  async keepNear(signal: AbortSignal): Promise<void> {
+  async keepConnectionsWarm(signal: AbortSignal): Promise<void> {
     const others = Object.keys(this.#options.agents);
     const deadline = AbortSignal.any([signal, AbortSignal.timeout(pingTimeoutMs)]);
     await Promise.allSettled(

@@ -43,7 +43,7 @@ export interface MoveOptions {
   readonly id: string;
   readonly wall: () => number;
   /** Reports one line of progress. */
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
 }
 
 export interface MigrationStore {
@@ -70,11 +70,11 @@ const revisionGap = 1000;
 const writersMax = 16;
 
 export async function migrate(options: MoveOptions): Promise<MoveOutcome> {
-  const { say } = options;
+  const { reportProgress } = options;
   const first = planMove(await readFacts(options));
   if (first.kind !== "move") return first;
   if (!options.dryRun)
-    say(
+    reportProgress(
       `watching both stores for ${(options.quietMs / 1000).toFixed(1)} s, to make sure that no agent writes`,
     );
   const busy = await findActiveWriter(options);
@@ -98,11 +98,11 @@ export async function migrate(options: MoveOptions): Promise<MoveOutcome> {
   if (plan.from === "copy") {
     const marked = await setMarker(from, markerIn(facts.from)?.revision ?? 0, marker);
     await setMarker(to, markerIn(facts.to)?.revision ?? 0, arriving);
-    say(`copying ${plan.others.size} records and ${plan.leases.length} leases`);
-    await copy(from, to, plan, say);
-    await raiseRevision(to, facts.from.revision, say);
+    reportProgress(`copying ${plan.others.size} records and ${plan.leases.length} leases`);
+    await copy(from, to, plan, reportProgress);
+    await raiseRevision(to, facts.from.revision, reportProgress);
     await verify(options.to, expected(plan));
-    const changed = await removeLeases(from, plan, say);
+    const changed = await removeLeases(from, plan, reportProgress);
     if (changed !== null) {
       const { kind, because } = await undo({ ...options, id: `${options.id}-undo` });
       const now = kind === "undone" ? because : `cannot undo the move: ${because}`;
@@ -111,9 +111,9 @@ export async function migrate(options: MoveOptions): Promise<MoveOutcome> {
     // The last moment for an undo. A command that has undone the move has rewritten the mark, so this write fails.
     await setMarker(from, marked, { ...marker, state: "left" });
   } else await verify(options.to, plan.others);
-  await putLeases(to, plan, say);
+  await putLeases(to, plan, reportProgress);
   await finish(options.to, plan);
-  say(`${options.to.name} is complete`);
+  reportProgress(`${options.to.name} is complete`);
   return { kind: "moved", plan };
 }
 
@@ -196,7 +196,12 @@ function expected(plan: MovePlan): Map<string, string> {
  * MOVE-2: writes transfer copies to both stores and everything else to the target, and removes records that
  * the source lacks.
  */
-async function copy(from: Store, to: Store, plan: MovePlan, say: (text: string) => void): Promise<void> {
+async function copy(
+  from: Store,
+  to: Store,
+  plan: MovePlan,
+  reportProgress: (text: string) => void,
+): Promise<void> {
   const wanted = expected(plan);
   const source = byKey((await from.list("", deadline())).records);
   for (const [key, text] of wanted)
@@ -209,17 +214,21 @@ async function copy(from: Store, to: Store, plan: MovePlan, say: (text: string) 
   await runConcurrently(writes, async ([key, text]) => {
     await swapOrThrow(to, key, target.get(key)?.revision ?? 0, text);
     done += 1;
-    if (done % 100 === 0) say(`copied ${done} of ${writes.length}`);
+    if (done % 100 === 0) reportProgress(`copied ${done} of ${writes.length}`);
   });
   await runConcurrently(extra, ({ key, revision }) => swapOrThrow(to, key, revision, null));
 }
 
 /** Raises the target's revisions if they would soon reach the last ones of the source. */
-async function raiseRevision(to: Store, beyond: Revision, say: (text: string) => void): Promise<void> {
+async function raiseRevision(
+  to: Store,
+  beyond: Revision,
+  reportProgress: (text: string) => void,
+): Promise<void> {
   const { revision } = await to.list("", deadline());
   const missing = beyond - revision;
   if (missing < 0 || revisionGap < missing) return;
-  say(`raising the revision of the new store from ${revision} beyond ${beyond}`);
+  reportProgress(`raising the revision of the new store from ${revision} beyond ${beyond}`);
   // Each step takes two writes, and leaves no record.
   await runConcurrently(Array.from({ length: Math.floor(missing / 2) + 1 }), async (_, index) => {
     const key = `migration/step/${index}`;
@@ -234,22 +243,22 @@ async function raiseRevision(to: Store, beyond: Revision, say: (text: string) =>
 async function removeLeases(
   from: Store,
   plan: MovePlan,
-  say: (text: string) => void,
+  reportProgress: (text: string) => void,
 ): Promise<string | null> {
   for (const { dataStore, revision, standing, epoch, holder } of plan.leases) {
     if (!standing) continue;
     const taken = await swap(from, recordKeys.lease(dataStore), revision, null);
     if (taken === null)
       return `the lease of ${dataStore} changed during the migration: an agent is using it, or the migration was rolled back`;
-    say(`removed from the old store: ${dataStore}, epoch ${epoch}, ${holder}`);
+    reportProgress(`removed from the old store: ${dataStore}, epoch ${epoch}, ${holder}`);
   }
   return null;
 }
 
-async function putLeases(to: Store, plan: MovePlan, say: (text: string) => void): Promise<void> {
+async function putLeases(to: Store, plan: MovePlan, reportProgress: (text: string) => void): Promise<void> {
   for (const { dataStore, text, epoch, holder } of plan.leases) {
     await swapOrThrow(to, recordKeys.lease(dataStore), 0, text);
-    say(`written to the new store: ${dataStore}, epoch ${epoch}, ${holder}`);
+    reportProgress(`written to the new store: ${dataStore}, epoch ${epoch}, ${holder}`);
   }
 }
 

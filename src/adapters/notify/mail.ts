@@ -5,7 +5,7 @@
 import { networkInterfaces, hostname as ownName } from "node:os";
 import type { NotificationMessage } from "../../core/model/notification.ts";
 import { systemTrustStore, whyNotReached } from "../../host/network/certificate-authorities.ts";
-import type { Messenger } from "../../ports/messenger.ts";
+import type { NotificationSender } from "../../ports/messenger.ts";
 import { escapeMarkup } from "./escape-markup.ts";
 import { readSecret } from "./secret.ts";
 
@@ -19,7 +19,7 @@ export interface MailOptions {
   readonly passwordFile?: string;
 }
 
-export function openMail(options: MailOptions): Messenger {
+export function openMail(options: MailOptions): NotificationSender {
   const { server, from, recipients, user, passwordFile } = options;
   /** The recipients that have received the latest notification. */
   let taken: { readonly id: string; readonly by: ReadonlySet<string> } = { id: "", by: new Set() };

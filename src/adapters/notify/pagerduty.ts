@@ -12,7 +12,7 @@ import type { NotificationMessage } from "../../core/model/notification.ts";
 import { withoutCommand } from "../../core/model/primitives/describe.ts";
 import { jsonIfAny } from "../../host/files/json.ts";
 import { post } from "../../host/network/post.ts";
-import type { IncomingWebhook, Messenger, SinkFeedback } from "../../ports/messenger.ts";
+import type { IncomingWebhook, NotificationSender, SinkFeedback } from "../../ports/messenger.ts";
 import { readSecret } from "./secret.ts";
 
 const actions: Readonly<Record<NotificationMessage["about"], string>> = {
@@ -29,7 +29,7 @@ export function openPagerduty(options: {
   readonly keyFile: string;
   readonly url: string;
   readonly webhookSecretFile?: string;
-}): Messenger {
+}): NotificationSender {
   const { keyFile, url, webhookSecretFile } = options;
   return {
     async send(notice, signal) {

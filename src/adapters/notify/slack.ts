@@ -4,7 +4,7 @@
  */
 import type { NotificationMessage } from "../../core/model/notification.ts";
 import { post } from "../../host/network/post.ts";
-import type { Messenger } from "../../ports/messenger.ts";
+import type { NotificationSender } from "../../ports/messenger.ts";
 import { escapeMarkup } from "./escape-markup.ts";
 import { readSecret } from "./secret.ts";
 
@@ -19,7 +19,7 @@ const textMax = 2_900;
 /** Discord refuses a message with more than 2,000. */
 const shownMax = 1_900;
 
-export function openSlack(options: { readonly urlFile: string }): Messenger {
+export function openSlack(options: { readonly urlFile: string }): NotificationSender {
   return {
     async send(notice, signal) {
       const url = readSecret(options.urlFile);

@@ -4,10 +4,13 @@
  */
 import { createHmac } from "node:crypto";
 import { post } from "../../host/network/post.ts";
-import type { Messenger } from "../../ports/messenger.ts";
+import type { NotificationSender } from "../../ports/messenger.ts";
 import { readSecret } from "./secret.ts";
 
-export function openWebhook(options: { readonly url: string; readonly secretFile?: string }): Messenger {
+export function openWebhook(options: {
+  readonly url: string;
+  readonly secretFile?: string;
+}): NotificationSender {
   return {
     async send(notice, signal) {
       const secret = options.secretFile === undefined ? null : readSecret(options.secretFile);

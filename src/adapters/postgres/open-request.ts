@@ -36,7 +36,7 @@ export interface OpenRequest {
   /** Passwords of the roles that the topology names; read from time to time. */
   readonly rolePasswords?: ReadPasswords;
   /** Opens an archive destination. Without it, standbys are seeded only from the primary. */
-  readonly openPlace?: (place: ArchiveDestination) => Objects;
+  readonly openDestination?: (place: ArchiveDestination) => Objects;
   /** Logs each automatic action on the server, such as terminating a reader or raising a setting. */
   readonly note?: (text: string) => void;
 }

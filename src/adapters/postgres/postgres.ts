@@ -112,14 +112,14 @@ export class PostgresMember implements Database {
     this.lostVersions = request.store.shared && new LostVersions(server);
     this.#sharedTables = request.store.shared ? new SharedTables(server) : null;
     this.#seedBackoff = new SeedBackoff(() => request.clock.now());
-    const { member, store, openPlace } = request;
-    const destinations = openPlace
-      ? reachableDestinations(store.archive?.places ?? [], hostOf(member), openPlace)
+    const { member, store, openDestination } = request;
+    const destinations = openDestination
+      ? reachableDestinations(store.archive?.places ?? [], hostOf(member), openDestination)
       : [];
     // Another host's directory may be a mount that this host shares.
     this.#missingWal = new ArchiveCatchUp(
       server,
-      store.archive?.places.flatMap((destination) => openPlace?.(destination) ?? []) ?? [],
+      store.archive?.places.flatMap((destination) => openDestination?.(destination) ?? []) ?? [],
     );
     this.#archive = {
       find: (source, isOnly, signal) => findArchivedCopy(destinations, source, isOnly, signal),
@@ -443,8 +443,8 @@ export class PostgresMember implements Database {
     });
   }
 
-  stopInOrder(signal: AbortSignal) {
-    return this.#operations.run("stopInOrder", signal, async (operationSignal) => {
+  stopGracefully(signal: AbortSignal) {
+    return this.#operations.run("stopGracefully", signal, async (operationSignal) => {
       this.#requireData("stop it");
       await this.#sharedTables?.stop();
       return { position: await stopCleanly(this.#server, this.#file, operationSignal) };

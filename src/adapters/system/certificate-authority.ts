@@ -12,7 +12,7 @@ const caValidityMs: SpanMs = 10 * 365 * dayMs;
 export const leafValidityMs: SpanMs = 30 * dayMs;
 
 /** PEM. */
-export interface Authority {
+export interface CertificateAuthority {
   readonly certificate: string;
   readonly key: string;
 }
@@ -43,7 +43,7 @@ export type IssuingOrder =
     }
   | {
       readonly kind: "leaf";
-      readonly authority: Authority;
+      readonly authority: CertificateAuthority;
       readonly commonName: string;
       readonly uri: string;
       readonly hosts: readonly string[];
@@ -53,14 +53,14 @@ export type IssuingOrder =
     }
   | {
       readonly kind: "extension";
-      readonly authority: Authority;
+      readonly authority: CertificateAuthority;
       readonly certificate: string;
       readonly at: WallMs;
       readonly forMs: SpanMs;
     }
   | {
       readonly kind: "revocation";
-      readonly authority: Authority;
+      readonly authority: CertificateAuthority;
       /** Hexadecimal. */
       readonly serials: readonly string[];
       readonly at: WallMs;
@@ -77,7 +77,7 @@ export function canIssue(): boolean {
   }
 }
 
-export async function makeAuthority(topology: string, at: WallMs = Date.now()): Promise<Authority> {
+export async function createCa(topology: string, at: WallMs = Date.now()): Promise<CertificateAuthority> {
   const commonName = `Holdfast authority of ${topology}`.slice(0, 64);
   // The SPIFFE trust domain.
   const uri = `spiffe://${encodeURIComponent(topology)}`;
@@ -92,7 +92,7 @@ export async function makeAuthority(topology: string, at: WallMs = Date.now()): 
 }
 
 export async function issueLeaf(
-  authority: Authority,
+  authority: CertificateAuthority,
   request: LeafRequest,
   at: WallMs = Date.now(),
 ): Promise<Leaf> {
@@ -115,7 +115,7 @@ export async function issueLeaf(
 
 /** PEM: the same certificate, valid until `at + forMs`. */
 export async function extendCertificate(
-  authority: Authority,
+  authority: CertificateAuthority,
   certificate: string,
   at: WallMs,
   forMs: SpanMs,
@@ -126,7 +126,7 @@ export async function extendCertificate(
 
 /** Returns a PEM certificate revocation list (CRL) with these serial numbers. */
 export async function revocationList(
-  authority: Authority,
+  authority: CertificateAuthority,
   serials: readonly string[],
   at: WallMs = Date.now(),
 ): Promise<string> {

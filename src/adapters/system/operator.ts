@@ -10,13 +10,7 @@ import { agentOf } from "../../host/trust/identity.ts";
 import type { ClientCredentials } from "../../host/trust/known-servers.ts";
 import { listsIn } from "../../host/trust/revocations.ts";
 import { isRestricted } from "../../host/witness-secrets.ts";
-import {
-  openCredentials,
-  readAuthority,
-  readTrust,
-  requiredFile,
-  trustDirectoryOf,
-} from "./trust-directory.ts";
+import { openCredentials, readCa, readTrust, requiredFile, trustDirectoryOf } from "./trust-directory.ts";
 
 const connectWithinMs = 2000;
 
@@ -56,12 +50,12 @@ async function clientCredentials(directory: string): Promise<ClientCredentials |
   const name = hostname();
   const identity = { topology, region: "any", role: "operator", name } as const;
   try {
-    const isIssuedHere = topology !== "" && readAuthority(directory) !== null;
+    const isIssuedHere = topology !== "" && readCa(directory) !== null;
     if (isIssuedHere || readdirSync(directory).includes(`operator-${name}.pem`))
       return await openCredentials(directory, { identity, hosts: [] });
     // A witness has no operator certificate. That of its agent allows all but administration.
     const [, host] = readdirSync(directory).flatMap((file) => /^agent-(.+)\.pem$/.exec(file) ?? []);
-    if (host !== undefined && isRestricted(dirname(directory)) && readAuthority(directory) === null)
+    if (host !== undefined && isRestricted(dirname(directory)) && readCa(directory) === null)
       return await openCredentials(directory, {
         identity: agentOf(topology, decodeURIComponent(host)),
         hosts: [],

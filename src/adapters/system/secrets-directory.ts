@@ -21,7 +21,7 @@ import { readTextIfAny } from "../../host/files/text-file.ts";
 import { revokedIn } from "../../host/trust/revocations.ts";
 import { hasPasswordsKey, passwordsFile, passwordsKeyFile } from "../../host/witness-secrets.ts";
 import type { AdminSigner, NextSecrets, Secrets, SecretsChange } from "../../ports/secrets.ts";
-import { type Authority, makeAuthority } from "./certificate-authority.ts";
+import { type CertificateAuthority, createCa } from "./certificate-authority.ts";
 import { isSignedWith, publicKeysOf, type SigningKey, signingKeyIn } from "./keys.ts";
 import { signedTextOf, unsealRestricted } from "./restricted-change.ts";
 import { readRolePasswords } from "./role-passwords.ts";
@@ -41,7 +41,7 @@ import {
   writeSecrets,
 } from "./secrets-storage.ts";
 import { readTrust, trustDirectoryOf } from "./trust-directory.ts";
-import { authorityIn, trustAuthoritiesFile, trustKeyFile } from "./trust-texts.ts";
+import { caIn, trustAuthoritiesFile, trustKeyFile } from "./trust-texts.ts";
 import {
   filesForHost,
   hasAllPasswords,
@@ -62,7 +62,7 @@ export class SecretsDirectory implements Secrets {
   #fileStamps: string;
 
   /** The CA that was generated for the next rotation. */
-  #pendingAuthority: Promise<Authority> | null = null;
+  #pendingAuthority: Promise<CertificateAuthority> | null = null;
 
   /** A witness that still has the passwords gives them up with the first change that hides them. */
   isWitness: () => boolean = () => false;
@@ -198,7 +198,7 @@ export class SecretsDirectory implements Secrets {
         rotation.changedAt[name] ?? (modifiedAt === undefined ? null : Math.round(modifiedAt));
       return { name, digest: digest.slice(0, 12), changedAt };
     };
-    const authority = authorityIn(this.directory);
+    const authority = caIn(this.directory);
     const secrets = [
       ...(authority === "" ? [] : [describeSecret("authority", trustKeyFile, digestOf(authority))]),
       describeSecret("app", passwordsFile, digestOf(`${postgres.app}\n${app_b}`)),
@@ -265,8 +265,8 @@ export class SecretsDirectory implements Secrets {
     const ages = Object.fromEntries(this.metadata().map(({ name, changedAt }) => [name, changedAt ?? at]));
     const known = { ...rotation, ...sharing, changedAt: { ...ages, ...rotation.changedAt } };
     const roles = readRolePasswords(this.directory);
-    const authority = authorityIn(this.directory);
-    const newAuthority = metadata.did === "rotate authority" ? await this.#makeAuthority(topology) : "";
+    const authority = caIn(this.directory);
+    const newAuthority = metadata.did === "rotate authority" ? await this.#createCa(topology) : "";
     const contents: SecretsContents = {
       postgres,
       roles,
@@ -295,15 +295,15 @@ export class SecretsDirectory implements Secrets {
   }
 
   /** Rejects if an external CA issues the certificates. */
-  async #makeAuthority(topology: string): Promise<string> {
+  async #createCa(topology: string): Promise<string> {
     const caFile = join(this.directory, trustAuthoritiesFile);
-    if (authorityIn(this.directory) === "" && readTextIfAny(caFile) !== null)
+    if (caIn(this.directory) === "" && readTextIfAny(caFile) !== null)
       throw new HoldfastError(
         code,
         `${caFile} is a CA whose private key is not on this host: rotate it where the key is`,
       );
     // Cache the CA, because on a busy machine the caller may time out and retry.
-    this.#pendingAuthority ??= makeAuthority(topology);
+    this.#pendingAuthority ??= createCa(topology);
     const { key, certificate } = await this.#pendingAuthority;
     return key + certificate;
   }

@@ -39,7 +39,7 @@ export function readPasswords(directory: string): Passwords {
   const path = join(directory, "postgres.json");
   const passwords = passwordsIn(readTextFile(path), path);
   const because = whyNoPasswords(directory);
-  if (because === "") return passwords;
+  if (because === null) return passwords;
   const refuse = (): never => {
     throw new HoldfastError(code, `${because}: run this command on a host with a database`);
   };
@@ -146,16 +146,16 @@ function parseStringFields<Name extends string>(
     );
   for (const name of names) {
     const problem = passwordError(fields[name]);
-    if (problem !== "") throw new HoldfastError(code, `"${name}" in ${path} ${problem}; ${form}`);
+    if (problem !== null) throw new HoldfastError(code, `"${name}" in ${path} ${problem}; ${form}`);
   }
   return Object.fromEntries(names.map((name) => [name, fields[name]])) as Record<Name, string>;
 }
 
 /**
- * Returns why a value is not a valid password, or "". A line feed would truncate it in PostgreSQL's files.
+ * Returns why a value is not a valid password, or null. A line feed would truncate it in PostgreSQL's files.
  */
-function passwordError(value: unknown): string {
+function passwordError(value: unknown): string | null {
   if (typeof value !== "string") return "is not a string in double quotes";
   if (value === "") return "is empty";
-  return /\p{Cc}/u.test(value) ? "contains a control character, such as a line feed" : "";
+  return /\p{Cc}/u.test(value) ? "contains a control character, such as a line feed" : null;
 }

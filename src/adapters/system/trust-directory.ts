@@ -23,7 +23,7 @@ import { Credentials, certificatesIn, type TrustTexts } from "../../host/trust/c
 import { type Identity, uriOf } from "../../host/trust/identity.ts";
 import { isRevoked, revocationsIn } from "../../host/trust/revocations.ts";
 import { hasPasswordsKey, renewalKeyFile } from "../../host/witness-secrets.ts";
-import { type Authority, issueLeaf, type LeafRequest, makeAuthority } from "./certificate-authority.ts";
+import { type CertificateAuthority, createCa, issueLeaf, type LeafRequest } from "./certificate-authority.ts";
 
 export const trustFiles = {
   authorities: "authority.pem",
@@ -80,7 +80,7 @@ export function needsRenewal(directory: string, request: LeafRequest, at: WallMs
 }
 
 /** Returns the CA with which this host issues certificates, if it has one. */
-export function readAuthority(directory: string): Authority | null {
+export function readCa(directory: string): CertificateAuthority | null {
   if (requestsCertificates(directory)) return null;
   const authorities = readTextIfAny(join(directory, trustFiles.authorities));
   const key = readTextIfAny(join(directory, trustFiles.key));
@@ -93,15 +93,15 @@ export async function makeTrust(
   directory: string,
   topology: string,
   at: WallMs = Date.now(),
-): Promise<Authority> {
-  const found = readAuthority(directory);
+): Promise<CertificateAuthority> {
+  const found = readCa(directory);
   if (found !== null) return found;
   if (readTextIfAny(join(directory, trustFiles.authorities)) !== null)
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
       `${join(directory, trustFiles.authorities)} is a CA whose private key is not on this host: its certificates are issued elsewhere`,
     );
-  const authority = await makeAuthority(topology, at);
+  const authority = await createCa(topology, at);
   // Write the key first, because a CA without one looks external.
   replaceFile(join(directory, trustFiles.key), authority.key);
   replaceFile(join(directory, trustFiles.authorities), authority.certificate, 0o644);
@@ -120,7 +120,7 @@ export async function openCredentials(
   const { authorities, revoked } = readTrust(directory);
   if (authorities === null) return null;
   const path = join(directory, leafFileOf(request.identity));
-  const authority = readAuthority(directory);
+  const authority = readCa(directory);
   const found = readCredentials(path, { authorities, revoked }, authority !== null);
   if (authority === null) {
     if (found !== null) return found;
@@ -166,7 +166,7 @@ function readCredentials(
 function isDue(
   { certificate, identity, beganAt, endsAt, texts }: Credentials,
   request: LeafRequest,
-  authority: Pick<Authority, "certificate">,
+  authority: Pick<CertificateAuthority, "certificate">,
   at: WallMs,
 ): boolean {
   if (beganAt + ((endsAt - beganAt) * 2) / 3 <= at) return true;

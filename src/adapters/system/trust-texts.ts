@@ -8,7 +8,7 @@ import { readTextIfAny } from "../../host/files/text-file.ts";
 import { certificatesIn } from "../../host/trust/credentials.ts";
 import { revocationsText, revokedIn } from "../../host/trust/revocations.ts";
 import { revocationList } from "./certificate-authority.ts";
-import { readAuthority, readTrust, trustDirectoryOf, trustFiles } from "./trust-directory.ts";
+import { readCa, readTrust, trustDirectoryOf, trustFiles } from "./trust-directory.ts";
 
 export const trustKeyFile = `trust/${trustFiles.key}`;
 export const trustAuthoritiesFile = `trust/${trustFiles.authorities}`;
@@ -18,8 +18,8 @@ export const trustRevokedFile = `trust/${trustFiles.revoked}`;
 type Files = Readonly<Record<string, string>>;
 
 /** Returns the private key and certificate of this host's issuing CA, or "" if it has none. */
-export function authorityIn(directory: string): string {
-  const authority = readAuthority(trustDirectoryOf(directory));
+export function caIn(directory: string): string {
+  const authority = readCa(trustDirectoryOf(directory));
   return authority === null ? "" : authority.key + authority.certificate;
 }
 
@@ -77,7 +77,7 @@ export async function revokeLocally(
   at: WallMs,
 ): Promise<string> {
   const trust = trustDirectoryOf(directory);
-  const authority = readAuthority(trust);
+  const authority = readCa(trust);
   const { authorities, revoked } = readTrust(trust);
   if (authority === null) return `${trust} has no CA key to sign the revocation list`;
   if (certificatesIn(authorities ?? "").length > 1)

@@ -7,7 +7,7 @@ import { readTextIfAny } from "../../host/files/text-file.ts";
 import { loadOrMakeToken } from "../../host/token.ts";
 import {
   adminPublicFile,
-  giveUpKeysFile,
+  deleteKeysMarkerFile,
   hasPasswordsKey,
   isWithheld,
   passwordsFile,
@@ -34,7 +34,7 @@ export function hasAllPasswords({ texts }: StoredSecrets): boolean {
 /** Whether a witness of a restricted installation still has to give up keys. */
 export function witnessHasSurplusKeys(directory: string): boolean {
   const has = (name: string) => existsSync(join(directory, name));
-  if (has(passwordsKeyFile)) return has(giveUpKeysFile);
+  if (has(passwordsKeyFile)) return has(deleteKeysMarkerFile);
   return !has(renewalKeyFile) || [trustKeyFile, "etcd-ca.key"].some(has);
 }
 

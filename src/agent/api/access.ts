@@ -84,7 +84,7 @@ export type ServeRoute = <N extends RouteName>(
 
 export interface AccessMiddleware {
   /** Whether the request's token is still valid. Streaming responses check this periodically. */
-  knows(c: Context): boolean;
+  isAuthenticated(c: Context): boolean;
   /** Runs `handler` if the sender is authorized. */
   pass<N extends RouteName>(
     c: Context,
@@ -97,10 +97,10 @@ export interface Guard {
   /** Returns the request's own action, or the actions of its plan's steps. */
   actionsOf(requested: RequestedAction, body: unknown): readonly PlannedAction[];
   /** Returns the guardrails' objection to these actions, if any. */
-  against(actions: readonly PlannedAction[]): GuardrailResult | null;
+  checkGuardrails(actions: readonly PlannedAction[]): GuardrailResult | null;
 }
 
-const unguarded: Guard = { actionsOf: () => [], against: () => null };
+const unguarded: Guard = { actionsOf: () => [], checkGuardrails: () => null };
 
 const noKey = () =>
   refusal("HOLDFAST_REQUEST_NO_KEY", "a witness cannot sign topologies, users, sessions or rotations");
@@ -219,12 +219,12 @@ export function createAccessMiddleware(
   };
 
   return {
-    knows: (c) => authenticate(c).kind === "known",
+    isAuthenticated: (c) => authenticate(c).kind === "known",
     async pass(c, name, handler) {
-      const { needs, takes }: Route = routes[name];
+      const { needs, requestSchema }: Route = routes[name];
       if (loginRoutes.has(name) && keys?.canSign() === false) return noKey();
       if (needs.length === 0) {
-        const parsed = await parseBody(c, takes);
+        const parsed = await parseBody(c, requestSchema);
         return parsed.kind === "refused"
           ? problemResponse(parsed.problem)
           : await handler(requestContext(parsed.value, sharedTokenActor));
@@ -236,7 +236,7 @@ export function createAccessMiddleware(
           { "www-authenticate": `Bearer realm="holdfast"` },
         );
       const { actor } = found;
-      const parsed = await parseBody(c, takes);
+      const parsed = await parseBody(c, requestSchema);
       if (parsed.kind === "refused") {
         // Only a sender who is authorized for one of the route's actions sees validation errors.
         const results = needs.map((act) =>
@@ -264,7 +264,7 @@ export function createAccessMiddleware(
         const found = authorize(actor, step);
         if (found.kind === "refused") return await refuse(actor, requested, body, found.because);
       }
-      const objection = guard.against(actions);
+      const objection = guard.checkGuardrails(actions);
       // Each step of a maintenance needs its own confirmation, except its end (GUARD-2). After this refusal,
       // clients request the steps individually.
       if (objection && requested.isMaintenancePlan)

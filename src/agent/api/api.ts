@@ -265,7 +265,7 @@ export function createApi(options: ApiOptions): Api {
       const signal = AbortSignal.any([closing.signal, gone.signal]);
       const keepAlive = () =>
         clock.after(keepAliveMs, () => {
-          if (!middleware.knows(c)) return gone.abort();
+          if (!middleware.isAuthenticated(c)) return gone.abort();
           void stream.write(": still here\n\n").catch(() => {});
           cancel = keepAlive();
         });

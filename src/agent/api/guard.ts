@@ -40,7 +40,7 @@ export function createGuard({ topology, view, clock, expand, runs }: Options): G
       }
       return [{ ...requested, isEnd: isEnd(requested, body) }];
     },
-    against: (acts) =>
+    checkGuardrails: (acts) =>
       topology.guardrails?.length
         ? checkGuardrails(acts, { topology, view: view(), now: new Date(clock.wall()).toISOString() })
         : null,

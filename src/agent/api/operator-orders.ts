@@ -129,7 +129,7 @@ function validateRequest(state: AgentState, body: RequestBody) {
     );
   if (body.kind === "restore") {
     const because = whyNoRestore(state, store);
-    if (because !== "") return conflict(because);
+    if (because !== null) return conflict(because);
   }
   const outdated = body.kind === "restart" && !allAgentsSupport(state, "restarts");
   if (outdated)

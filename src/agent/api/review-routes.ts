@@ -212,45 +212,47 @@ export const reviewRoutes = {
   recent: {
     ...readRoute,
     path: "/v1/recent",
-    gives: recentResponse,
+    responseSchema: recentResponse,
     summary: "Status history of the last hour, as recorded by this agent",
     answers: { 200: "a RecentView" },
   },
   outlook: {
     ...readRoute,
     path: "/v1/outlook",
-    gives: outlookResponse,
+    responseSchema: outlookResponse,
     summary: "What would happen if a region died now, for each region",
     answers: { 200: "an OutlookView" },
   },
   checks: {
     ...readRoute,
     path: "/v1/checks",
-    gives: checksResponse,
+    responseSchema: checksResponse,
     summary: "Results of synthetic checks and dependency checks in this region over the last day",
     answers: { 200: "a ChecksView" },
   },
   review: {
     ...readRoute,
     path: "/v1/reviews/:id",
-    gives: reviewResponse,
+    responseSchema: reviewResponse,
     summary: "An alert or a change of primary with the evidence of all regions, notes and actions",
     answers: { 200: "a ReviewView", 404: "no incident has this id" },
   },
   actions: {
     ...readRoute,
     path: "/v1/actions",
-    gives: z.array(reviewRecord.shape.actions.element.extend({ incident: text, isOverdue: z.boolean() })),
+    responseSchema: z.array(
+      reviewRecord.shape.actions.element.extend({ incident: text, isOverdue: z.boolean() }),
+    ),
     summary: "The open actions of all reviews, by due date",
     answers: { 200: "an array of OpenActions" },
   },
   changeReview: {
     ...writeRoute,
     path: "/v1/reviews/:id",
-    gives: null,
+    responseSchema: null,
     summary: "Add a note or an action to a review, mark an action as done, or assign a role",
     needs: ["review"],
-    takes: reviewBodySchema,
+    requestSchema: reviewBodySchema,
     answers: {
       204: "accepted",
       409: "the change was refused; the response gives the reason",
@@ -260,7 +262,7 @@ export const reviewRoutes = {
   lostVersions: {
     ...readRoute,
     path: "/v1/lost-versions",
-    gives: lostVersionsResponse,
+    responseSchema: lostVersionsResponse,
     summary: "Row versions that lost a replication conflict and are stored in this region",
     // The response contains customer data.
     needs: ["review"],
@@ -269,10 +271,10 @@ export const reviewRoutes = {
   settleVersion: {
     ...writeRoute,
     path: "/v1/lost-versions/:id",
-    gives: null,
+    responseSchema: null,
     summary: "Resolve a conflict: restore the losing row version, or keep the current row",
     needs: ["review"],
-    takes: settleVersionBodySchema,
+    requestSchema: settleVersionBodySchema,
     answers: {
       204: "done",
       409: "the conflict was not resolved; the response gives the reason",
@@ -282,10 +284,10 @@ export const reviewRoutes = {
   settle: {
     ...writeRoute,
     path: "/v1/losses/:id",
-    gives: null,
+    responseSchema: null,
     summary: "Settle a loss of writes: status and notifications no longer report it",
     needs: ["review"],
-    takes: settleBodySchema,
+    requestSchema: settleBodySchema,
     answers: {
       204: "settled",
       409: "the change was refused; the response gives the reason",
@@ -295,17 +297,17 @@ export const reviewRoutes = {
   drills: {
     ...readRoute,
     path: "/v1/drills",
-    gives: drillsResponse,
+    responseSchema: drillsResponse,
     summary: "Recorded drills, the newest first",
     answers: { 200: "an array of DrillRecords" },
   },
   fileDrill: {
     ...writeRoute,
     path: "/v1/drills",
-    gives: null,
+    responseSchema: null,
     summary: "Record a drill, so that all regions know when this failure was tested",
     needs: ["review"],
-    takes: drillBodySchema,
+    requestSchema: drillBodySchema,
     answers: {
       204: "the drill is recorded; duplicates are ignored",
       409: "the change was refused; the response gives the reason",
@@ -315,14 +317,14 @@ export const reviewRoutes = {
   readiness: {
     ...readRoute,
     path: "/v1/readiness",
-    gives: readinessResponse,
+    responseSchema: readinessResponse,
     summary: "The predicted impact of each failure in the topology, and the evidence for it",
     answers: { 200: "a ReadinessView" },
   },
   trends: {
     ...readRoute,
     path: "/v1/trends",
-    gives: trendsResponse,
+    responseSchema: trendsResponse,
     summary: "Incidents and drills of each month: how many, how long, and how much of the error budget",
     answers: { 200: "a TrendsView" },
   },

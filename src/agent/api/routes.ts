@@ -55,11 +55,11 @@ export interface Route {
    * and needs no token.
    */
   readonly needs: readonly Action[];
-  readonly takes: z.ZodType | null;
+  readonly requestSchema: z.ZodType | null;
   readonly reads?: readonly Parameter[];
   readonly answers: Readonly<Record<number, string>>;
   /** The schema of a successful response, or null if it has no JSON body. */
-  readonly gives: z.ZodType | null;
+  readonly responseSchema: z.ZodType | null;
   readonly contentType: string;
 }
 
@@ -70,21 +70,21 @@ export const routes = {
   live: {
     ...open,
     path: "/livez",
-    gives: liveResponse,
+    responseSchema: liveResponse,
     summary: "Whether the agent is alive",
     answers: { 200: "the agent is alive" },
   },
   ready: {
     ...open,
     path: "/readyz",
-    gives: readyResponse,
+    responseSchema: readyResponse,
     summary: "Whether the agent can take part in failover decisions",
     answers: { 200: "the agent is ready", 503: "the agent is not ready; the response gives the reason" },
   },
   metrics: {
     ...open,
     path: "/metrics",
-    gives: null,
+    responseSchema: null,
     summary: "Prometheus metrics",
     contentType: "text/plain",
     answers: { 200: "text format 0.0.4" },
@@ -92,31 +92,31 @@ export const routes = {
   status: {
     ...readRoute,
     path: "/v1/status",
-    gives: statusResponse,
+    responseSchema: statusResponse,
     summary: "Status of the whole installation, as this agent sees it",
     answers: { 200: "a StatusView" },
   },
   routers: {
     ...readRoute,
     path: "/v1/routers",
-    gives: routersResponse,
+    responseSchema: routersResponse,
     summary: "The data planes of this region: their routing tables and capabilities",
     answers: { 200: "a RoutersView" },
   },
   sessions: {
     ...readRoute,
     path: "/v1/sessions",
-    gives: sessionsResponse,
+    responseSchema: sessionsResponse,
     summary: "PostgreSQL's clients in this region, with their own addresses",
     answers: { 200: "an array of MemberSessions" },
   },
   submit: {
     ...writeRoute,
     path: "/v1/requests",
-    gives: requestResponse,
+    responseSchema: requestResponse,
     summary: "Request a switchover, failback, approval, mode change, reseed or restore",
     needs: ["switchover", "failback", "approve", "allow-data-loss", "reseed", "restart", "restore"],
-    takes: requestBodySchema,
+    requestSchema: requestBodySchema,
     reads: [idempotencyKey("the request is processed")],
     answers: {
       200: "repeated Idempotency-Key: the outcome of the first request",
@@ -129,17 +129,17 @@ export const routes = {
   request: {
     ...readRoute,
     path: "/v1/requests/:id",
-    gives: requestResponse,
+    responseSchema: requestResponse,
     summary: "The outcome of a request",
     answers: { 200: "a RequestRecord", 404: "no record has this id" },
   },
   level: {
     method: "put",
     path: "/v1/levels/:id",
-    gives: levelResponse,
+    responseSchema: levelResponse,
     summary: "Set a degradation level for a service",
     needs: ["degrade"],
-    takes: levelBodySchema,
+    requestSchema: levelBodySchema,
     contentType: json,
     answers: {
       200: "a LevelRecord: this level change and earlier ones",
@@ -151,10 +151,10 @@ export const routes = {
   drain: {
     method: "put",
     path: "/v1/drains/:id",
-    gives: drainResponse,
+    responseSchema: drainResponse,
     summary: "Drain a region, or stop draining it",
     needs: ["drain"],
-    takes: drainBodySchema,
+    requestSchema: drainBodySchema,
     contentType: json,
     answers: {
       200: "a DrainRecord: this drain request and earlier ones",
@@ -170,42 +170,42 @@ export const routes = {
   incidents: {
     ...readRoute,
     path: "/v1/incidents",
-    gives: incidentsResponse,
+    responseSchema: incidentsResponse,
     summary: "All incidents, the newest first",
     answers: { 200: "a list" },
   },
   incident: {
     ...readRoute,
     path: "/v1/incidents/:id",
-    gives: incidentResponse,
+    responseSchema: incidentResponse,
     summary: "One incident with its evidence",
     answers: { 200: "the incident", 404: "no record has this id" },
   },
   peer: {
     ...writeRoute,
     path: "/v1/peer",
-    gives: peerResponse,
+    responseSchema: peerResponse,
     summary: "Another region's agent requests a promise not to vote on lease expiry (LEASE-6)",
     needs: ["process"],
-    takes: peerRequestSchema,
+    requestSchema: peerRequestSchema,
     answers: { 200: "a PeerAnswer", 422: "the body is not a valid promise request" },
   },
   seal: {
     ...writeRoute,
     path: "/v1/peer/seal",
-    gives: null,
+    responseSchema: null,
     summary: "Another region's agent reports that its member is sealed, or has stopped being primary",
     needs: ["process"],
-    takes: sealNoticeSchema,
+    requestSchema: sealNoticeSchema,
     answers: { 204: "accepted", 422: "the body is not a valid notification" },
   },
   wal: {
     ...writeRoute,
     path: "/v1/peer/wal",
-    gives: walResponse,
+    responseSchema: walResponse,
     summary: "Another region's agent reads the newest WAL from this region's WAL copy (PROOF-8)",
     needs: ["process"],
-    takes: walRequestSchema,
+    requestSchema: walRequestSchema,
     answers: {
       200: "a WalChunk",
       404: "no WAL copy has this name",
@@ -215,7 +215,7 @@ export const routes = {
   events: {
     ...readRoute,
     path: "/v1/events",
-    gives: null,
+    responseSchema: null,
     summary: "The agent's events, as server-sent events",
     reads: [
       {
@@ -238,7 +238,7 @@ export const routes = {
   openapi: {
     ...open,
     path: "/v1/openapi.json",
-    gives: null,
+    responseSchema: null,
     summary: "This description",
     answers: { 200: "OpenAPI 3.1" },
   },
@@ -247,7 +247,8 @@ export const routes = {
 export type RouteName = keyof typeof routes;
 
 /** The body that a route takes, as its schema reads it. */
-export type BodyOf<N extends RouteName> = (typeof routes)[N]["takes"] extends infer S extends z.ZodType
+export type BodyOf<N extends RouteName> = (typeof routes)[N]["requestSchema"] extends infer S extends
+  z.ZodType
   ? z.output<S>
   : null;
 
@@ -271,7 +272,7 @@ export function openApi(): object {
         401: "no token, or a wrong one",
         403: "a rule forbids the action, or requires a second user",
       }),
-      ...(route.takes !== null && {
+      ...(route.requestSchema !== null && {
         413: "the body is too large",
         422: "the body does not match the schema",
       }),
@@ -281,7 +282,7 @@ export function openApi(): object {
       if (status === "default" || Number(status) >= 400)
         return [status, { description, content: { "application/problem+json": { schema: problemSchema } } }];
       if (Number(status) === 204) return [status, { description }];
-      const body = route.gives === null ? {} : { schema: described(route.gives) };
+      const body = route.responseSchema === null ? {} : { schema: described(route.responseSchema) };
       return [status, { description, content: { [route.contentType]: body } }];
     });
     paths[path] = {
@@ -292,12 +293,12 @@ export function openApi(): object {
         parameters: [...inPath, ...(route.reads ?? [])],
         security: isOpen ? [] : [{ token: [] }],
         "x-holdfast-needs": route.needs,
-        ...(route.takes === null
+        ...(route.requestSchema === null
           ? {}
           : {
               requestBody: {
                 required: true,
-                content: { [json]: { schema: z.toJSONSchema(route.takes, { io: "input" }) } },
+                content: { [json]: { schema: z.toJSONSchema(route.requestSchema, { io: "input" }) } },
               },
             }),
         responses: Object.fromEntries(responses),

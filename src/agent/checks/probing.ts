@@ -31,7 +31,7 @@ export interface ProbingOptions {
   readonly hasSlowRequest?: (target: string) => boolean;
   readonly prober: Pick<Prober, "http">;
   readonly clock: Pick<Clock, "now" | "after">;
-  readonly tell: (event: AgentEventBody) => void;
+  readonly dispatch: (event: AgentEventBody) => void;
   /** Gets the reason for each target (`service/region`) whose last probe has failed. No decision depends on it. */
   readonly problems: Map<string, string>;
   readonly signal: AbortSignal;
@@ -78,7 +78,7 @@ interface Place {
 
 /** Resolves when the signal has aborted and all probes have ended. */
 export async function startProbing(options: ProbingOptions): Promise<void> {
-  const { everyMs, idleEveryMs = everyMs, prober, clock, tell, problems, signal } = options;
+  const { everyMs, idleEveryMs = everyMs, prober, clock, dispatch, problems, signal } = options;
   const startedAt = clock.now();
   const places = placesOf(options);
   const settledMs = Math.max(idleEveryMs, (places.length / probesPerSecond) * 1000);
@@ -173,7 +173,7 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
     const sees = changes;
     changes = {};
     hasChanges = false;
-    tell({ kind: "sighted", sees, ...(unseenLeft === 0 && { unlisted: "up" }) });
+    dispatch({ kind: "sighted", sees, ...(unseenLeft === 0 && { unlisted: "up" }) });
   };
 
   for (const [index, place] of places.entries())

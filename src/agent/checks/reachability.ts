@@ -19,7 +19,7 @@ import type { AgentParts } from "../parts.ts";
 
 interface Machine {
   state(): AgentState;
-  tell(event: AgentEventBody): void;
+  dispatch(event: AgentEventBody): void;
 }
 
 export function startReachability(
@@ -43,7 +43,7 @@ export function startReachability(
     const isScattered = hasScatteredLoss?.() ?? false;
     loss = observeLoss(loss, topology, self, links(), isScattered);
     if (isScattered && 0 < loss.excess) void resignLeader();
-    if (loss.verdict !== before) machine.tell({ kind: "links-judged", lossy: loss.verdict });
+    if (loss.verdict !== before) machine.dispatch({ kind: "links-judged", lossy: loss.verdict });
   });
 }
 
@@ -123,6 +123,6 @@ function probeMembers(
       if (port.action !== "none") probeOf(port)?.send();
     }
     if (watch.report !== before?.report)
-      machine.tell({ kind: "ports-probed", dataStore: name, report: watch.report });
+      machine.dispatch({ kind: "ports-probed", dataStore: name, report: watch.report });
   });
 }

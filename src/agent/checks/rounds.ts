@@ -118,7 +118,7 @@ export function rolesRound(
         if (keys === undefined || runtime.signal.aborted) continue;
         // With active-active replication, another region may not have the latest rows.
         const isSynchronous = store.replication === "synchronous" && !store.shared;
-        await planes.tellRoles(store.name, { ...keys, isSynchronous }, runtime.signal);
+        await planes.sendRoleKeys(store.name, { ...keys, isSynchronous }, runtime.signal);
       }
     },
   );
@@ -152,14 +152,14 @@ export function neighboursRound(
       const state = await fencer.state(250).catch(() => null);
       if (state) fencers[`fencer ${name}`] = { version: state.version, reads: state.reads };
     }
-    const versions = Object.entries(planes.spoken()).map(([name, versionInfo]) => {
+    const versions = Object.entries(planes.reportedVersions()).map(([name, versionInfo]) => {
       const fields = awaits[name.replace(/^edge /, "")];
       return [name, fields ? { ...versionInfo, awaits: fields } : versionInfo] as const;
     });
     const neighbours = {
       ...Object.fromEntries(versions),
       ...fencers,
-      ...(certificates?.sights().length && { [ownCertificates]: { version, reads: ["encrypted"] } }),
+      ...(certificates?.views().length && { [ownCertificates]: { version, reads: ["encrypted"] } }),
     };
     const silent = planes.silent();
     const roundTripMs = roundTrips();

@@ -16,10 +16,10 @@ import {
   growthOf,
   isWorthRecording,
   ratesBetween,
-  recorded,
   replicationLoad,
-  steady,
   steadyCounts,
+  sustainedDemand,
+  withSample,
 } from "../../core/review/demand.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import { storeTimeoutMs, updateRecord } from "../../runtime/writes.ts";
@@ -29,9 +29,9 @@ export interface Demand {
   /** Of all regions. */
   all(): Promise<readonly DemandRecord[]>;
   /** What copies in a region have to receive and to hold; null: not measured yet. */
-  ofCopies(region: RegionName): Promise<ReturnType<typeof replicationLoad>>;
+  replicationLoadIn(region: RegionName): Promise<ReturnType<typeof replicationLoad>>;
   /** Counts once more. */
-  look(): Promise<void>;
+  collect(): Promise<void>;
 }
 
 export const countEveryMs: SpanMs = 10_000;
@@ -118,7 +118,7 @@ export function createDemand(
 
   return {
     all,
-    async ofCopies(joining) {
+    async replicationLoadIn(joining) {
       const held = topology.dataStores.filter((one) =>
         one.members.some((member) => hostOf(member) === joining),
       );
@@ -127,7 +127,7 @@ export function createDemand(
         held.map(({ name }) => name),
       );
     },
-    async look() {
+    async collect() {
       const [before, now] = [last, await count()];
       last = now;
       if (before === null || now.at - before.at < countEveryMs / 2) return;
@@ -139,11 +139,11 @@ export function createDemand(
         wrote: growthOf(before.wal, now.wal, now.at - before.at),
       };
       counts = [...counts, newest].slice(-steadyCounts);
-      const hour = steady(counts, newest);
+      const hour = sustainedDemand(counts, newest);
       if (written !== null && !isWorthRecording(hour, written)) return;
       const bytes = await sizes();
       const outcome = await updateRecord(parts, recordKeys.demand(region), (found) =>
-        recorded(readAs<DemandRecord>(demandRecord, found?.value ?? ""), runs, hour, bytes),
+        withSample(readAs<DemandRecord>(demandRecord, found?.value ?? ""), runs, hour, bytes),
       );
       if (outcome.kind === "succeeded") written = outcome.record.hours.at(-1) ?? null;
     },

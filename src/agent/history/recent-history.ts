@@ -21,7 +21,7 @@ type Sample = RecentView["samples"][number];
 export interface RecentHistory {
   recent(): RecentView;
   /** What is wrong now, and since when. */
-  standing(): readonly { readonly condition: Diagnostic; readonly since: WallMs }[];
+  activeConditions(): readonly { readonly condition: Diagnostic; readonly since: WallMs }[];
 }
 
 export interface RunningHistory extends RecentHistory {
@@ -63,7 +63,7 @@ export function startRecentHistory(
   every("the history of the status", lookEveryMs, round);
   return {
     recent: () => ({ since, changes: kept(changes, clock.wall()), samples }),
-    standing: () => [...(watched?.standing.values() ?? [])],
+    activeConditions: () => [...(watched?.activeConditions.values() ?? [])],
     memory: () => ({ since, changes, samples, watched }),
   };
 }

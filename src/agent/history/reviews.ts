@@ -16,7 +16,7 @@ import type { Run } from "../../core/model/run.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { openActionsOf } from "../../core/review/actions.ts";
-import { beginningOf } from "../../core/review/alert.ts";
+import { firstConditionAt } from "../../core/review/alert.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
 import { countsOf, difference } from "../../core/review/request-counts.ts";
 import { changedReview, reviewOf } from "../../core/review/review.ts";
@@ -32,7 +32,7 @@ import type { RecentHistory } from "./recent-history.ts";
 
 export interface Reviews {
   /** All known alerts, the newest first. */
-  alarms(): Promise<readonly AlertRecord[]>;
+  alerts(): Promise<readonly AlertRecord[]>;
   /** All regions' evidence of closed alerts, and this agent's evidence of the open one. */
   evidence(): Promise<readonly EvidenceRecord[]>;
   /** Resolves with null if no incident has this ID. */
@@ -47,14 +47,14 @@ export interface Reviews {
   /** Resolves with an error message, or with an empty string once the change is stored. */
   change(id: string, body: ReviewBody, by: string, signal: AbortSignal): Promise<string>;
   /** Collects this region's evidence of the current alert, and files it when the alert closes. */
-  look(): Promise<void>;
+  collect(): Promise<void>;
 }
 
 interface Options {
   readonly topology: Topology;
   readonly region: RegionName;
   readonly parts: Pick<AgentParts, "store" | "clock" | "planes" | "log">;
-  readonly trail: RecentHistory;
+  readonly recentHistory: RecentHistory;
   readonly measure: Outcomes["impact"];
   /** The latest alert, open or closed. */
   readonly alarm: () => AlertRecord | null;
@@ -95,7 +95,7 @@ export const reviewRecord = z.looseObject({
     .optional(),
 });
 
-export function createReviews({ topology, region, parts, trail, measure, alarm }: Options): Reviews {
+export function createReviews({ topology, region, parts, recentHistory, measure, alarm }: Options): Reviews {
   const { store, clock, planes } = parts;
   let counting: {
     readonly alarm: string;
@@ -105,12 +105,12 @@ export function createReviews({ topology, region, parts, trail, measure, alarm }
   let written = "";
 
   const ownEvidence = (of: AlertRecord): EvidenceRecord => {
-    const impact = measure({ from: beginningOf(of) - detectionMs, to: of.closedAt ?? clock.wall() });
+    const impact = measure({ from: firstConditionAt(of) - detectionMs, to: of.closedAt ?? clock.wall() });
     return {
       schema: 1,
       region,
       alarm: of,
-      changes: changesOf(trail, of),
+      changes: changesOf(recentHistory, of),
       requests: null,
       ...(impact && { impact }),
     };
@@ -136,7 +136,7 @@ export function createReviews({ topology, region, parts, trail, measure, alarm }
   };
 
   return {
-    async alarms() {
+    async alerts() {
       const last = alarm();
       const all = [...(await evidence("evidence/")).map((one) => one.alarm), ...(last ? [last] : [])];
       return [...new Map(all.map((one) => [one.id, one])).values()].sort((a, b) => b.openedAt - a.openedAt);
@@ -196,7 +196,7 @@ export function createReviews({ topology, region, parts, trail, measure, alarm }
       };
       return failureOf(await updateRecord(parts, recordKeys.review(id), change, signal));
     },
-    async look() {
+    async collect() {
       const now = alarm();
       if (now === null || now.id === written) return;
       if (counting?.alarm !== now.id) {
@@ -205,11 +205,11 @@ export function createReviews({ topology, region, parts, trail, measure, alarm }
         counting = { alarm: now.id, counts, changes: new Set() };
       }
       // An alert may last longer than the recent history.
-      for (const change of changesOf(trail, now))
+      for (const change of changesOf(recentHistory, now))
         if (counting.changes.size < changesMax) counting.changes.add(change);
       if (now.closedAt === null) return;
       // This agent was down throughout the alert, and has no evidence.
-      if (trail.recent().since > now.closedAt) {
+      if (recentHistory.recent().since > now.closedAt) {
         written = now.id;
         return;
       }
@@ -230,7 +230,7 @@ export function createReviews({ topology, region, parts, trail, measure, alarm }
 }
 
 function changesOf(trail: RecentHistory, alarm: AlertRecord): EvidenceRecord["changes"] {
-  const from = Math.min(alarm.openedAt - beforeMs, beginningOf(alarm));
+  const from = Math.min(alarm.openedAt - beforeMs, firstConditionAt(alarm));
   const until = alarm.closedAt ?? Number.POSITIVE_INFINITY;
   return trail.recent().changes.filter(({ at }) => from <= at && at <= until);
 }

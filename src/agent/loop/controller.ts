@@ -29,7 +29,7 @@ export interface ControllerOptions {
 export interface Controller {
   state(): AgentState;
   /** Adds an event with the current instant. */
-  tell(body: AgentEventBody): void;
+  dispatch(body: AgentEventBody): void;
   close(): void;
 }
 
@@ -66,10 +66,10 @@ export function createController(options: ControllerOptions): Controller {
   const arm = () => {
     disarm();
     if (closed || state.wakeAt === Number.POSITIVE_INFINITY) return;
-    disarm = clock.after(Math.min(state.wakeAt - clock.now(), 60_000), () => tell({ kind: "woken" }));
+    disarm = clock.after(Math.min(state.wakeAt - clock.now(), 60_000), () => dispatch({ kind: "woken" }));
   };
 
-  const tell = (body: AgentEventBody) => {
+  const dispatch = (body: AgentEventBody) => {
     if (closed) return;
     waiting.push(body);
     if (running) return;
@@ -85,7 +85,7 @@ export function createController(options: ControllerOptions): Controller {
 
   return {
     state: () => state,
-    tell,
+    dispatch,
     close() {
       closed = true;
       waiting.length = 0;

@@ -22,7 +22,7 @@ const listInPauseWithinMs = 250;
 
 interface Limits {
   readonly timeoutMs: number;
-  readonly overtaken: AbortSignal;
+  readonly superseded: AbortSignal;
   readonly stopping: AbortSignal;
   readonly checkpoints: Pick<Checkpoints, "progress"> | undefined;
 }
@@ -34,7 +34,7 @@ interface Limits {
 export function withDeadline(
   clock: Clock,
   op: MemberOp,
-  { timeoutMs, overtaken, stopping, checkpoints }: Limits,
+  { timeoutMs, superseded, stopping, checkpoints }: Limits,
   work: (signal: AbortSignal) => Promise<MemberOutcome>,
 ): Promise<MemberOutcome> {
   const expired = new AbortController();
@@ -44,7 +44,7 @@ export function withDeadline(
       ? onStall(clock, timeoutMs, checkpoints, expire)
       : undefined;
   const limitMs = stopWatching ? timeoutMs + extensionMaxMs : timeoutMs;
-  const interrupted = AbortSignal.any([overtaken, expired.signal]);
+  const interrupted = AbortSignal.any([superseded, expired.signal]);
   const running = work(clock.timeout(limitMs, stopping, interrupted));
   return new Promise<MemberOutcome>((resolve) => {
     const settle = (outcome: MemberOutcome) => {
@@ -139,7 +139,7 @@ export async function runOp(
           ? await database.seal({ basis: op.basis }, signal)
           : op.kind === "start-sealed"
             ? await database.startSealed({ basis: op.basis }, signal)
-            : await database.stopInOrder(signal);
+            : await database.stopGracefully(signal);
       return outcome.kind === "succeeded"
         ? { kind: "succeeded", op: op.kind, position: outcome.position }
         : { ...outcome, op: op.kind };

@@ -32,15 +32,15 @@ export interface PerformerOptions {
   readonly self: string;
   readonly readers: Pick<Readers, "end">;
   readonly singletons: ReadonlyMap<MemberName, Pick<Supervisor, "stop" | "kill">>;
-  readonly tell: (event: AgentEventBody) => void;
+  readonly dispatch: (event: AgentEventBody) => void;
   /** Called when an operation has changed a member, so that it is inspected at once. */
-  readonly lookAt: (member: MemberName) => void;
+  readonly inspectNow: (member: MemberName) => void;
   /** Called when the control store was replaced by an older one. */
   readonly onReplaced: () => void;
 }
 
 export function createPerformer(options: PerformerOptions): Performer {
-  const { parts, topology, self, readers, singletons, tell, lookAt } = options;
+  const { parts, topology, self, readers, singletons, dispatch, inspectNow } = options;
   const stopping = new AbortController();
   const underWay = new Set<Promise<unknown>>();
   const answers = new Map<number, (answer: { promised: boolean; because: string }) => void>();
@@ -64,7 +64,7 @@ export function createPerformer(options: PerformerOptions): Performer {
   const within = (timeoutMs: number, ...others: AbortSignal[]) =>
     parts.clock.timeout(timeoutMs, stopping.signal, ...others);
 
-  const { swap, reply, publish } = createStoreWrites(parts, tell, stopping.signal, options.onReplaced);
+  const { swap, reply, publish } = createStoreWrites(parts, dispatch, stopping.signal, options.onReplaced);
 
   /** SINGLETON-2: an operation after which the lease is vacated succeeds only when the member's singletons are gone too. */
   const runWithSingletons = async (
@@ -134,7 +134,7 @@ export function createPerformer(options: PerformerOptions): Performer {
             op,
             {
               timeoutMs,
-              overtaken: lane.signal,
+              superseded: lane.signal,
               stopping: stopping.signal,
               checkpoints: unit.database.checkpoints,
             },
@@ -145,8 +145,8 @@ export function createPerformer(options: PerformerOptions): Performer {
       }
       if (slow.get(name) === lane) slow.delete(name);
     }
-    tell({ kind: "member-replied", member: name, id, outcome });
-    lookAt(name);
+    dispatch({ kind: "member-replied", member: name, id, outcome });
+    inspectNow(name);
   };
 
   /**
@@ -186,17 +186,17 @@ export function createPerformer(options: PerformerOptions): Performer {
   const keepAlive = async (unit: MemberParts, name: MemberName, epoch: number, deadline: number) => {
     if (await unit.fencer.keepAlive({ epoch, deadline })) return void take(name, epoch);
     const { firedEpoch } = await unit.fencer.state(500);
-    if (firedEpoch >= epoch) tell({ kind: "fencer-fired", member: name, epoch: firedEpoch });
+    if (firedEpoch >= epoch) dispatch({ kind: "fencer-fired", member: name, epoch: firedEpoch });
   };
 
   const validate = async ({ id, ...command }: Extract<Command, { kind: "validate" }>) => {
     const problems = await recoveryProblems(topology, self, parts, command);
-    tell({ kind: "validated", id, ok: problems.length === 0, because: problems.join("; ") });
+    dispatch({ kind: "validated", id, ok: problems.length === 0, because: problems.join("; ") });
   };
 
   const apply = async ({ table }: Extract<Command, { kind: "apply-table" }>) => {
     if (await parts.planes.apply(table, within(2000)))
-      tell({
+      dispatch({
         kind: "table-applied",
         generation: Math.max(table.table.generation, parts.planes.ahead()),
       });
@@ -231,7 +231,7 @@ export function createPerformer(options: PerformerOptions): Performer {
             ) ?? Promise.resolve(),
         );
       case "look":
-        return lookAt(command.member);
+        return inspectNow(command.member);
       case "renew-passwords":
         // A later inspection shows whether it worked. If not, the machine sends the command again.
         return go(
@@ -265,7 +265,7 @@ export function createPerformer(options: PerformerOptions): Performer {
           go(
             parts.peers.requestPromise(region, question, within(command.timeoutMs)).then(
               (answer) =>
-                tell({
+                dispatch({
                   kind: "peer-answered",
                   id: command.id,
                   from: region,

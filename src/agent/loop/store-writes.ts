@@ -81,7 +81,7 @@ export function createStoreWrites(
     const text = encodeTable(parts.sign(command.table));
     const tooLarge = tableSizeProblem(text);
     const outcome: CasOutcome =
-      tooLarge === ""
+      tooLarge === null
         ? await swap(command, recordKeys.routing, text)
         : { kind: "unknown", because: tooLarge, lasting: true };
     sayPublished(outcome);

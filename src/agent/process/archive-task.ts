@@ -22,7 +22,7 @@ export interface TaskInput {
 }
 
 export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "order">): RunArchiveTask {
-  return async (order, signal, say) => {
+  return async (order, signal, reportProgress) => {
     const input: TaskInput = { order, secretsDir, pgBin, pgUser };
     signal.throwIfAborted();
     const child = spawn(
@@ -41,7 +41,7 @@ export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "ord
     let last: TaskOutput | null = null;
     createInterface({ input: child.stdout }).on("line", (line) => {
       last = jsonIfAny(line) as TaskOutput | null;
-      if (last && "progress" in last) say?.(last.progress);
+      if (last && "progress" in last) reportProgress?.(last.progress);
     });
     const how = await new Promise<string>((resolve) => {
       child.once("error", ({ message }) => resolve(message));

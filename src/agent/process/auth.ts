@@ -22,9 +22,9 @@ import type { AgentSetup } from "./setup.ts";
 export interface RunningAuth {
   readonly record: () => UsersRecord;
   readonly access: NonNullable<ApiOptions["access"]>;
-  readonly told: () => AccessStatus;
+  readonly statusFields: () => AccessStatus;
   /** A record of the control store has changed. */
-  readonly hear: NonNullable<AgentOptions["onOther"]>;
+  readonly onRecord: NonNullable<AgentOptions["onOther"]>;
   /** Called after each event of the agent. */
   readonly follow: (state: AgentState) => void;
   readonly close: () => Promise<void>;
@@ -95,8 +95,8 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
       clientSecret: () => readFileIfAny(join(secrets.directory, "login-client-secret"))?.trim() || null,
     }),
     record: () => people.record,
-    told: () => accessStatusOf({ people, audit, clock }),
-    hear(record) {
+    statusFields: () => accessStatusOf({ people, audit, clock }),
+    onRecord(record) {
       people.hear(record);
       audit.receive(record);
       keep(record);

@@ -18,7 +18,7 @@ export const etcdCertificateMs = 10 * 365 * 86_400_000;
 /** Resolves with the names of the renewed files. */
 export async function renewEtcdCertificates(secretsDir: string, now: WallMs): Promise<readonly string[]> {
   const renewed: string[] = [];
-  if (authorityIn(secretsDir) === null) return renewed;
+  if (caIn(secretsDir) === null) return renewed;
   for (const name of ["etcd-ca.pem", "etcd-cert.pem"]) {
     const [pem, ...others] = certificatesIn(readTextIfAny(join(secretsDir, name)) ?? "");
     const extended = pem && (await extendEtcdCertificate(secretsDir, pem, now));
@@ -35,7 +35,7 @@ export async function extendEtcdCertificate(
   pem: string,
   now: WallMs,
 ): Promise<string | null> {
-  const authority = authorityIn(secretsDir);
+  const authority = caIn(secretsDir);
   if (authority === null) return null;
   const ca = new X509Certificate(authority.certificate);
   if (!ca.subject.includes("CN=Holdfast authority") || !ca.checkPrivateKey(createPrivateKey(authority.key)))
@@ -54,7 +54,7 @@ export async function issueEtcdCertificate(
   host: string,
   addresses: readonly string[],
 ): Promise<Readonly<Record<string, string>>> {
-  const authority = authorityIn(secretsDir);
+  const authority = caIn(secretsDir);
   if (authority === null) return {};
   const { certificate, key } = await issueLeaf(authority, {
     identity: agentOf(topology.name, host),
@@ -65,7 +65,7 @@ export async function issueEtcdCertificate(
   return { "etcd-key.pem": key, "etcd-cert.pem": certificate };
 }
 
-function authorityIn(secretsDir: string) {
+function caIn(secretsDir: string) {
   const key = readTextIfAny(join(secretsDir, "etcd-ca.key"));
   return key ? { key, certificate: readTextFile(join(secretsDir, "etcd-ca.pem")) } : null;
 }

@@ -21,7 +21,7 @@ import { hostsOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { startRollout } from "../../features/rollout/controller.ts";
-import type { TopologyInForce } from "../../features/rollout/record.ts";
+import type { ActiveTopology } from "../../features/rollout/record.ts";
 import { handOverPrimaries } from "../../features/shutdown/handover.ts";
 import type { OrderTimes } from "../../features/traffic-orders/orders.ts";
 import { startHangMonitor } from "../../host/hang-monitor.ts";
@@ -52,7 +52,7 @@ export interface AgentProcessOptions
     RunAgentOptions,
     "region" | "stateDir" | "secretsDir" | "commandsFile" | "pgBin" | "pgUser" | "pgSettings"
   > {
-  readonly inForce: TopologyInForce;
+  readonly inForce: ActiveTopology;
   /** The topology file of this host. */
   readonly file: string;
 }
@@ -146,7 +146,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       void releaseMembers(before, now, options.secretsDir, log, () => inForce.topology === now);
     },
   });
-  const start = (next: TopologyInForce, former: RunningAgent | null) =>
+  const start = (next: ActiveTopology, former: RunningAgent | null) =>
     runAgent({
       ...options,
       topology: next.topology,
@@ -187,7 +187,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     }
   }
 
-  async function goOver(next: TopologyInForce): Promise<void> {
+  async function goOver(next: ActiveTopology): Promise<void> {
     const former = life;
     life = await start(next, former);
     inForce = next;
@@ -200,7 +200,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     if (former.api !== listening) await former.api.close();
   }
 
-  async function change(next: TopologyInForce): Promise<void> {
+  async function change(next: ActiveTopology): Promise<void> {
     const previous = inForce.topology;
     const forbidden = await allowList.refusals(next.topology, previous);
     if (forbidden.length > 0) throw new HoldfastError("HOLDFAST_PG_SETTING", forbidden.join("; "));
@@ -269,7 +269,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     },
     requirements: () => requirements(inForce.topology),
     async needs(joining) {
-      const load = await life.agent.demand.ofCopies(joining);
+      const load = await life.agent.demand.replicationLoadIn(joining);
       return load && { ...load, cores: availableParallelism() };
     },
   });

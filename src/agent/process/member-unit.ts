@@ -63,7 +63,7 @@ async function open(options: Options, member: Member, programs: Programs | undef
     memoryBytes: memoryFor(topology, member),
     trust: await trust.ofMember(member),
     rolePasswords: () => readRolePasswords(options.secretsDir),
-    openPlace: (place) => openDestination(place, store.name, store.archive?.keyFile),
+    openDestination: (place) => openDestination(place, store.name, store.archive?.keyFile),
     note: (text) => log("warning", text, { member: member.name }),
   };
   const database = await openMember(request, programs);

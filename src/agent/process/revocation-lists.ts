@@ -8,7 +8,7 @@ import type { RevocationListView } from "../../core/model/status.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import type { Connector } from "../../host/trust/connector.ts";
-import { lateMs } from "../../host/trust/credentials.ts";
+import { renewalOverdueMs } from "../../host/trust/credentials.ts";
 import { readLists } from "../../host/trust/revocations.ts";
 
 /** The revocation lists of each region's host, as last reported by its agent. */
@@ -53,7 +53,7 @@ export function revocationListsIn(revoked: string, now: WallMs): readonly Revoca
   return readLists(revoked).flatMap(({ authority, madeAt, endsAt }) => {
     if (endsAt === null) return [];
     const leftMs = endsAt - now;
-    const isLate = leftMs < Math.min(lateMs, (endsAt - madeAt) / 3);
+    const isLate = leftMs < Math.min(renewalOverdueMs, (endsAt - madeAt) / 3);
     return [{ authority, endsAt, ...(isLate && { lateMs: leftMs }) }];
   });
 }

@@ -85,7 +85,7 @@ export interface RunningAgent {
    */
   rest(): Promise<void>;
   /** Releases the user and audit log files. */
-  releasePeople(): Promise<void>;
+  closeAuthFiles(): Promise<void>;
   /** Whether the agent still holds all of its resources. */
   isWhole(): boolean;
   /** Closes everything but the members. */
@@ -120,7 +120,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
       })
     : await openNow();
   // Both write the same files.
-  await former?.releasePeople();
+  await former?.closeAuthFiles();
   const people = await startAuth(options, store);
   // Open the members last, since the former agent may have to stop for that while its lease runs down.
   const { members, openLate } = await openMembers(wanted, open, log).catch(async (error: unknown) => {
@@ -144,7 +144,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
         resource: { "service.name": "holdfast-agent", "service.version": version, "holdfast.region": region },
       })
     : null;
-  const alarmLinks = createAlertLinks(topology.name, () => secrets.tokens);
+  const alertLinks = createAlertLinks(topology.name, () => secrets.tokens);
   const channels = new Map((topology.notifiers ?? []).map(({ name, to }) => [name, openChannel(to)]));
   const commands = openHostCommands(options.commandsFile);
   const history = openStoredHistory(options.stateDir);
@@ -179,10 +179,10 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     distances: () => beacons.distances(),
     silence: beacons.silence,
     outcomes: { sources, previous: former?.agent.outcomes.trackers, savedLedger: history.ledger },
-    toldOfAccess: people.told,
+    accessStatus: people.statusFields,
     people: people.record,
     channels,
-    alarmLinks,
+    alertLinks,
     inForce: rollout.inForce,
     awaiting: () => awaitedByEdges({ topology, region, stateDir: options.stateDir }),
     plans: {
@@ -207,7 +207,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     sign: (table) => signerOf(secrets.signingKey)(table),
     isSigned: (signed) => isSignedBy(secrets.verifyingKeys, signed),
     certificates: trust,
-    openPlace: openDestination,
+    openDestination,
     checkHost: createHostCheck(options, options.commandsFile),
     runArchiveTask: archiveTasks(options),
     log,
@@ -224,7 +224,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   const handlers = createHandlers(onceStarted, parts);
   const alarmPage = createAlertPage({
     clock: systemClock,
-    links: alarmLinks,
+    links: alertLinks,
     topology: topology.name,
     channels,
     notifying: () => running().notifying,
@@ -239,7 +239,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     access: people.access,
     guard: {
       actionsOf: (asked, body) => running().planning.guard.actionsOf(asked, body),
-      against: (acts) => running().planning.guard.against(acts),
+      checkGuardrails: (acts) => running().planning.guard.checkGuardrails(acts),
     },
     rollout,
     keys: createHostKeys(topology, secrets),
@@ -259,7 +259,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     boot,
     parts,
     seenOrders: options.seenOrders,
-    seenBefore: former?.agent.trail.memory() ?? null,
+    seenBefore: former?.agent.recentHistory.memory() ?? null,
     savedHistory: former ? null : history.recent(),
     delays: delaysOf(former?.agent.state(), systemClock.now()) ?? readDelays(options.stateDir),
     onStart: recorder.start,
@@ -268,12 +268,12 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
       if (leaving === null) people.follow(state);
     },
     onOther(record) {
-      people.hear(record);
-      rollout.hear(record);
+      people.onRecord(record);
+      rollout.onRecord(record);
     },
     onBug: () => process.exit(70),
     onReplacedStore: () => process.exit(1),
-    onRival: () => process.exit(1),
+    onDuplicateAgent: () => process.exit(1),
   });
   const metrics = topology.metrics
     ? new MetricsExporter({
@@ -301,7 +301,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
       resting ??= Promise.all([running().rest(), beacons.close()]).then(() => undefined);
       return resting;
     },
-    releasePeople() {
+    closeAuthFiles() {
       leaving ??= people.close();
       return leaving;
     },
@@ -312,7 +312,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
       await keep();
       await history.save(running(), "all").catch(() => undefined);
       await running().close();
-      await life.releasePeople();
+      await life.closeAuthFiles();
       await Promise.all([spans?.close(500), metrics?.close(500)]);
       await Promise.all([parts.peers.close(), parts.prober.close(), parts.planes.close(), sources.close()]);
       await store.close();

@@ -10,8 +10,8 @@ import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import {
   databaseKeyFiles,
+  deleteKeysMarkerFile,
   edgeFiles,
-  giveUpKeysFile,
   hasPasswordsKey,
   isRestricted,
   isWitness,
@@ -42,7 +42,7 @@ export function readSecretsBundle(secretsDir: string): Readonly<Record<string, s
   const names = readdirSync(secretsDir, { recursive: true, encoding: "utf8" });
   const isOwn = (name: string) =>
     ownOnly.test(name) ||
-    [renewalKeyFile, giveUpKeysFile].includes(name) ||
+    [renewalKeyFile, deleteKeysMarkerFile].includes(name) ||
     (ownOfEtcd.test(name) && names.includes("etcd-ca.key")) ||
     name.endsWith(".tmp");
   const wanted = names.filter((name) => !isOwn(name) && statSync(join(secretsDir, name)).isFile());

@@ -17,18 +17,18 @@ import { hasManagedEtcd, type LocalEtcdMember, localEtcdMember, membersOnlyIn } 
 const answerWithinMs = 2000;
 
 /**
- * Resolves with an empty string if agents can use the store, as far as this host can tell. The member of a
+ * Resolves with null if agents can use the store, as far as this host can tell. The member of a
  * host that has yet to join does not respond.
  */
 export async function unusableStoreReason(
   before: Topology,
   next: Topology,
   secretsDir: string,
-): Promise<string> {
-  if (before.store.kind === "embedded" || next.store.kind === "embedded") return "";
+): Promise<string | null> {
+  if (before.store.kind === "embedded" || next.store.kind === "embedded") return null;
   const known = new Set(before.store.endpoints);
   const { endpoints } = next.store;
-  if (endpoints.every((endpoint) => known.has(endpoint))) return "";
+  if (endpoints.every((endpoint) => known.has(endpoint))) return null;
   const all = [...new Set([...known, ...endpoints])];
   const answers = await queryEtcdEndpoints(all, secretsDir, answerWithinMs);
   const clusterOf = (endpoint: string) => {
@@ -42,7 +42,7 @@ export async function unusableStoreReason(
       return `${endpoint} is a member of another etcd cluster, without the records of this one: name only members of one cluster`;
   }
   return endpoints.some((endpoint) => clusterOf(endpoint) !== undefined)
-    ? ""
+    ? null
     : `no endpoint of the new control store answers: ${endpoints.join(", ")}`;
 }
 

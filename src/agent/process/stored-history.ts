@@ -56,12 +56,15 @@ export function openStoredHistory(stateDir: string) {
 
   return {
     ledger: (id: string) => read<z.output<typeof ledgerFile>>(id, ledgerFile),
-    recent: () => read<RecentView>("recent", reviewRoutes.recent.gives),
-    async save({ outcomes, trail }: Pick<Agent, "outcomes" | "trail">, which: "due" | "all"): Promise<void> {
+    recent: () => read<RecentView>("recent", reviewRoutes.recent.responseSchema),
+    async save(
+      { outcomes, recentHistory }: Pick<Agent, "outcomes" | "recentHistory">,
+      which: "due" | "all",
+    ): Promise<void> {
       if (which === "all") saved.clear();
       for (const [id, { ledger }] of outcomes.trackers)
         if (ledger.since !== null) await write(id, ledger, errorsIn(sumOutcomes(ledger.days)));
-      const recent = trail.recent();
+      const recent = recentHistory.recent();
       await write("recent", recent, recent.changes.at(-1)?.at ?? 0);
     },
   };

@@ -11,7 +11,7 @@ import { dirname, join, resolve } from "node:path";
 import { Worker } from "node:worker_threads";
 import { compileTopology } from "../../core/config/spec.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import type { TopologyInForce } from "../../features/rollout/record.ts";
+import type { ActiveTopology } from "../../features/rollout/record.ts";
 import { digest } from "../../host/digest.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
@@ -34,7 +34,7 @@ export const storedTopologyName = "topology.json";
 export function storeAppliedTopology(
   stateDir: string,
   file: string,
-  { text, number, overrides }: TopologyInForce,
+  { text, number, overrides }: ActiveTopology,
 ): void {
   const before = readStoredTopology(stateDir);
   const now = digestOf(file);

@@ -9,7 +9,7 @@ import {
   HostTrust,
   issueLeaf,
   needsRenewal,
-  readAuthority,
+  readCa,
   readTrust,
   requestsCertificates,
   type SecretsDirectory,
@@ -170,7 +170,7 @@ export class AgentTrust implements Certificates {
     return own.live;
   }
 
-  sights(): readonly CertificateView[] {
+  views(): readonly CertificateView[] {
     const { credentials } = this.live;
     if (credentials === null) return [];
     const now = Date.now();
@@ -239,7 +239,7 @@ export class AgentTrust implements Certificates {
     if (this.live.credentials === null) return;
     const others = hostsOf(this.#topology).filter(({ name }) => name !== this.#region);
     // The revocation lists of Holdfast's own CA reach every region automatically.
-    const isOurs = readAuthority(this.#host.folder) !== null || requestsCertificates(this.#host.folder);
+    const isOurs = readCa(this.#host.folder) !== null || requestsCertificates(this.#host.folder);
     if (!isOurs && this.#listsAt + askForListsEveryMs < performance.now()) {
       this.#listsAt = performance.now();
       await fetchRemoteLists(this.#lists, others, this.#secrets.token, this.toAgents);
@@ -267,7 +267,7 @@ export class AgentTrust implements Certificates {
 
   async #certify(tended: TendedEdge): Promise<void> {
     const { edge, certifier } = tended;
-    const authority = readAuthority(this.#host.folder);
+    const authority = readCa(this.#host.folder);
     const { credentials, isRequired } = this.live;
     if (credentials === null) return;
     const { authorities, revoked } = credentials.texts;

@@ -32,7 +32,7 @@ function viewDrain({ routing }: AgentState, { region, service, order }: DrainRec
 }
 
 /** Regions of `alive` whose data planes do not have the newest table yet. */
-export function waitsFor(state: AgentState, alive: readonly RegionName[]): readonly RegionName[] {
+export function regionsAwaitingTable(state: AgentState, alive: readonly RegionName[]): readonly RegionName[] {
   const { agents, routing, self } = state;
   const newest = routing.signed?.table.generation ?? 0;
   return alive.filter(

@@ -20,7 +20,7 @@ import type { SpanMs } from "../../core/model/time.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { shortage } from "../../core/model/traffic/capacity.ts";
 import { majorityOf, votingRegions } from "../../core/model/voters.ts";
-import type { Computed } from "../../core/review/assumptions.ts";
+import type { StaticEstimates } from "../../core/review/assumptions.ts";
 import { summarizeSituation } from "../../core/review/situation.ts";
 
 type Effect = { readonly severity: (typeof severities)[number] } & {
@@ -41,7 +41,7 @@ export function outlookOf(topology: Topology, view: StatusView): OutlookView {
 }
 
 /** What `holdfast check` computes without having measured anything. */
-export function computedFor(topology: Topology): Computed {
+export function estimatesFor(topology: Topology): StaticEstimates {
   const assumptions = assumptionsFor(topology.store);
   const worstMs = (fault: Fault) => recoveryFrom(fault, topology, assumptions).recoverMs;
   return { ...assumptions, silenceMs: worstMs("silence"), crashMs: worstMs("crash") };
@@ -65,7 +65,7 @@ export function outlookWithout(
     ...view.dataStores.flatMap((store) =>
       isGone && store.primary === null
         ? []
-        : ofStore(topology, view, store, lost, computedFor(withLeaseOf(topology, store)).silenceMs),
+        : ofStore(topology, view, store, lost, estimatesFor(withLeaseOf(topology, store)).silenceMs),
     ),
     ...ofServices(topology, view, lost),
     ...(isGone ? [] : ofVotes(topology, view, lost)),

@@ -41,7 +41,7 @@ export function waitingCommits(
 }
 
 /** Why the primary stays on bad storage, or although it is unusable. Only its own agent knows, and the status of every region shows it. */
-export function storageHolding(
+export function storageHoldReason(
   { agents }: AgentState,
   dataStore: DataStore,
   holder: MemberName,

@@ -8,7 +8,7 @@ import type { Topology } from "../../core/model/topology.ts";
 import { majorityOf } from "../../core/model/voters.ts";
 
 /** Returns `takeover`, unless too few responsive store members would remain without the hosts in `lost`. */
-export function withStoreLeft(
+export function withStoreQuorumCheck(
   takeover: TakeoverView,
   { store, regions }: Pick<Topology, "store" | "regions">,
   lost: readonly HostName[],

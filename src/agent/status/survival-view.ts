@@ -9,7 +9,7 @@ import type { DataStoreView, SurvivalView } from "../../core/model/status.ts";
 import { hasMultiHostRegion } from "../../core/model/survival.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import { takeoverOf } from "./served-by.ts";
-import { withStoreLeft } from "./store-majority.ts";
+import { withStoreQuorumCheck } from "./store-majority.ts";
 
 export function viewSurvival(
   state: AgentState,
@@ -22,7 +22,7 @@ export function viewSurvival(
   const { topology } = state;
   const { dataStore, lease } = state.dataStores[store.name] as DataStoreState;
   const without = (lost: readonly HostName[]) =>
-    withStoreLeft(takeoverOf(state, store, now, gone, lost), topology, lost, silentStoreMembers);
+    withStoreQuorumCheck(takeoverOf(state, store, now, gone, lost), topology, lost, silentStoreMembers);
   const scopes = failureScopes(topology, store.primary);
   const takeover = without(scopes[2].hosts);
   if (!hasMultiHostRegion(dataStore) || dataStore.shared) return { takeover };

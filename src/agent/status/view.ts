@@ -28,13 +28,13 @@ import { version } from "../../core/model/version.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { failsEverywhere } from "../../core/review/conditions/services.ts";
 import type { AgentParts } from "../parts.ts";
-import { waitsFor } from "./drains-view.ts";
+import { regionsAwaitingTable } from "./drains-view.ts";
 import { asyncCommitsText, lossesOf } from "./loss-view.ts";
 import { diagnoseMember } from "./member-diagnostics.ts";
 import { viewRegion } from "./region-view.ts";
 import { isKnownAlive, lastSeen, servedBy, storeLostFor, wasSeenAlive } from "./served-by.ts";
 import { viewServices } from "./service-view.ts";
-import { storageDiagnostics, storageHolding, waitingCommits } from "./storage-view.ts";
+import { storageDiagnostics, storageHoldReason, waitingCommits } from "./storage-view.ts";
 import { spareMembers } from "./store-majority.ts";
 import { isStreaming, reportOf } from "./streaming.ts";
 import { viewSurvival } from "./survival-view.ts";
@@ -141,7 +141,7 @@ export function viewStatus(
           epoch: routing.signed.table.epoch,
           because: routing.signed.table.because,
           ...(routing.signed.table.drains && { drains: routing.signed.table.drains }),
-          waitsFor: waitsFor(
+          waitsFor: regionsAwaitingTable(
             state,
             hostViews({ regions })
               .filter(({ agentAlive }) => agentAlive)
@@ -285,7 +285,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     ...(dataStore.replication === "synchronous" && asyncCommitsText(leader)),
     ...passwordsText(state, dataStore, reports),
     ...heldBy(state, known, leaseHolder !== null, now),
-    ...(leaseHolder !== null && storageHolding(state, dataStore, leaseHolder, reports)),
+    ...(leaseHolder !== null && storageHoldReason(state, dataStore, leaseHolder, reports)),
   };
 }
 

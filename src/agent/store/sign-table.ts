@@ -6,7 +6,7 @@ import type { AgentParts } from "../parts.ts";
 import { recordIn } from "./decode.ts";
 import { encodeTable } from "./table-text.ts";
 
-export async function signTableAgain(parts: AgentParts, signal: AbortSignal): Promise<boolean> {
+export async function renewTableSignature(parts: AgentParts, signal: AbortSignal): Promise<boolean> {
   const found = await parts.store.get(recordKeys.routing, signal);
   const signed = recordIn<SignedTable>(found);
   if (!found || !signed) return true;

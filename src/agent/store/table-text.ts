@@ -36,12 +36,12 @@ export function unpackTable(record: SignedTable & { readonly packed?: unknown })
 }
 
 /**
- * Returns why the control store would reject a table of this size and how to fix that, or an empty string if
+ * Returns why the control store would reject a table of this size and how to fix that, or null if
  * it fits.
  */
-export function tableSizeProblem(text: string): string {
+export function tableSizeProblem(text: string): string | null {
   const bytes = Buffer.byteLength(text);
-  if (bytes <= tableBytesMax) return "";
+  if (bytes <= tableBytesMax) return null;
   return `the routing table is ${kib(bytes)} KiB compressed, but the control store accepts at most ${kib(tableBytesMax)} KiB: shorten the pages of services (levels.page.body), or split the topology`;
 }
 

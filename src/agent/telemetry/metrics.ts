@@ -37,7 +37,7 @@ export function agentMetrics(
   state: AgentState,
   now: InstantMs,
   counted: AgentCounters,
-  trust?: Pick<Certificates, "sights" | "revocationLists">,
+  trust?: Pick<Certificates, "views" | "revocationLists">,
 ): string {
   const view = viewStatus(state, now);
   const stores = view.dataStores;
@@ -95,7 +95,7 @@ export function agentMetrics(
       name: "holdfast_certificate_not_after_seconds",
       help: "Expiry of a process's certificate, as Unix time. It is renewed ten days earlier.",
       type: "gauge",
-      rows: (trust?.sights() ?? []).map(({ process, endsAt }) => [{ process }, endsAt / 1000]),
+      rows: (trust?.views() ?? []).map(({ process, endsAt }) => [{ process }, endsAt / 1000]),
     },
     {
       name: "holdfast_revocation_list_not_after_seconds",

@@ -24,7 +24,7 @@ import { createReviews } from "../history/reviews.ts";
 import { startPlanning } from "../planning.ts";
 import { wasSeenAlive } from "../status/served-by.ts";
 import { readIncidents } from "../store/incidents.ts";
-import { signTableAgain } from "../store/sign-table.ts";
+import { renewTableSignature } from "../store/sign-table.ts";
 import type { Machine } from "./machine.ts";
 import type { Wiring } from "./options.ts";
 
@@ -43,7 +43,7 @@ export function startFeatures(wiring: Wiring, machine: Machine) {
   const { topology, region, parts, runtime } = wiring;
   const secrets = startSecrets(runtime, topology, region, {
     ...parts,
-    signTableAgain: (signal) => signTableAgain(parts, signal),
+    renewTableSignature: (signal) => renewTableSignature(parts, signal),
   });
   const syntheticChecks = startSyntheticChecks(runtime, topology, region, parts.prober);
   const dependencies = startDependencies(runtime, topology, parts.prober);
@@ -60,7 +60,7 @@ function startDataProtection({ region, parts, runtime, view }: Wiring, { control
     region,
     parts,
     state: controller.state,
-    wasHeard: wasSeenAlive,
+    isAgentAlive: wasSeenAlive,
   });
   const hostChecks =
     parts.checkHost &&
@@ -122,15 +122,15 @@ function startMonitoring(
     dataStores: () => sharedView().dataStores,
     checks: syntheticChecks.view,
   });
-  const trail = startRecentHistory(sharedView, runtime, wiring.seenBefore, wiring.savedHistory);
-  const notifying = startAlerts(runtime, { topology, region, parts, trail, view: sharedView });
-  return { outcomes, trail, notifying };
+  const recentHistory = startRecentHistory(sharedView, runtime, wiring.seenBefore, wiring.savedHistory);
+  const notifying = startAlerts(runtime, { topology, region, parts, recentHistory, view: sharedView });
+  return { outcomes, recentHistory, notifying };
 }
 
 /** Starts the work that acts on the status: orders, reviews, traffic failover, plans and rolling restarts. */
 export function startOperations(wiring: Wiring, { controller }: Machine, features: Features) {
   const { topology, region, parts, runtime, view } = wiring;
-  const { trail, outcomes, notifying, trafficFailover, majorUpgrades } = features;
+  const { recentHistory, outcomes, notifying, trafficFailover, majorUpgrades } = features;
   const { every } = runtime;
   const seenOrders = wiring.seenOrders ?? new Map();
   every("expiring orders", ordersEveryMs, () =>
@@ -140,21 +140,21 @@ export function startOperations(wiring: Wiring, { controller }: Machine, feature
     topology,
     region,
     parts,
-    trail,
+    recentHistory,
     measure: outcomes.impact,
     alarm: notifying.last,
   });
-  every("recording the evidence of an alert", evidenceEveryMs, reviews.look);
+  every("recording the evidence of an alert", evidenceEveryMs, reviews.collect);
   const demand = createDemand(topology, region, parts, view);
-  every("recording the request rate", countEveryMs, demand.look);
-  if (topology.services.length > 0) every("traffic failover", trafficEveryMs, trafficFailover.look);
+  every("recording the request rate", countEveryMs, demand.collect);
+  if (topology.services.length > 0) every("traffic failover", trafficEveryMs, trafficFailover.reconcile);
   const planning = startPlanning(runtime, { ...wiring, state: controller.state });
   const updateRemarksOn = startPackageUpdates(runtime, {
     state: controller.state,
     view,
     isUpgrading: (name) =>
       majorUpgrades.all().some(({ dataStore, phase }) => dataStore === name && phase !== "done"),
-    refusal: (dataStore) => planning.guard.against([{ act: "restart", on: { dataStore } }])?.because,
+    refusal: (dataStore) => planning.guard.checkGuardrails([{ act: "restart", on: { dataStore } }])?.because,
     submit: planning.ordering.submit,
   });
   return { reviews, demand, planning, updateRemarksOn };

@@ -42,9 +42,9 @@ export function startInspections(
       unit,
       { everyMs: inspectEveryMs, idleEveryMs: isSynchronous(topology, name) ? idleEveryMs : inspectEveryMs },
       (event) =>
-        controller.tell(
+        controller.dispatch(
           withRemarks(event, [
-            ...singletons.remarksOn(name),
+            ...singletons.diagnosticsOf(name),
             ...updateRemarksOn(name),
             ...(fallbacks.get(name)?.remarks() ?? []),
           ]),
@@ -73,7 +73,7 @@ export function startHealthChecks(
     hasSlowRequest: trafficFailover.hasSlowRequest,
     prober: parts.prober,
     clock: parts.clock,
-    tell: controller.tell,
+    dispatch: controller.dispatch,
     problems: healthProblems,
     signal: runtime.signal,
   });
@@ -85,7 +85,7 @@ export function startNetworkLoops(
   { controller, fallbacks, readers, loops }: Machine,
 ): void {
   const { every } = runtime;
-  neighboursRound(parts, planesEveryMs, controller.tell, runtime, () =>
+  neighboursRound(parts, planesEveryMs, controller.dispatch, runtime, () =>
     publishedRoundTrips(
       topology,
       parts.distances?.() ?? new Map(),
@@ -97,9 +97,9 @@ export function startNetworkLoops(
   if (fallbacks.size > 0 || topology.edges.some(({ tcpReads }) => tcpReads !== undefined))
     loops.set(
       "readers",
-      every("routing readers", readersEveryMs, () => readers.look(controller.state())),
+      every("routing readers", readersEveryMs, () => readers.reconcile(controller.state())),
     );
-  every("connecting to other agents", peersEveryMs, () => parts.peers.keepNear(runtime.signal));
+  every("connecting to other agents", peersEveryMs, () => parts.peers.keepConnectionsWarm(runtime.signal));
 }
 
 /** Adds remarks to an inspection. They reach the status of every region through the agent's record. */

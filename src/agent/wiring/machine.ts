@@ -74,8 +74,8 @@ export function startMachine(wiring: Wiring) {
     self: region,
     readers,
     singletons: singletons.supervisors,
-    tell: controller.tell,
-    lookAt: (member) => loops.get(member)?.wake(),
+    dispatch: controller.dispatch,
+    inspectNow: (member) => loops.get(member)?.wake(),
     onReplaced() {
       parts.log(
         "alarm",
@@ -100,8 +100,8 @@ export function watchRecords(wiring: Wiring, { controller, loops }: Machine): Pr
       reportedRival = rival;
       parts.log("alarm", describeRival(rival, region));
     }
-    if (rival === "earlier" || rival === "resumed") return wiring.onRival();
-    controller.tell(event);
+    if (rival === "earlier" || rival === "resumed") return wiring.onDuplicateAgent();
+    controller.dispatch(event);
     if (!wakesLoops(event)) return;
     for (const loop of loops.values()) loop.wake();
   };
@@ -125,7 +125,7 @@ export function createPeerResponder({ parts }: Wiring, { controller, performer }
         cancel();
         resolve(response.promised ? { kind: "promised" } : { kind: "refused", because: response.because });
       });
-      controller.tell({
+      controller.dispatch({
         kind: "peer-asked",
         id,
         from: request.from,

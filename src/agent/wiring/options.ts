@@ -41,7 +41,7 @@ export interface AgentOptions {
    */
   readonly onReplacedStore: () => void;
   /** RIVAL-2, RIVAL-3: this agent must exit. */
-  readonly onRival: () => void;
+  readonly onDuplicateAgent: () => void;
 }
 
 export interface Wiring extends AgentOptions {

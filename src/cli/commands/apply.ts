@@ -14,7 +14,7 @@ import {
   type ConnectOptions,
   connect,
   connectBy,
-  orNotYet,
+  nullWhilePending,
 } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
 import { promptUser } from "../input/prompt.ts";
@@ -190,7 +190,7 @@ function dataIn(text: string): string {
  * depend on the result.
  */
 async function fetchUnmetRequirements(client: AgentClient, text: string): Promise<UnmetRequirements | null> {
-  const view = await orNotYet(client.changeTopology({ act: "try", text }));
+  const view = await nullWhilePending(client.changeTopology({ act: "try", text }));
   return view?.lacks ?? null;
 }
 
@@ -209,7 +209,7 @@ async function follow(
   let reached = options.confirm || wantsRollback ? Number.POSITIVE_INFINITY : 0;
   let lastSeenAt = Date.now();
   for (;;) {
-    const view: TopologyView | null = await orNotYet(connection.ask((client) => client.topology()));
+    const view: TopologyView | null = await nullWhilePending(connection.ask((client) => client.topology()));
     const rollout = view?.rollout?.number === number ? view.rollout : null;
     if (rollout !== null) lastSeenAt = Date.now();
     else if (silentMaxMs < Date.now() - lastSeenAt)
@@ -257,14 +257,14 @@ async function follow(
 const silentMaxMs = 30_000;
 
 async function isRolledBack(connection: Connection, number: number): Promise<boolean> {
-  const responses = (await orNotYet(connection.askEach((client) => client.topology()))) ?? [];
+  const responses = (await nullWhilePending(connection.askEach((client) => client.topology()))) ?? [];
   const running = responses.flatMap(({ answer }) => answer?.number ?? []);
   return running.length > 0 && !running.includes(number);
 }
 
 /** Prints what a member could not apply and runs without, such as an extension that its host lacks. */
 async function printRefusals(connection: Connection): Promise<void> {
-  const status = await orNotYet(connection.ask((client) => client.status()));
+  const status = await nullWhilePending(connection.ask((client) => client.status()));
   for (const { refused } of status?.dataStores.flatMap(({ members }) => members) ?? [])
     if (refused) process.stderr.write(`warning: ${refused}\n`);
 }

@@ -161,7 +161,7 @@ async function runBackup(options: TakeOptions): Promise<void> {
           tls: await backupTls(topology.name, store, policy ? hostOf(policy) : undefined, options.secretsDir),
           clock: systemClock,
           by: version,
-          say: printProgress,
+          reportProgress: printProgress,
         },
         signal,
       );
@@ -201,7 +201,7 @@ async function test(wanted: string, options: TestOptions): Promise<void> {
         runAs: options.pgUser,
         clock: systemClock,
         by: version,
-        say: printProgress,
+        reportProgress: printProgress,
       },
       signal,
     );

@@ -16,7 +16,7 @@ import { exit, exitWith } from "../exit.ts";
 import { countOf, sourceFrame } from "../output/diagnostics.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { printResult } from "../output/print.ts";
-import { gathered } from "../output/rows.ts";
+import { groupRows } from "../output/rows.ts";
 import { runningTopology, warnIfRunningDiffers } from "../topology/effective-topology.ts";
 import {
   defaultFile,
@@ -68,7 +68,7 @@ export function register(program: Command): void {
           assumptions,
           recovery,
           findings: findings.map(checkJson),
-          warnings: loaded.doubts,
+          warnings: loaded.warnings,
         },
         report(loaded, findings, recovery, assumptions, paintFor(process.stdout)),
       );
@@ -97,7 +97,7 @@ function report(
   const infos = findings
     .filter(({ severity }) => severity === "info")
     .map(({ subject, text }) => ({ mark: "", name: subject, text }));
-  const numbers = gathered(infos).map(({ name, text }) => `  ${paint("bold", name)}: ${text}`);
+  const numbers = groupRows(infos).map(({ name, text }) => `  ${paint("bold", name)}: ${text}`);
   const warnings = countOf(findings, "warning");
   const verdict =
     worstOf(findings) === "error"

@@ -5,7 +5,7 @@ import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import { userName } from "../../host/accounts.ts";
 import { poll } from "../../host/poll.ts";
-import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect, nullWhilePending } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 
@@ -61,7 +61,7 @@ export function register(program: Command): void {
 
 async function untilRouted(connection: Connection, { service, order }: LevelRecord): Promise<boolean> {
   const isRouted = async () => {
-    const view = await orNotYet(connection.ask((client) => client.status()));
+    const view = await nullWhilePending(connection.ask((client) => client.status()));
     const isInTable = view?.services.find(({ name }) => name === service)?.level === order.level;
     return isInTable && (view?.routing?.waitsFor ?? []).length === 0;
   };

@@ -21,7 +21,7 @@ import { exit, exitWith, reportError } from "../exit.ts";
 import { parseRpo, parseSpan } from "../input/span.ts";
 import { distanceOption } from "../lab/distance-option.ts";
 import { summarizeReport } from "../lab/report-summary.ts";
-import { beginSession, quitSoon, untilAborted } from "../lab/session.ts";
+import { beginSession, scheduleExit, untilAborted } from "../lab/session.ts";
 import { paintFor } from "../output/paint.ts";
 
 interface Options {
@@ -182,7 +182,7 @@ async function run(options: Options, command: Command): Promise<void> {
 
   let view: LiveView | null = null;
   const log = (text: string) => {
-    if (view) view.say(text);
+    if (view) view.reportProgress(text);
     else process.stderr.write(`${elapsed()}  ${text}\n`);
   };
   let demo: Demo | null = null;
@@ -191,7 +191,7 @@ async function run(options: Options, command: Command): Promise<void> {
     if (options.eventual) {
       const print = (text: string) => void process.stdout.write(text);
       const stateFile = options.load || options.once ? null : options.state;
-      await showEventual({ say: log, print, signal: stop.signal, stateFile });
+      await showEventual({ reportProgress: log, print, signal: stop.signal, stateFile });
       isShown = true;
       return;
     }
@@ -217,7 +217,7 @@ async function run(options: Options, command: Command): Promise<void> {
       ...(options.once && options.fault === "drop-table" && { archive: archiveIn }),
       rates: ratesOf(options, command),
       version,
-      say: log,
+      reportProgress: log,
       signal: stop.signal,
     });
     if (options.once) await runDrillOnce(demo, options, log);
@@ -238,7 +238,7 @@ async function run(options: Options, command: Command): Promise<void> {
     await demo?.close();
     if (options.state === demoStateFile) removeIfEmpty(dirname(demoStateFile));
     if (stop.signal.aborted && (options.once || !(demo || isShown))) exitWith(exit.interrupted);
-    quitSoon();
+    scheduleExit();
   }
 }
 
@@ -283,9 +283,9 @@ async function runDrillOnce(demo: Demo, options: Options, log: (text: string) =>
   if (options.json) writeReport(resolve(options.json), `${JSON.stringify(report, null, 2)}\n`);
   if (options.html) writeReport(resolve(options.html), renderReportPage(report));
   process.stdout.write(summarizeReport(report, paintFor(process.stdout)));
-  if (demo.nameClient)
+  if (demo.dnsClient)
     process.stdout.write(
-      `    a client that knows only the DNS name waited for a region at most ${Math.round(demo.nameClient.longestMs)} ms; resolvers cache the record for 1000 ms\n`,
+      `    a client that knows only the DNS name waited for a region at most ${Math.round(demo.dnsClient.longestMs)} ms; resolvers cache the record for 1000 ms\n`,
     );
   for (const file of [options.json, options.html]) if (file) log(`written: ${file}`);
   if (brokeSafety(report))
@@ -332,7 +332,7 @@ function openView(demo: Demo, stop: AbortController): LiveView {
       const fault = keys[key];
       if (!fault || !isFault(fault)) return;
       const started = demo.control.begin(fault, null, null);
-      if (typeof started === "string") view.say(started);
+      if (typeof started === "string") view.reportProgress(started);
     });
   }
   return view;

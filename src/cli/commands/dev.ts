@@ -18,7 +18,7 @@ import type { Finding, Verdict } from "../../lab/dev/verdict.ts";
 import { whyNoHungDisk } from "../../lab/hung-disk.ts";
 import { type ExitCode, exit, exitWith, reportError } from "../exit.ts";
 import { distanceOption } from "../lab/distance-option.ts";
-import { beginSession, quitSoon, untilAborted } from "../lab/session.ts";
+import { beginSession, scheduleExit, untilAborted } from "../lab/session.ts";
 import { type Colour, paintFor } from "../output/paint.ts";
 import { defaultFile, requireTopology } from "../topology/topology-file.ts";
 
@@ -184,7 +184,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
     report("stopping everything");
     await dev?.close();
     exitWith(stop.signal.aborted && (endsByItself || !dev) ? exit.interrupted : code);
-    quitSoon();
+    scheduleExit();
   }
 }
 

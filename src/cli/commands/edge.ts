@@ -8,7 +8,7 @@ import {
   leafValidityMs,
   needsRenewal,
   openCredentials,
-  readAuthority,
+  readCa,
   readEdgeSecrets,
   readTrust,
   requestsCertificates,
@@ -78,7 +78,7 @@ async function configure(options: Options, hasOwnAccount: boolean): Promise<stri
           "run this command as the owner of the secrets and with the edge's group, not as root",
         );
       const because = sharingRefusal(topology, own, [options.stateDir, options.secretsDir]);
-      if (because !== "") throw new Error(because);
+      if (because !== null) throw new Error(because);
       shareWithEdge(options.stateDir, own.stateDir, process.getgid?.() ?? -1);
     }
     return writeEdgeConfig(
@@ -108,7 +108,7 @@ function ownIn(topology: Topology, { region, edge }: Options) {
 function certificateFiles(topology: Topology, options: Options): TrustTexts | undefined {
   const own = ownIn(topology, options);
   const directory = trustDirectoryOf(options.secretsDir);
-  if (own === undefined || readTrust(directory).authorities === null || readAuthority(directory) !== null)
+  if (own === undefined || readTrust(directory).authorities === null || readCa(directory) !== null)
     return undefined;
   if (requestsCertificates(directory)) return undefined;
   const [authorities, revoked] = [trustFiles.authorities, trustFiles.revoked].map((name) =>

@@ -57,7 +57,7 @@ async function run({ configDir, undo, ...given }: Options): Promise<void> {
       exit.invalid,
     );
   const stateless = missingStateProblem(host);
-  if (stateless !== "") return reportError(stateless, exit.invalid);
+  if (stateless !== null) return reportError(stateless, exit.invalid);
   const { topology } = effectiveTopology(file, host.stateDir);
   requireHost(topology, region, file);
   const refuse = (obstacles: readonly string[]) =>

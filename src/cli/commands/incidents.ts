@@ -5,7 +5,7 @@ import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { RunView } from "../../core/model/run.ts";
 import type { Degradation } from "../../core/model/traffic/degradation.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
-import { measured, statusText, titleOf } from "../../core/review/incident.ts";
+import { incidentDurations, statusText, titleOf } from "../../core/review/incident.ts";
 import { runText } from "../../features/plans/decisions/run-view.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
@@ -63,7 +63,7 @@ function formatIncident(incident: IncidentRecord | Degradation | RunView): strin
   const paint = paintFor(process.stdout);
   if (incident.kind === "run") return runText(incident, iso);
   if (incident.kind === "degradation") return formatDegradation(incident, paint);
-  const spans = measured(incident.chronicle);
+  const spans = incidentDurations(incident.chronicle);
   const ms = (span: number | null) => (span === null ? "not reached" : `${Math.round(span)} ms`);
   const lines = [
     paint(

@@ -36,7 +36,8 @@ export function register(program: Command): void {
 async function write(file: string, { topology: named, secretsDir, commands }: Options): Promise<void> {
   const loaded = topologyForCommand(named);
   const lacking = whyNoPasswords(secretsDir);
-  if (lacking !== "") return reportError(`${lacking}: make the kit on a host with a database`, exit.refused);
+  if (lacking !== null)
+    return reportError(`${lacking}: make the kit on a host with a database`, exit.refused);
   const { topology, text } = loaded;
   const status = await statusOf(topology, join(secretsDir, "token"));
   const requirements = withLocalData(

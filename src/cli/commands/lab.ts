@@ -20,7 +20,7 @@ import { enterOwnNamespaces, inLab, plain, requireLabTools } from "../lab/in-lab
 import { endLabs, heal, injectManualFault } from "../lab/manual-faults.ts";
 import { run } from "../lab/run.ts";
 import { defaultDirectory, namesIn } from "../lab/scenario-directory.ts";
-import { interrupted, quitSoon, untilAborted } from "../lab/session.ts";
+import { interrupted, scheduleExit, untilAborted } from "../lab/session.ts";
 
 interface UpOptions {
   readonly profile: Scenario["topology"]["profile"];
@@ -163,7 +163,7 @@ async function up(options: UpOptions): Promise<void> {
     await untilAborted(signal);
   });
   if (because !== null && because !== interrupted) reportError(`the lab ended: ${because}`, exit.failed);
-  quitSoon();
+  scheduleExit();
 }
 
 function list(options: { readonly scenarios?: string }): void {

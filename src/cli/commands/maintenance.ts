@@ -66,8 +66,8 @@ export function register(program: Command): void {
       const connection = connect(options);
       const view = await connection.ask((client) => client.status());
       const region = scopeView(view, name) ? name : hostScope(view, name);
-      const storeNeeds = () => checkStoreQuorum(region, connection, options);
-      const request = { connection, region, why: reason, alone, timeoutMs, graceMs, storeNeeds };
+      const checkQuorum = () => checkStoreQuorum(region, connection, options);
+      const request = { connection, region, why: reason, alone, timeoutMs, graceMs, checkQuorum };
       if (begin) return await beginMaintenance(request);
       await endMaintenance(request, options.keepPrimaries === true);
       await awaitProtection(request);

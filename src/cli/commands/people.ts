@@ -9,7 +9,7 @@ import {
   type UsersView,
 } from "../../core/model/access/users.ts";
 import { userName } from "../../host/accounts.ts";
-import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect, nullWhilePending } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
 import { parseSpanWithin } from "../input/span.ts";
 import { describeGrant } from "../login/identity.ts";
@@ -164,7 +164,7 @@ async function send(options: ConnectOptions, change: UsersChange): Promise<void>
 
 /** Users are added again when they have lost their token. */
 async function warnOfFormerTokens(connection: Connection, name: string): Promise<void> {
-  const view = await orNotYet(connection.ask((client) => client.people()));
+  const view = await nullWhilePending(connection.ask((client) => client.people()));
   const tokens = view?.accounts.find((account) => account.name === name)?.tokens ?? [];
   for (const { id } of tokens.slice(0, -1))
     process.stderr.write(
@@ -179,7 +179,7 @@ async function warnOfUnknown(
 ): Promise<void> {
   if (services.length + regions.length === 0) return;
   // The new token is not shown yet, and must not be lost.
-  const view = await orNotYet(connection.ask((client) => client.status()));
+  const view = await nullWhilePending(connection.ask((client) => client.status()));
   if (view === null) return;
   for (const [what, limits, known] of [
     ["service", services, view.services],

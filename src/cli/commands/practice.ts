@@ -11,7 +11,7 @@ import { userName } from "../../host/accounts.ts";
 import { type Demo, startDemo } from "../../lab/demo.ts";
 import { runningDemoOf } from "../../lab/net/state-file.ts";
 import { type PracticeDns, startDnsServer } from "../../lab/practice/dns-server.ts";
-import { callable, outages } from "../../lab/practice/outages.ts";
+import { contacts, outages } from "../../lab/practice/outages.ts";
 import { type PracticeEvent, practiceReport, practiceReview, practise } from "../../lab/practice/practice.ts";
 import { demoStateFile } from "../connect.ts";
 import { exit, exitWith, reportError } from "../exit.ts";
@@ -60,7 +60,7 @@ async function run(number: string | undefined, options: { readonly json?: string
       signal: stop.signal,
       withNames: true,
       rates: { orders: 0, reads: 0 },
-      say: () => undefined,
+      reportProgress: () => undefined,
       startResolver: async (_, layout) => {
         names = await startDnsServer(layout);
         return names;
@@ -78,7 +78,7 @@ async function run(number: string | undefined, options: { readonly json?: string
         `  console        http://${host}:${port}/console/#/now&token=${encodeURIComponent(token)}`,
         "  command line   in this directory, in another terminal: holdfast status",
         `  names          customers ask 127.0.0.1:${layout.names?.resolverPort} for ${layout.names?.domain}`,
-        ...callable.map((who, index) => `  ${index + 1} and Enter    call ${who}`),
+        ...contacts.map((who, index) => `  ${index + 1} and Enter    call ${who}`),
         "  Ctrl-C         give up, and show the cause",
         "",
         "",
@@ -88,12 +88,12 @@ async function run(number: string | undefined, options: { readonly json?: string
       demo,
       names,
       outage,
-      say: report,
+      reportProgress: report,
       signal: stop.signal,
       onCall: (call) =>
         void lines.on("line", (line) => {
           const who = Number(line.trim()) - 1;
-          if (callable[who] !== undefined) call(who);
+          if (contacts[who] !== undefined) call(who);
         }),
       orders: (since) => ordersSince(agents, token, since),
     });

@@ -16,7 +16,7 @@ import { exit, exitWith, reportError } from "../exit.ts";
 import { spanOption } from "../input/span.ts";
 import {
   dnsServerAddresses,
-  firstGood,
+  firstSuccessfulProbe,
   isPrivate,
   listenerAddresses,
   NetworkLocation,
@@ -163,7 +163,7 @@ function targetsOf(
   const handshake = (at: Address) =>
     names.length === 0
       ? probeListener(at, "tcp", timeoutMs)
-      : firstGood(names.map((name) => probeListener(at, "tls", timeoutMs, name)));
+      : firstSuccessfulProbe(names.map((name) => probeListener(at, "tls", timeoutMs, name)));
   return [
     ...edges.flatMap((edge) => [
       ...(edge.http ? [endpoint(edge, `${edge.name} http`, edge.http, ready)] : []),

@@ -90,7 +90,7 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
       exit.invalid,
     );
   const stateless = missingStateProblem({ stateDir });
-  if (stateless !== "") return reportError(stateless, exit.invalid);
+  if (stateless !== null) return reportError(stateless, exit.invalid);
   const loaded = effectiveTopology(filesIn(configDir).topology, stateDir).loaded;
   requireHost(loaded.topology, region, loaded.file);
   writeFileSync(pidFile(stateDir), `${process.pid}\n`);

@@ -128,8 +128,8 @@ export async function change(
   requireChangeable(act, name, survey);
   const isRepeated = newestOf(survey)?.did === `${act} ${name}`;
   const hasOld = survey.some(({ view }) => view?.alsoBefore.includes(name));
-  const refused = act === "retire" && hasOld && !isRepeated ? whyNotYet(name, survey, options) : "";
-  if (refused !== "") return reportError(refused, exit.refused);
+  const refused = act === "retire" && hasOld && !isRepeated ? retirementBlocker(name, survey, options) : null;
+  if (refused !== null) return reportError(refused, exit.refused);
   const pendingIn = stagedNames.some((one) => one === name) ? describeLagging : describePendingPassword;
   // A repeated command continues an unfinished change, and starts no second one.
   const isResuming = isRepeated && pendingIn(survey).length > 0;
@@ -196,21 +196,21 @@ async function requestChange(
   if (because !== "") process.stderr.write(`nothing changed: ${because}\n`);
 }
 
-/** Why the old secret cannot be retired yet, or an empty string if it can. */
-function whyNotYet(name: SecretName, survey: Survey, { force }: ChangeOptions): string {
-  if (force) return "";
+/** Why the old secret cannot be retired yet, or null if it can. */
+function retirementBlocker(name: SecretName, survey: Survey, { force }: ChangeOptions): string | null {
+  if (force) return null;
   if (name === "app" || roleOf(name) !== null) {
     const { login, before } = loginsOf(name, survey);
     const open = sessionsAs(survey, before);
     return open === 0
-      ? ""
+      ? null
       : `${countOf(open)} still ${open === 1 ? "uses" : "use"} ${before}: move the services to ${login} first ("holdfast traffic sessions" names the clients); with --force PostgreSQL refuses their next login`;
   }
   const lags = describeLagging(survey);
   if (lags.length > 0) return `the old ${name} is still in use:\n  ${lags.join("\n  ")}`;
   if (name === "token" && survey.some(({ view }) => view?.isTokenOld))
     return 'this command itself still uses the old token: update the directory of its --token-file first ("holdfast security secrets fetch")';
-  return "";
+  return null;
 }
 
 function whatNow(act: SecretsBody["act"], name: SecretName, survey: Survey): string {

@@ -28,7 +28,7 @@ export function register(program: Command): void {
         );
       const text = requireText(options.import);
       const read = importOpenSlo(loaded, { file: options.import, text });
-      printWarnings({ doubts: read.problems, text });
+      printWarnings({ warnings: read.problems, text });
       for (const { service, before, availability } of read.taken)
         process.stderr.write(
           `${service}: availability ${before} -> ${Number((availability * 100).toPrecision(12))}%\n`,

@@ -105,7 +105,7 @@ async function run(fromFile: string, toFile: string, options: Options): Promise<
     dryRun: options.dryRun ?? false,
     id: makeId(),
     wall: Date.now,
-    say: (text) => void process.stderr.write(`${text}\n`),
+    reportProgress: (text) => void process.stderr.write(`${text}\n`),
   });
   printOutcome(outcome, source.name, place, toFile, options.json ?? false);
 }

@@ -6,7 +6,7 @@ import {
   checkCertificates,
   issueLeaf,
   leafFileOf,
-  readAuthority,
+  readCa,
   readEdgeSecrets,
   requestsCertificates,
   trustDirectoryOf,
@@ -92,7 +92,7 @@ async function packEdge(name: string, { out, topology: file, secretsDir }: PackO
   const edge = topology.edges.find((one) => one.name === name);
   if (!edge) return reportError(`${file} has no edge ${name}`, exit.invalid);
   const trust = trustDirectoryOf(secretsDir);
-  const authority = readAuthority(trust);
+  const authority = readCa(trust);
   if (requestsCertificates(trust))
     return reportError(`${trust} has no CA key: run this command on a database host`, exit.refused);
   if (authority === null)

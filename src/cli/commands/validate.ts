@@ -8,7 +8,7 @@ import { hasAgent } from "../../core/model/voters.ts";
 import { orReportError } from "../failure.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { print, printJson } from "../output/print.ts";
-import { gathered } from "../output/rows.ts";
+import { groupRows } from "../output/rows.ts";
 import { describeTableSize, type TableSize } from "../topology/table-size.ts";
 import { defaultFile, printWarnings, requireTopology } from "../topology/topology-file.ts";
 
@@ -39,7 +39,7 @@ function validate(file: string, options: Options): void {
     file: loaded.file,
     digest: topology.digest,
     problems: [],
-    warnings: loaded.doubts,
+    warnings: loaded.warnings,
   };
   if (!options.json) printWarnings(loaded);
   if (options.json) printJson(result);
@@ -98,6 +98,6 @@ function summary(
 }
 
 function rowsOf(label: string, items: readonly { readonly name: string; readonly text: string }[]) {
-  const rows = gathered(items.map((item) => ({ mark: "", ...item })));
+  const rows = groupRows(items.map((item) => ({ mark: "", ...item })));
   return rows.map(({ name, text }) => [label, `${name}${text}`] as const);
 }

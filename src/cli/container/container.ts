@@ -60,7 +60,7 @@ export async function runContainer(options: ContainerOptions): Promise<void> {
   const configDir = join(stateDir, "config");
   if (isRoot())
     return reportError("PostgreSQL does not run as root: start the container as another user", exit.refused);
-  if (whyUnwritable({ configDir, stateDir }) !== "")
+  if (whyUnwritable({ configDir, stateDir }) !== null)
     return reportError(
       `user ${process.getuid?.()} cannot write to ${stateDir}: change the owner of the volume, or set the pod's fsGroup`,
       exit.refused,

@@ -7,7 +7,7 @@ import { sessionWaitMs } from "../../core/model/session.ts";
 import { maintenanceOf, notReadyReason } from "../../core/model/shutdown-blockers.ts";
 import type { DataStoreView, StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import { type Connection, connect, orNotYet } from "../connect.ts";
+import { type Connection, connect, nullWhilePending } from "../connect.ts";
 import { order, untilRouted } from "../drains.ts";
 import { move } from "../maintenance.ts";
 import { filesIn } from "../setup/host.ts";
@@ -17,8 +17,8 @@ import { isRestarting, nextHandoverStep, nextUpgradeStep, restartMarker } from "
 export interface Handover {
   readonly connection: Connection;
   readonly host: string;
-  /** Resolves with why etcd would lose its majority without the scope, or with "" if it would not. */
-  readonly storeNeeds: (scope: Scope) => Promise<string>;
+  /** Resolves with why etcd would lose its majority without the scope, or with null if it would not. */
+  readonly checkQuorum: (scope: Scope) => Promise<string | null>;
   readonly log: (text: string) => void;
 }
 
@@ -34,8 +34,8 @@ export function handoverOf(
 ): Handover {
   const { topology, token } = filesIn(configDir);
   const connection = connect({ ...agentAccess(configDir), ...(through === "own-agent" && { agent: host }) });
-  const storeNeeds = (scope: Scope) => checkStoreQuorum(scope, connection, { topology, tokenFile: token });
-  return { connection, host, storeNeeds, log };
+  const checkQuorum = (scope: Scope) => checkStoreQuorum(scope, connection, { topology, tokenFile: token });
+  return { connection, host, checkQuorum, log };
 }
 
 /** Maintenance silences alerts, so it expires if the container does not return. */
@@ -89,7 +89,7 @@ export async function takeTurn(
 
 /** With an infinite `withinMs`, it resolves only after a complete handover. */
 async function leave(
-  { connection, host, storeNeeds, log }: Handover,
+  { connection, host, checkQuorum, log }: Handover,
   withinMs: SpanMs,
   signal: AbortSignal,
 ): Promise<string> {
@@ -101,7 +101,7 @@ async function leave(
   for (; ; await pause(pollMs)) {
     try {
       const status = connection.ask((client) => client.status());
-      const view = await (mustStop ? orNotYet(status) : status);
+      const view = await (mustStop ? nullWhilePending(status) : status);
       if (view && !view.isStoreLost && view.dataStores.some(({ primary }) => primary !== null))
         servedAt = performance.now();
       if (mustStop && servedAt + outageMs < performance.now())
@@ -113,7 +113,7 @@ async function leave(
         case "begin": {
           // A host that has just returned is about to take its primaries back.
           if (performance.now() < waitedAt + retryMs) break;
-          const need = await storeNeeds(scope);
+          const need = await checkQuorum(scope);
           log(need ? `${waiting}without this host, ${need}` : `beginning the maintenance of ${scope}`);
           if (need) break;
           await untilRouted(connection, await order(connection, scope, beginMaintenance));
@@ -150,7 +150,7 @@ async function leave(
       log(`cannot hand over: ${error.message}`);
       await pause(retryMs);
       // A refusal for lack of capacity lasts. One because another host was quicker does not.
-      const view = await orNotYet(connection.ask((client) => client.status()));
+      const view = await nullWhilePending(connection.ask((client) => client.status()));
       if (
         error.code === "HOLDFAST_DRAIN_REFUSED" &&
         view &&
@@ -182,7 +182,7 @@ export async function resume(handover: Handover, signal: AbortSignal): Promise<v
   let led: readonly string[] | null = null;
   for (const until = performance.now() + maintenanceMs; performance.now() < until; ) {
     await sleep(4 * pollMs, undefined, { signal });
-    const view = await orNotYet(connection.ask((client) => client.status()));
+    const view = await nullWhilePending(connection.ask((client) => client.status()));
     if (!view?.routing) continue;
     const scope = scopeFor(view, host);
     // A service may have no instance here, such as in a standby region.
@@ -190,7 +190,7 @@ export async function resume(handover: Handover, signal: AbortSignal): Promise<v
     if (signal.aborted) return;
     if (isRestarting(view, scope)) {
       led = maintenanceOf(view, scope)?.maintenance?.led ?? [];
-      if ((await orNotYet(order(connection, scope, endMaintenance))) === null) continue;
+      if ((await nullWhilePending(order(connection, scope, endMaintenance))) === null) continue;
     }
     if (led === null) return;
     log(`the maintenance of ${scope} has ended`);

@@ -8,7 +8,7 @@ import { formatAddress } from "../../core/config/decoding/units.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { Address, DnsZone, Topology } from "../../core/model/topology.ts";
 import { dnsServerAddresses } from "../listener-addresses.ts";
-import { measurement, shown } from "../output/measurement.ts";
+import { formatLatency, measurement } from "../output/measurement.ts";
 import { zoneFileLines } from "../topology/zone-file-lines.ts";
 import { delegationLines } from "./delegation-lines.ts";
 import { providerLines } from "./provider-lines.ts";
@@ -167,7 +167,7 @@ function serverLine(
   return measurement(
     "dns-server",
     subject,
-    `serial ${serial} in ${shown(response.tookMs)}`,
+    `serial ${serial} in ${formatLatency(response.tookMs)}`,
     { fit: "ok", fits, advice: "" },
     numbers,
   );

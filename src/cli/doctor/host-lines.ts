@@ -26,7 +26,7 @@ import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Host, HostLocation, Topology } from "../../core/model/topology.ts";
 import type { LocalRegions } from "../local-regions.ts";
-import { measurement, round, shown, summarize } from "../output/measurement.ts";
+import { formatLatency, measurement, round, summarize } from "../output/measurement.ts";
 import { noSandboxWarning } from "../setup/postgres-policy.ts";
 
 /** An agent that takes longer is also too slow to extend a lease (LEASE-6). */
@@ -84,7 +84,7 @@ export async function agentLines(
   const offset =
     Math.abs(b.offsetMs) + b.errorMs < 80
       ? "the same time, within 0.1 s"
-      : `${b.offsetMs < 0 ? "behind" : "ahead"} by ${shown(Math.abs(b.offsetMs))} ± ${shown(b.errorMs)}`;
+      : `${b.offsetMs < 0 ? "behind" : "ahead"} by ${formatLatency(Math.abs(b.offsetMs))} ± ${formatLatency(b.errorMs)}`;
   const speed =
     errorRatio < Math.max(profile.maxClockDriftRatio, Math.abs(ratio))
       ? `its clock rate differs by ${percent(ratio)} ± ${percent(errorRatio)}, measured over`
@@ -94,7 +94,7 @@ export async function agentLines(
     measurement(
       "clock",
       clocks,
-      `${offset}; ${speed} ${shown(overMs)}`,
+      `${offset}; ${speed} ${formatLatency(overMs)}`,
       worse(rateOffset(b.offsetMs, b.errorMs), rateDrift(profile, ratio, errorRatio)),
       {
         offsetMs: round(b.offsetMs),
@@ -172,7 +172,7 @@ export function watchLoop({ profile }: Topology): () => Diagnostic {
     return measurement(
       "event-loop",
       "host: event loop",
-      `late by median ${shown(median)}, p99 ${shown(p99)}, at most ${shown(max)}`,
+      `late by median ${formatLatency(median)}, p99 ${formatLatency(p99)}, at most ${formatLatency(max)}`,
       rateLoopDelay(profile, p99),
       { medianMs: round(median), p99Ms: round(p99), maxMs: round(max) },
     );

@@ -20,7 +20,7 @@ import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
 import type { ControlStore, Topology } from "../../core/model/topology.ts";
 import { majorityOf } from "../../core/model/voters.ts";
-import { measurement, round, shown, summarize } from "../output/measurement.ts";
+import { formatLatency, measurement, round, summarize } from "../output/measurement.ts";
 
 export interface StoreCheckOptions {
   readonly topology: Topology;
@@ -115,7 +115,7 @@ async function commitLines({
 
 function electionLine({ profile }: Topology, electionMs: number, p99Ms: number): Diagnostic {
   const verdict = rateElection(profile, electionMs, p99Ms);
-  const measured = `up to ${shown(verdict.worstMs)} without a leader, calculated from --etcd-election ${electionMs}ms`;
+  const measured = `up to ${formatLatency(verdict.worstMs)} without a leader, calculated from --etcd-election ${electionMs}ms`;
   return measurement("etcd-election-time", "etcd: an election", measured, verdict, {
     electionMs,
     worstMs: round(verdict.worstMs),
@@ -205,7 +205,7 @@ async function membersLines(
     measurement(
       "etcd-elections",
       "etcd: elections",
-      `${elections} in ${shown(forMs)}; term ${term}, ${leader ? `led by ${leader.endpoint}` : "the leader is not among these endpoints"}, ${[...new Set(statuses.map((one) => one.version))].join(", ")}`,
+      `${elections} in ${formatLatency(forMs)}; term ${term}, ${leader ? `led by ${leader.endpoint}` : "the leader is not among these endpoints"}, ${[...new Set(statuses.map((one) => one.version))].join(", ")}`,
       rateElections(elections),
       { elections, raftTerm: term },
     ),

@@ -7,7 +7,7 @@ import type { SpanMs } from "../../core/model/time.ts";
 import { outcomeText } from "../../core/review/failures.ts";
 import { userName } from "../../host/accounts.ts";
 import { poll } from "../../host/poll.ts";
-import { type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
+import { type Connection, type ConnectOptions, connect, nullWhilePending } from "../connect.ts";
 import { exit, exitWith, reportError } from "../exit.ts";
 import { promptUser } from "../input/prompt.ts";
 
@@ -74,7 +74,7 @@ function print(order: FaultOrder, { json }: { readonly json?: boolean }): void {
 async function untilStopped(connection: Connection, started: FaultOrder): Promise<FaultOrder> {
   let order = started;
   await poll(500, started.forMs + verdictWithinMs, async () => {
-    const orders = await orNotYet(connection.ask((client) => client.faults()));
+    const orders = await nullWhilePending(connection.ask((client) => client.faults()));
     order = orders?.find(({ id }) => id === started.id) ?? order;
     return order.result;
   });

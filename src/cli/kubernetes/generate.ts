@@ -12,7 +12,7 @@ import { readTextIfAny } from "../../host/files/text-file.ts";
 import { packageDirectory } from "../../host/program-file.ts";
 import { hasPasswordsKey } from "../../host/witness-secrets.ts";
 import { exit, reportError } from "../exit.ts";
-import { makeEtcdAuthority } from "../setup/etcd-certificates.ts";
+import { createEtcdCa } from "../setup/etcd-certificates.ts";
 import { defaultConfigDir, filesIn } from "../setup/host.ts";
 import { readKit, unpackKit } from "../setup/kit.ts";
 import { printStep } from "../setup/print-step.ts";
@@ -61,8 +61,8 @@ export async function generate(directory: string, options: GenerateOptions): Pro
       `there is no ${files.topology}: to create it, pass --region NAME=ADDRESS twice, and a third with --region or --witness`,
       exit.usage,
     );
-  if (incompatibleRegionsReason(regions) !== "")
-    return reportError(incompatibleRegionsReason(regions), exit.usage);
+  const incompatibility = incompatibleRegionsReason(regions);
+  if (incompatibility !== null) return reportError(incompatibility, exit.usage);
   requireValid(text, files.topology);
   // Relative paths as the pods resolve them.
   const topology = requireValid(text, filesIn(defaultConfigDir).topology);
@@ -158,7 +158,7 @@ async function createSecrets(directory: string, topology: Topology, runsEtcd: bo
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   createAdminKey(directory);
   await makeTrust(trustDirectoryOf(directory), topology.name);
-  if (runsEtcd) await makeEtcdAuthority(directory, topology);
+  if (runsEtcd) await createEtcdCa(directory, topology);
   loadOrMakeSecrets(directory);
 }
 

@@ -7,7 +7,7 @@ import { renewByRequest } from "../../agent/process/keys/requests.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
-import { orNotYet } from "../connect.ts";
+import { nullWhilePending } from "../connect.ts";
 import { handoverOf, notResumedReason, takeTurn } from "../container/handover.ts";
 import { syncSecrets } from "../container/mounted-secrets.ts";
 import { exit, fail } from "../exit.ts";
@@ -73,7 +73,7 @@ function throughAgents(host: string, log: (text: string) => void): UpgradedHost 
   const status = () => handover.connection.ask((client) => client.status());
   return {
     async isAlive() {
-      const view = await orNotYet(status());
+      const view = await nullWhilePending(status());
       return view !== null && hostViews(view).some(({ name, agentAlive }) => name === host && agentAlive);
     },
     takeTurn: () => takeTurn(handover, withinMs, stopping.signal),

@@ -6,7 +6,7 @@ import { seededRandom } from "../../core/model/primitives/random.ts";
 import { linksWithRoundTrip } from "../../lab/net/hub.ts";
 import { drawRound, withRewindTime } from "../../lab/scenarios/chaos.ts";
 import type { Installed } from "../../lab/scenarios/lab.ts";
-import type { PlayOptions } from "../../lab/scenarios/play.ts";
+import type { ScenarioOptions } from "../../lab/scenarios/play.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import type { Verdict } from "../../lab/scenarios/verdict.ts";
 import { alignColumns, type Played, tableOf } from "../../lab/scenarios/verdict-text.ts";
@@ -15,7 +15,7 @@ import { Soak, type SoakReport } from "../../lab/soak/soak.ts";
 import { exit, exitWith, fail, reportError } from "../exit.ts";
 import { enterOwnNamespaces, inLab, plain, requireLabTools } from "./in-lab.ts";
 import { codeOf, keepLogs, runAndSaveLogs, writeJson } from "./run-scenario.ts";
-import { interrupted, quitSoon } from "./session.ts";
+import { interrupted, scheduleExit } from "./session.ts";
 
 interface ChaosOptions {
   readonly for?: number;
@@ -49,41 +49,46 @@ export async function chaos(options: ChaosOptions): Promise<void> {
   const faults: string[] = [];
   let report: SoakReport | undefined;
   let isLastRoundOver = false;
-  const because = await inLab({ topology, links, faults: [], installed }, async (lab, signal, say) => {
-    using soak = installed && (await Soak.start({ lab, say, signal, drivers, isSynchronous: rpo === 0 }));
-    const onOrders: PlayOptions["onOrders"] = (histories, stored) => soak?.orders.add(histories, stored);
-    const save = () => {
-      report = soak?.report();
-      if (options.json) writeJson(resolve(options.json), results, report);
-    };
-    let hasPassed = false;
-    try {
-      await soak?.betweenRounds();
-      for (const until = Date.now() + forMs; Date.now() < until; ) {
-        const drawn = drawRound(chance, results.length + 1, topology, links, options.installed);
-        const scenario = withRewindTime(drawn, largestWalBytes(lab));
-        say(`--- ${scenario.name}: ${scenario.about}`);
-        const verdict = await runAndSaveLogs(options.logs, {
-          lab,
-          scenario,
-          say,
-          signal,
-          onOrders,
-          isRandom: true,
-        });
-        faults.push(...scenario.faults.map(({ fault }) => fault));
-        results.push({ name: `${scenario.name} ${scenario.about}`, verdict, because: null });
+  const because = await inLab(
+    { topology, links, faults: [], installed },
+    async (lab, signal, reportProgress) => {
+      using soak =
+        installed && (await Soak.start({ lab, reportProgress, signal, drivers, isSynchronous: rpo === 0 }));
+      const onOrders: ScenarioOptions["onOrders"] = (histories, stored) =>
+        soak?.orders.add(histories, stored);
+      const save = () => {
+        report = soak?.report();
+        if (options.json) writeJson(resolve(options.json), results, report);
+      };
+      let hasPassed = false;
+      try {
         await soak?.betweenRounds();
-        save();
+        for (const until = Date.now() + forMs; Date.now() < until; ) {
+          const drawn = drawRound(chance, results.length + 1, topology, links, options.installed);
+          const scenario = withRewindTime(drawn, largestWalBytes(lab));
+          reportProgress(`--- ${scenario.name}: ${scenario.about}`);
+          const verdict = await runAndSaveLogs(options.logs, {
+            lab,
+            scenario,
+            reportProgress,
+            signal,
+            onOrders,
+            isRandom: true,
+          });
+          faults.push(...scenario.faults.map(({ fault }) => fault));
+          results.push({ name: `${scenario.name} ${scenario.about}`, verdict, because: null });
+          await soak?.betweenRounds();
+          save();
+        }
+        isLastRoundOver = true;
+        await soak?.finish();
+        hasPassed = !hasFailedCheck(soak?.report());
+      } finally {
+        if (soak) save();
+        if (soak && !hasPassed && !signal.aborted) keepLogs(lab, "end", options.logs);
       }
-      isLastRoundOver = true;
-      await soak?.finish();
-      hasPassed = !hasFailedCheck(soak?.report());
-    } finally {
-      if (soak) save();
-      if (soak && !hasPassed && !signal.aborted) keepLogs(lab, "end", options.logs);
-    }
-  });
+    },
+  );
   if (because !== null && because !== interrupted) {
     const step = isLastRoundOver ? "final checks" : `round ${results.length + 1}`;
     results.push({ name: step.replace(" ", "-"), verdict: null, because });
@@ -95,7 +100,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
   process.stdout.write(`${describeChaos(results, faults)}\n`);
   const code = because === interrupted ? exit.interrupted : codeOf(results);
   exitWith(code === exit.ok && hasFailedCheck(report) ? exit.objectivesNotMet : code);
-  quitSoon();
+  scheduleExit();
 }
 
 function hasFailedCheck(report: SoakReport | undefined): boolean {

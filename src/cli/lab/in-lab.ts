@@ -38,7 +38,7 @@ export async function inLab(
     const withBackups = faults.some((one) => one.fault === "backup");
     const { signal } = stop;
     const parts = { disks, withClocks, withNames, withBackups, installed };
-    lab = await startLab({ topology, links, ...parts, rtoMs: 60_000, say: report, signal });
+    lab = await startLab({ topology, links, ...parts, rtoMs: 60_000, reportProgress: report, signal });
     await act(lab, stop.signal, report);
   } catch (error) {
     because = (error as Error).message;

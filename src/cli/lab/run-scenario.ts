@@ -3,7 +3,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { Lab } from "../../lab/scenarios/lab.ts";
-import { type PlayOptions, play } from "../../lab/scenarios/play.ts";
+import { executeScenario, type ScenarioOptions } from "../../lab/scenarios/play.ts";
 import { saveLogs } from "../../lab/scenarios/save-logs.ts";
 import type { Verdict } from "../../lab/scenarios/verdict.ts";
 import { describeVerdict, type Played } from "../../lab/scenarios/verdict-text.ts";
@@ -12,11 +12,14 @@ import { paintFor } from "../output/paint.ts";
 import { interrupted } from "./session.ts";
 
 /** Prints a failed verdict, and keeps the logs if the scenario failed or could not run; the lab's other files are removed. */
-export async function runAndSaveLogs(directory: string | undefined, options: PlayOptions): Promise<Verdict> {
+export async function runAndSaveLogs(
+  directory: string | undefined,
+  options: ScenarioOptions,
+): Promise<Verdict> {
   const { lab, scenario, signal } = options;
   let verdict: Verdict | null = null;
   try {
-    verdict = await play(options);
+    verdict = await executeScenario(options);
     return verdict;
   } finally {
     if (verdict?.met === false) process.stdout.write(describeVerdict(verdict, paintFor(process.stdout)));

@@ -12,7 +12,7 @@ import { paintFor } from "../output/paint.ts";
 import { enterOwnNamespaces, inLab, requireLabTools } from "./in-lab.ts";
 import { codeOf, runAndSaveLogs, writeJson } from "./run-scenario.ts";
 import { defaultDirectory, namesIn } from "./scenario-directory.ts";
-import { interrupted, quitSoon } from "./session.ts";
+import { interrupted, scheduleExit } from "./session.ts";
 
 interface RunOptions {
   readonly all?: boolean;
@@ -69,7 +69,7 @@ export async function run(names: readonly string[], options: RunOptions): Promis
     const at = Date.now();
     const kept: { verdict: Verdict | null } = { verdict: null };
     const because = await inLab(scenario, async (lab, signal, report) => {
-      kept.verdict = await runAndSaveLogs(options.logs, { lab, scenario, say: report, signal });
+      kept.verdict = await runAndSaveLogs(options.logs, { lab, scenario, reportProgress: report, signal });
       if (kept.verdict.met) process.stdout.write(describeVerdict(kept.verdict, paintFor(process.stdout)));
     });
     const about = scenario.about.trim().replaceAll(/\s+/g, " ");
@@ -79,5 +79,5 @@ export async function run(names: readonly string[], options: RunOptions): Promis
   }
   if (results.length > 1) process.stdout.write(tableOf(results));
   exitWith(codeOf(results));
-  quitSoon();
+  scheduleExit();
 }

@@ -24,6 +24,6 @@ export async function untilAborted(signal: AbortSignal): Promise<void> {
 }
 
 /** Ends the process: undici and pg would keep it alive with sockets to stopped processes. */
-export function quitSoon(): void {
+export function scheduleExit(): void {
   setTimeout(() => process.exit(), 250).unref();
 }

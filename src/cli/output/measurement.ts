@@ -28,13 +28,13 @@ export function summarize(ms: readonly number[]): Summary | null {
   const [median, p99] = [percentile(sorted, 0.5), percentile(sorted, 0.99)];
   if (median === null || p99 === null) return null;
   return {
-    text: `median ${shown(median)}, p99 ${shown(p99)} (${ms.length})`,
+    text: `median ${formatLatency(median)}, p99 ${formatLatency(p99)} (${ms.length})`,
     p99Ms: p99,
     numbers: { samples: ms.length, medianMs: round(median), p99Ms: round(p99) },
   };
 }
 
-export function shown(ms: number): string {
+export function formatLatency(ms: number): string {
   return describeSpan(Number(ms.toPrecision(3)));
 }
 

@@ -11,10 +11,10 @@ const rowsMax = 20;
 const namesMax = 3;
 
 export function rowLines(rows: readonly Row[]): readonly string[] {
-  return gathered(rows).map(({ mark, name, text }) => `${mark} ${name.padEnd(14)} ${text}`);
+  return groupRows(rows).map(({ mark, name, text }) => `${mark} ${name.padEnd(14)} ${text}`);
 }
 
-export function gathered(rows: readonly Row[]): readonly Row[] {
+export function groupRows(rows: readonly Row[]): readonly Row[] {
   if (rows.length <= rowsMax) return rows;
   const groups = new Map<string, Row[]>();
   for (const row of rows) {

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { RunResponse, RunStepView, RunView } from "../../core/model/run.ts";
 import { runText, stepText } from "../../features/plans/decisions/run-view.ts";
 import { userName } from "../../host/accounts.ts";
-import { type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
+import { type Connection, type ConnectOptions, connect, nullWhilePending } from "../connect.ts";
 import { type ExitCode, exit, exitWith, reportError } from "../exit.ts";
 import { orReportError } from "../failure.ts";
 import { promptUser } from "../input/prompt.ts";
@@ -48,7 +48,7 @@ export async function startPlan(plan: string, options: RunOptions): Promise<void
 async function follow(connection: Connection, first: RunView, isJson: boolean): Promise<void> {
   const printed = new Map<string, string>();
   for (let run = first; ; await sleep(pollEveryMs)) {
-    const all = await orNotYet(connection.ask((client) => client.runs()));
+    const all = await nullWhilePending(connection.ask((client) => client.runs()));
     run = all?.find(({ id }) => id === first.id) ?? run;
     for (const step of run.steps) {
       const text = step.state === "open" ? "" : `${step.id}: ${stepText(step)}`;

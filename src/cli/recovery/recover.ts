@@ -61,7 +61,7 @@ export async function recoverStore(options: RecoverOptions): Promise<void> {
   const { configDir, stateDir, confirmOff: off = [] } = options;
   const files = filesIn(configDir);
   const problem = whyUnwritable(options) || missingStateProblem(options);
-  if (problem !== "") fail(problem, exit.refused);
+  if (problem !== null) fail(problem, exit.refused);
   const name =
     regionOf(configDir) ??
     fail(`${files.region} does not name this host: write REGION=NAME into it`, exit.invalid);

@@ -63,22 +63,22 @@ export const isMounted = (place: ArchiveDestination, store: DataStore, here: Reg
 /** Returns null if this host belongs to no region. */
 export const localRegion = ({ topology }: ArchiveOptions) => regionOf(dirname(fileFor(topology)));
 
-/** Returns "" if this host can reach the destination. */
+/** Returns null if this host can reach the destination. */
 export function unreachableReason(
   one: ArchiveDestination,
   store: DataStore,
   options: ArchiveOptions,
-): string {
+): string | null {
   const { name, to } = one;
   const here = localRegion(options);
   return to.kind === "folder" && here !== null && here !== hostOf(to) && !isMounted(one, store, here)
     ? `the archive destination ${name} is the directory ${to.path} on the host of ${hostOf(to)}, and this is ${here}: run the command there`
-    : "";
+    : null;
 }
 
 export function openLocally(one: ArchiveDestination, store: DataStore, options: ArchiveOptions) {
   const because = unreachableReason(one, store, options);
-  if (because !== "") throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
+  if (because !== null) throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
   const outage = { ...longJobOutagePolicy, onWait: (reason: string) => printProgress(`retrying: ${reason}`) };
   return openDestination(one, store.name, store.archive?.keyFile, {
     outage,
@@ -100,7 +100,7 @@ async function provenPlan({ topology, store, to, options, signal }: RestoreJob, 
     );
     const completeAt = archiveStatus?.completeAt ?? null;
     const plan = await planRestore(place, to, signal);
-    if (plan.isProven || plan.isLeft || to === null || (completeAt !== null && to <= completeAt))
+    if (plan.isProven || plan.isAbandoned || to === null || (completeAt !== null && to <= completeAt))
       return { place, plan, rates: archiveStatus?.rates ?? defaultRates };
     if (giveUpAt < performance.now())
       throw new HoldfastError(
@@ -123,7 +123,7 @@ export function printPlan(store: DataStore, { place, plan, rates }: Chosen, into
   );
   if (backup.major !== (plan.latestMajor ?? backup.major))
     printProgress(`${store.name} ran PostgreSQL ${backup.major} at the target time`);
-  if (plan.isLeft) {
+  if (plan.isAbandoned) {
     const end = `; the archive has that timeline up to ${stop.lastCommitAt ?? "its base backup"}, and may lack its last seconds`;
     printProgress(
       `the target time is on a timeline that ${store.name} has since abandoned${plan.isProven ? "" : end}`,

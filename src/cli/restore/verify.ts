@@ -13,10 +13,10 @@ export async function verify(store: DataStore, options: ArchiveOptions, signal: 
   const { from } = options;
   const { places = [] } = store.archive ?? {};
   const wanted = places.filter(({ name }) => from === undefined || name === from);
-  const isAnyReachable = wanted.some((one) => unreachableReason(one, store, options) === "");
+  const isAnyReachable = wanted.some((one) => unreachableReason(one, store, options) === null);
   for (const one of wanted) {
-    const skipReason = isAnyReachable ? unreachableReason(one, store, options) : "";
-    if (skipReason !== "") {
+    const skipReason = isAnyReachable ? unreachableReason(one, store, options) : null;
+    if (skipReason !== null) {
       printProgress(`not read: ${skipReason}`);
       continue;
     }

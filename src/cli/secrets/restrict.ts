@@ -5,7 +5,12 @@ import type { Topology } from "../../core/model/topology.ts";
 import { userName } from "../../host/accounts.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readToken } from "../../host/token.ts";
-import { giveUpKeysFile, hasPasswordsKey, isRestricted, isWitness } from "../../host/witness-secrets.ts";
+import {
+  deleteKeysMarkerFile,
+  hasPasswordsKey,
+  isRestricted,
+  isWitness,
+} from "../../host/witness-secrets.ts";
 import { type ConnectOptions, connect } from "../connect.ts";
 import { awaitPropagation, connectToAll, surveyOf } from "./propagation.ts";
 import { describeLagging, numberOf, type Survey } from "./survey.ts";
@@ -42,7 +47,7 @@ function obstaclesOn({ region, view }: Survey[number]): readonly string[] {
 export function markKeysForDeletion(topology: Topology, host: string, secretsDir: string): void {
   if (isWitness(topology, host) && hasPasswordsKey(secretsDir))
     replaceFile(
-      join(secretsDir, giveUpKeysFile),
+      join(secretsDir, deleteKeysMarkerFile),
       "The agent deletes this witness's keys once all hosts have joined.\n",
       0o644,
     );

@@ -7,7 +7,7 @@
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { makeAuthority } from "../../adapters/adapters.ts";
+import { createCa } from "../../adapters/adapters.ts";
 import { ownAddresses } from "../../agent/process/addresses.ts";
 import { issueEtcdCertificate, renewEtcdCertificates } from "../../agent/process/etcd-renewal.ts";
 import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
@@ -26,9 +26,9 @@ const files = {
 };
 
 /** On the first host. */
-export async function makeEtcdAuthority(secretsDir: string, topology: Topology): Promise<void> {
+export async function createEtcdCa(secretsDir: string, topology: Topology): Promise<void> {
   if (existsSync(join(secretsDir, files.authority))) return;
-  const { certificate, key } = await makeAuthority(`etcd-${topology.name}`);
+  const { certificate, key } = await createCa(`etcd-${topology.name}`);
   replaceFile(join(secretsDir, files.authorityKey), key);
   replaceFile(join(secretsDir, files.authority), certificate, 0o644);
 }

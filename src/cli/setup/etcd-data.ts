@@ -14,7 +14,7 @@ import { unitDirectory } from "../systemd-units.ts";
 import type { HostDirectories } from "./host.ts";
 import { etcdPauseFile } from "./processes.ts";
 import { serviceManagerOf, systemctl } from "./start.ts";
-import { wantedEveryMs } from "./supervisor.ts";
+import { reconcileEveryMs } from "./supervisor.ts";
 
 const unit = "holdfast-etcd.service";
 const stopWithinMs = 30_000;
@@ -57,7 +57,7 @@ async function pauseEtcd(host: HostDirectories, own: LocalEtcdMember): Promise<v
   const local = localHost(hostname.replace(/^\[|\]$/g, ""));
   const address = { host: isIP(local) ? local : "127.0.0.1", port: Number(port) };
   // A member that keeps crashing has no open port, but may start once more.
-  await sleep(2 * wantedEveryMs);
+  await sleep(2 * reconcileEveryMs);
   if (await poll(100, stopWithinMs, async () => !(await probeListener(address, "tcp", 1000)).ok)) return;
   resumeEtcd(host);
   throw new HoldfastError(

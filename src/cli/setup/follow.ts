@@ -8,7 +8,7 @@ import { progress } from "../output/print.ts";
 
 const pollEveryMs = 300;
 
-export interface Followed {
+export interface FollowedInstallation {
   readonly view: StatusView | null;
   /** Whether `enough` was true in time. */
   readonly isEnough: boolean;
@@ -22,7 +22,7 @@ export async function follow(
   withinMs: number,
   enough: (view: StatusView) => boolean,
   report: (text: string) => void,
-): Promise<Followed> {
+): Promise<FollowedInstallation> {
   const until = performance.now() + withinMs;
   const showProgress = progress(report);
   for (;;) {

@@ -8,7 +8,7 @@ import { basename, dirname, join } from "node:path";
 import {
   hasSandbox,
   nearestDirectory,
-  readAuthority,
+  readCa,
   readTrust,
   requestsCertificates,
   trustDirectoryOf,
@@ -140,10 +140,10 @@ function findObstacles(
   if (setpriv === null) return [lacksSetpriv];
   const { secrets } = filesIn(configDir);
   const trust = trustDirectoryOf(secrets);
-  if (readTrust(trust).authorities !== null && readAuthority(trust) === null && !requestsCertificates(trust))
+  if (readTrust(trust).authorities !== null && readCa(trust) === null && !requestsCertificates(trust))
     return [`${trust} has no CA key, so the edge reads its renewed certificate from the secrets directory`];
   const shared = sharingRefusal(topology, edge, [stateDir, secrets]);
-  if (shared !== "") return [shared];
+  if (shared !== null) return [shared];
   ensureUser(edgeUser, "/nonexistent");
   const asEdge = [`--reuid=${edgeUser}`, `--regid=${edgeUser}`, "--init-groups"];
   const can = (right: string, path: string) =>

@@ -88,11 +88,11 @@ export function writeRegion({ configDir, stateDir }: HostDirectories, region: st
 
 export const isRoot = () => process.getuid?.() === 0;
 
-/** Why this user cannot set the host up, with advice. Empty if it can. */
-export function whyUnwritable({ configDir, stateDir }: HostDirectories): string {
+/** Why this user cannot set the host up, with advice. Null if it can. */
+export function whyUnwritable({ configDir, stateDir }: HostDirectories): string | null {
   const closed = isRoot() ? undefined : [configDir, stateDir].find((directory) => !canWrite(directory));
   return closed === undefined
-    ? ""
+    ? null
     : `you may not write to ${closed}: run this command with sudo, or name directories of yours with --config-dir and --state-dir`;
 }
 
@@ -106,12 +106,12 @@ function canWrite(directory: string): boolean {
 }
 
 /**
- * Why a host that was set up cannot run without its state directory, with advice. Empty if the directory
+ * Why a host that was set up cannot run without its state directory, with advice. Null if the directory
  * exists.
  */
-export function missingStateProblem({ stateDir }: Pick<HostDirectories, "stateDir">): string {
+export function missingStateProblem({ stateDir }: Pick<HostDirectories, "stateDir">): string | null {
   return existsSync(stateDir)
-    ? ""
+    ? null
     : `the state directory ${stateDir} is missing: mount its disk, or name another directory with --state-dir; "holdfast init" and "holdfast join" make it on a new host`;
 }
 

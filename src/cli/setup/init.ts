@@ -28,7 +28,7 @@ import { effectiveTopology } from "../topology/effective-topology.ts";
 import { saveHostNetwork } from "../topology/host-network.ts";
 import { requireValid } from "../topology/topology-file.ts";
 import { type AwaitComponent, awaitComponents } from "./await-component.ts";
-import { makeEtcdAuthority, makeEtcdCertificate } from "./etcd-certificates.ts";
+import { createEtcdCa, makeEtcdCertificate } from "./etcd-certificates.ts";
 import { writeFirstMember } from "./etcd-member.ts";
 import { absentAgents, follow, isProtected } from "./follow.ts";
 import { hardenNewHost } from "./harden.ts";
@@ -78,7 +78,7 @@ type InitOptions = InitArguments & HostOptions;
 export async function init(given: InitArguments): Promise<void> {
   const { configDir, stateDir } = given;
   const unwritable = whyUnwritable(given);
-  if (unwritable !== "") return reportError(unwritable, exit.refused);
+  if (unwritable !== null) return reportError(unwritable, exit.refused);
   const files = filesIn(configDir);
   const isNew = !existsSync(files.topology);
   const regions = [...(given.region ?? []), ...(given.witness ?? [])];
@@ -87,8 +87,8 @@ export async function init(given: InitArguments): Promise<void> {
   const topology = isNew
     ? requireValid(text, files.topology)
     : effectiveTopology(files.topology, stateDir).topology;
-  const other = isNew && !kit ? "" : whyOther(topology, given);
-  if (other !== "")
+  const other = isNew && !kit ? null : optionsMismatch(topology, given);
+  if (other !== null)
     return reportError(
       kit
         ? `${given.kit} ${other}. Nothing was changed.`
@@ -111,8 +111,8 @@ export async function init(given: InitArguments): Promise<void> {
       ? given.etcd === undefined
       : hasManagedEtcd(files.secrets);
   const member = isOurEtcd ? localEtcdMember(topology, region) : null;
-  const usedBefore = isNew ? previousInstallationProblem(given, topology, region, member) : "";
-  if (usedBefore !== "") return reportError(`${usedBefore}. Nothing was changed.`, exit.refused);
+  const usedBefore = isNew ? previousInstallationProblem(given, topology, region, member) : null;
+  if (usedBefore !== null) return reportError(`${usedBefore}. Nothing was changed.`, exit.refused);
   const { found, obstacles, clusters } = await surveyAndInstall(topology, region, member, given, {
     requirements: await bindingRequirements(kit),
   });
@@ -136,7 +136,7 @@ export async function init(given: InitArguments): Promise<void> {
   if (!requestsCertificates(trust)) await makeTrust(trust, topology.name);
   if (isNew) hardenNewHost(topology, region, options);
   // Written before the topology, so that a retry after an interruption knows that Holdfast manages this etcd.
-  if (member !== null) await makeEtcdAuthority(files.secrets, topology);
+  if (member !== null) await createEtcdCa(files.secrets, topology);
   if (!isNew) printStep("kept", files.topology);
   else {
     replaceFile(files.topology, text, 0o644);
@@ -177,7 +177,7 @@ async function compose(options: InitArguments): Promise<string> {
       exit.usage,
     );
   const incompatibility = incompatibleRegionsReason(regions);
-  if (incompatibility !== "") fail(incompatibility, exit.usage);
+  if (incompatibility !== null) fail(incompatibility, exit.usage);
   return starterText({
     ...answers,
     mode: options.mode,
@@ -186,8 +186,8 @@ async function compose(options: InitArguments): Promise<string> {
   });
 }
 
-/** Describes how the options differ from this host's topology, or returns an empty string if they agree. */
-function whyOther({ name, regions }: Topology, options: InitArguments): string {
+/** Describes how the options differ from this host's topology, or returns null if they agree. */
+function optionsMismatch({ name, regions }: Topology, options: InitArguments): string | null {
   if (options.name !== undefined && options.name !== name) return `describes ${name}, not ${options.name}`;
   for (const given of [...(options.region ?? []), ...(options.witness ?? [])]) {
     const known = hostNamed({ regions }, given.name) ?? regions.find((one) => one.name === given.name);
@@ -195,7 +195,7 @@ function whyOther({ name, regions }: Topology, options: InitArguments): string {
     if (known.agent?.host !== given.host)
       return `has ${known.agent?.host ?? "no agent"} for ${given.name}, not ${given.host}`;
   }
-  return "";
+  return null;
 }
 
 /** The host of the topology whose address this host has. */

@@ -15,7 +15,7 @@ import { packageSettings } from "../package-settings.ts";
 import { isInVault, vaultDirectory } from "../secrets-vault.ts";
 import { installedUnits, unitDirectory } from "../systemd-units.ts";
 import { defaultConfigDir, filesIn, type HostDirectories } from "./host.ts";
-import { inactive, policyFilesIn } from "./postgres-policy.ts";
+import { inactivePathOf, policyFilesIn } from "./postgres-policy.ts";
 
 export interface PreservedItem {
   readonly path: string;
@@ -119,7 +119,7 @@ export function installedFilesOf(
     files.region,
     files.etcd,
     files.hardened,
-    ...policyFilesIn(configDir).flatMap((file) => [file, inactive(file)]),
+    ...policyFilesIn(configDir).flatMap((file) => [file, inactivePathOf(file)]),
     files.network,
     join(configDir, "joining"),
     // The certificates of an external etcd belong to the operator.

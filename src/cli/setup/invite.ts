@@ -59,7 +59,7 @@ export async function invite(topology: Topology, region: string, own: string, op
 
 export async function inviteOne(region: string, options: HostDirectories): Promise<void> {
   const unwritable = whyUnwritable(options);
-  if (unwritable !== "") return reportError(unwritable, exit.refused);
+  if (unwritable !== null) return reportError(unwritable, exit.refused);
   const files = filesIn(options.configDir);
   const own = regionOf(options.configDir);
   if (own === null)
@@ -68,14 +68,14 @@ export async function inviteOne(region: string, options: HostDirectories): Promi
       exit.refused,
     );
   const stateless = missingStateProblem(options);
-  if (stateless !== "") return reportError(stateless, exit.refused);
+  if (stateless !== null) return reportError(stateless, exit.refused);
   const { topology } = effectiveTopology(files.topology, options.stateDir);
   const voters = votersOf(topology);
   if (!voters.includes(region)) return reportError(unknownHostMessage(topology, region), exit.invalid);
   if (region === own) return reportError(`this is the host of ${own}: name the other host`, exit.refused);
   const lacking =
-    isWitness(topology, region) && !isRestricted(files.secrets) ? "" : whyNoPasswords(files.secrets);
-  if (lacking !== "")
+    isWitness(topology, region) && !isRestricted(files.secrets) ? null : whyNoPasswords(files.secrets);
+  if (lacking !== null)
     return reportError(
       `${lacking}, so it cannot invite ${region}: run this command on a host with a database`,
       exit.refused,

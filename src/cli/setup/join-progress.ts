@@ -14,7 +14,7 @@ import { printStep } from "./print-step.ts";
 
 type View = Pick<StatusView, "dataStores" | "regions" | "servedBy">;
 
-export interface Awaited {
+export interface AwaitedJoin {
   readonly kind: "agent" | "edge" | "other-agents" | "standby" | "failing-standby" | "takeover";
   readonly text: string;
 }
@@ -64,7 +64,7 @@ export async function followJoin(
 }
 
 /** Returns null if nothing is awaited, or only the hosts that are `down`, which need an operator. */
-export function awaitedBy(own: string, view: View | null, down: readonly string[]): Awaited | null {
+export function awaitedBy(own: string, view: View | null, down: readonly string[]): AwaitedJoin | null {
   if (view === null) return { kind: "agent", text: "the agent of this host does not respond yet" };
   const absent = absentAgents(view);
   if (absent.includes(own))

@@ -62,7 +62,7 @@ export async function join(text: string | undefined, given: JoinArguments): Prom
   const token = text === undefined ? undefined : readToken(text);
   if (token === null) return reportError(wrongToken, exit.usage);
   const unwritable = whyUnwritable(given);
-  if (unwritable !== "") return reportError(unwritable, exit.refused);
+  if (unwritable !== null) return reportError(unwritable, exit.refused);
   const { configDir, stateDir } = given;
   const files = filesIn(configDir);
   const isKnown = existsSync(files.topology) && !existsSync(guestFile(configDir));
@@ -177,7 +177,7 @@ async function acceptInvitation(token: Token, given: JoinArguments): Promise<Kno
   const isOurEtcd = seen.hasOwnEtcd !== false;
   const member = isOurEtcd ? localEtcdMember(topology, region) : null;
   const usedBefore = previousInstallationProblem(given, topology, region, member);
-  if (usedBefore !== "")
+  if (usedBefore !== null)
     fail(`${usedBefore}. Nothing was changed, and the invitation is still valid.`, exit.refused);
   const { found, obstacles: own } = await surveyAndInstall(topology, region, member, given, seen);
   for (const line of found) printStep("found", line);

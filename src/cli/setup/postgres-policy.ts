@@ -37,18 +37,18 @@ export const noSandboxWarning =
   "PostgreSQL can read this host's secrets, because its sandbox needs Linux 5.19 with Landlock, Node 22.15 and the package koffi";
 
 /** A file with this name has no effect. It holds the operator's edits until the host is hardened. */
-export const inactive = (file: string) => `${file}.inactive`;
+export const inactivePathOf = (file: string) => `${file}.inactive`;
 
 export const policyFilesIn = (configDir: string) => [allowListIn(configDir), sandboxFileIn(configDir)];
 
 export function deactivatePolicies(configDir: string): void {
-  for (const file of policyFilesIn(configDir).filter(existsSync)) renameSync(file, inactive(file));
+  for (const file of policyFilesIn(configDir).filter(existsSync)) renameSync(file, inactivePathOf(file));
 }
 
 export function writeAllowList(configDir: string, more = ""): void {
   const file = allowListIn(configDir);
   if (existsSync(file)) return;
-  if (existsSync(inactive(file))) renameSync(inactive(file), file);
+  if (existsSync(inactivePathOf(file))) renameSync(inactivePathOf(file), file);
   else replaceFile(file, defaultAllowList + more, 0o644);
 }
 
@@ -90,7 +90,7 @@ export function writeSandboxPolicy(
   const storage = members
     .flatMap(({ dataDir }) => linkedStorage(dataDir))
     .filter((path) => [realpathSync(stateDir), ...memberStates].some((one) => path.startsWith(`${one}/`)));
-  const edited = readSandboxPolicy(inactive(file));
+  const edited = readSandboxPolicy(inactivePathOf(file));
   const list = (name: keyof SandboxPolicy, paths: readonly string[]) => [
     ...new Set([...paths, ...(edited?.[name] ?? [])]),
   ];
@@ -109,10 +109,15 @@ export function writeSandboxPolicy(
   const conflicts = members.flatMap(({ dataDir, settings }) =>
     predictSandboxConflicts(policy, dataDir, { ...readAdoptedSettings(dataDir)?.settings, ...settings }),
   );
-  replaceFile(conflicts.length > 0 ? inactive(file) : file, `${JSON.stringify(policy, null, 2)}\n`, 0o644);
-  if (conflicts.length === 0) rmSync(inactive(file), { force: true });
+  replaceFile(
+    conflicts.length > 0 ? inactivePathOf(file) : file,
+    `${JSON.stringify(policy, null, 2)}\n`,
+    0o644,
+  );
+  if (conflicts.length === 0) rmSync(inactivePathOf(file), { force: true });
   return conflicts.map(
-    (text) => `${text}: give those files their own directory, and add it to "writable" in ${inactive(file)}`,
+    (text) =>
+      `${text}: give those files their own directory, and add it to "writable" in ${inactivePathOf(file)}`,
   );
 }
 

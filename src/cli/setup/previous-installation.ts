@@ -22,7 +22,7 @@ export function setEarlierWalAside({ dataStores }: Topology, hostName: string): 
 }
 
 /**
- * Why a host without a topology cannot become `hostName`, with advice. Empty if it can. `member` is the etcd
+ * Why a host without a topology cannot become `hostName`, with advice. Null if it can. `member` is the etcd
  * member that is to run here.
  */
 export function previousInstallationProblem(
@@ -30,13 +30,13 @@ export function previousInstallationProblem(
   topology: Topology,
   hostName: string,
   member: LocalEtcdMember | null,
-): string {
+): string | null {
   const back = `or restore that installation's ${configDir}`;
   // Its etcd would go on with records, and other members, that the new secrets do not fit.
   if (member !== null && existsSync(join(stateDir, "etcd", "member")))
     return `${stateDir} has the control store of an earlier installation: move the directory away, ${back}`;
   const data = membersIn(topology, hostName).find(({ dataDir }) => existsSync(join(dataDir, "PG_VERSION")));
   return data === undefined
-    ? ""
+    ? null
     : `${data.dataDir} has the database of an earlier installation, which a new one does not touch: move it and ${data.dataDir}.holdfast away, ${back}`;
 }

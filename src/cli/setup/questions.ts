@@ -47,10 +47,10 @@ export function hostIn(text: string): string | null {
 }
 
 /**
- * Returns why these regions cannot form one topology, or an empty string if they can. Regions that are all on
+ * Returns why these regions cannot form one topology, or null if they can. Regions that are all on
  * one machine count as a trial.
  */
-export function incompatibleRegionsReason(regions: readonly StarterRegion[]): string {
+export function incompatibleRegionsReason(regions: readonly StarterRegion[]): string | null {
   const own = regions.filter(({ host }) => isLocal(host) || host === "localhost");
   const isTrial = own.length === regions.length && !own.some(({ host }) => isAnyAddress(host));
   const [first] = own;
@@ -64,7 +64,7 @@ export function incompatibleRegionsReason(regions: readonly StarterRegion[]): st
     if (twin !== undefined)
       return `${one.name} and ${twin.name} have the same address, ${one.host}: give each the address of its own host`;
   }
-  return "";
+  return null;
 }
 
 export function parseName(text: string): string {

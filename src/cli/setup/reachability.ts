@@ -51,11 +51,14 @@ export async function closedPorts(
   return results.flat();
 }
 
-/** Resolves with an empty string if an etcd member responds, or the control store is a file. */
-export async function silentStore({ store }: Topology, probe: PortProbe = probeTcp): Promise<string> {
-  if (store.kind !== "etcd") return "";
+/** Resolves with null if an etcd member responds, or the control store is a file. */
+export async function unreachableStoreProblem(
+  { store }: Topology,
+  probe: PortProbe = probeTcp,
+): Promise<string | null> {
+  if (store.kind !== "etcd") return null;
   const problems = await Promise.all(store.endpoints.map((url) => probe(parseOrigin(url) as Address)));
-  if (problems.includes("")) return "";
+  if (problems.includes("")) return null;
   return `this host gets no answer from the etcd that you run, ${store.endpoints.join(", ")}: ${problems[0]}`;
 }
 

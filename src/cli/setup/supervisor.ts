@@ -13,7 +13,7 @@ import type { HostProcess } from "./processes.ts";
 
 /** Pauses between restarts, so that a process that cannot start does not use up the host. */
 const restartMs = { first: 100, longest: 5000 };
-export const wantedEveryMs = 1000;
+export const reconcileEveryMs = 1000;
 /** A process that ran for so long had started well. */
 const stableAfterMs = 10_000;
 /** How long a process may take to exit after SIGTERM. */
@@ -69,12 +69,12 @@ async function keepRunning(
   let pauseMs = restartMs.first;
   while (!signal.aborted) {
     if (one.isWanted?.() === false) {
-      await sleep(wantedEveryMs, undefined, { signal }).catch(() => undefined);
+      await sleep(reconcileEveryMs, undefined, { signal }).catch(() => undefined);
       continue;
     }
     const startedAt = performance.now();
     const unwanted = new AbortController();
-    const timer = one.isWanted && setInterval(() => one.isWanted?.() || unwanted.abort(), wantedEveryMs);
+    const timer = one.isWanted && setInterval(() => one.isWanted?.() || unwanted.abort(), reconcileEveryMs);
     const stop = AbortSignal.any([signal, unwanted.signal]);
     const how = await runOnce(one, runner, stop, handover).catch((error: Error) => error.message);
     clearInterval(timer);

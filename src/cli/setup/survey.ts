@@ -18,7 +18,7 @@ import { localHost } from "../../host/network/nat.ts";
 import { findInaccessibleDirectory } from "../systemd-units.ts";
 import { type HostOptions, isRoot } from "./host.ts";
 import { findEtcd, findPackages, findPostgres, remedyFor } from "./programs.ts";
-import { silentStore } from "./reachability.ts";
+import { unreachableStoreProblem } from "./reachability.ts";
 import { type ExistingInstallation, unmetOnThisHost } from "./requirements.ts";
 
 export interface HostSurvey {
@@ -100,8 +100,8 @@ export async function surveyHost(
     obstacles.push(
       `user ${user} cannot access ${closed}, where Node or Holdfast is: install both for all users, as root and outside of a home directory`,
     );
-  const silent = member === null ? await silentStore(topology) : "";
-  if (silent !== "") obstacles.push(silent);
+  const silent = member === null ? await unreachableStoreProblem(topology) : null;
+  if (silent !== null) obstacles.push(silent);
   if (!isRunning) {
     obstacles.push(...(await findTaken(topology, hostName, member)));
     const neededMb = (hasData ? megabytes.postgres : 0) + (member === null ? 0 : megabytes.etcd);

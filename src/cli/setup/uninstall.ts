@@ -55,7 +55,7 @@ export async function uninstall(given: UninstallArguments): Promise<void> {
       exit.invalid,
     );
   const unwritable = whyUnwritable(host);
-  if (unwritable !== "" && !dryRun) return reportError(unwritable, exit.refused);
+  if (unwritable !== null && !dryRun) return reportError(unwritable, exit.refused);
   const file = own.topology ?? filesIn(configDir).topology;
   const region = own.region ?? regionOf(configDir) ?? "";
   const topology = existsSync(file)
@@ -140,7 +140,7 @@ async function quorumsNeeded(
   const votes = shutdownBlockers({ ...view, dataStores: [] }, scope).map(({ because }) => because);
   const { secrets } = filesIn(configDir);
   if (votes.length > 0 || !hasManagedEtcd(secrets)) return votes;
-  return [await storeQuorumProblem(topology, view, scope, secrets)].filter(Boolean);
+  return [await storeQuorumProblem(topology, view, scope, secrets)].filter((problem) => problem !== null);
 }
 
 function printPlan(

@@ -11,7 +11,7 @@ import { hostViews } from "../../core/model/status.ts";
 import { survivalText } from "../../core/model/survival.ts";
 import { columns } from "../output/columns.ts";
 import type { Paint } from "../output/paint.ts";
-import { isStated } from "./stated.ts";
+import { isAlreadyReported } from "./stated.ts";
 
 interface MemberRow {
   readonly mark: string;
@@ -74,7 +74,8 @@ function memberRow(
       ...memberDiagnostics(member)
         .filter(
           ({ code, text }) =>
-            !isStated(view, { key: `${code}/${name}` }) || !isStated(view, text.split("; ")[0] ?? text),
+            !isAlreadyReported(view, { key: `${code}/${name}` }) ||
+            !isAlreadyReported(view, text.split("; ")[0] ?? text),
         )
         .map(({ severity, text, params }) =>
           params.variant === "healthy" ? text : paint(severity === "error" ? "red" : "yellow", text),
@@ -126,17 +127,17 @@ export function dataStoreLines(view: StatusView, paint: Paint): readonly string[
         one.needs === "repair" ? paint("red", survivalText(one)) : survivalText(one),
       ),
       ...losses
-        .filter(({ text }) => !isStated(view, text))
+        .filter(({ text }) => !isAlreadyReported(view, text))
         .map((loss) => `${paint("red", loss.text)}; ${lostWritesAdvice(loss)}`),
-      ...(early && !isStated(view, early) ? [paint("red", early)] : []),
-      ...(passwords && !isStated(view, passwords) ? [paint("yellow", passwords)] : []),
+      ...(early && !isAlreadyReported(view, early) ? [paint("red", early)] : []),
+      ...(passwords && !isAlreadyReported(view, passwords) ? [paint("yellow", passwords)] : []),
       ...archives.flatMap((archive) => [
         describeArchive(archive, Date.now(), (at) => new Date(at).toISOString())
           .map(({ text, isBad }) => (isBad ? paint("red", text) : text))
           .join("; "),
         ...(archive.note ? [`  ${paint("yellow", archive.note)}`] : []),
       ]),
-      ...(holding && !isStated(view, holding) && !view.servedBy.includes(holding)
+      ...(holding && !isAlreadyReported(view, holding) && !view.servedBy.includes(holding)
         ? [`${paint("yellow", "holding:")} ${holding}`]
         : []),
     ];

@@ -8,11 +8,11 @@ import type { RegionView, StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import { describeRevocationList, revocationListAdvice } from "../../core/review/conditions/access.ts";
 import { adviceOnSilent, describePendingRestart } from "../../core/review/conditions/regions.ts";
-import { lateMs } from "../../host/trust/credentials.ts";
+import { renewalOverdueMs } from "../../host/trust/credentials.ts";
 import { describeDrain } from "../drains.ts";
 import type { Paint } from "../output/paint.ts";
 import { firstOf, rowLines } from "../output/rows.ts";
-import { isStated } from "./stated.ts";
+import { isAlreadyReported } from "./stated.ts";
 
 export function regionLines(view: StatusView, paint: Paint): readonly string[] {
   const zones = view.regions.flatMap(({ hosts = [] }) => hosts.map(({ zone }) => `zone ${zone}`));
@@ -38,14 +38,14 @@ export function regionLines(view: StatusView, paint: Paint): readonly string[] {
         (region) =>
           livenessOf(region) === "silent" &&
           !isInMaintenance(region) &&
-          !isStated(view, adviceOnSilent(region)),
+          !isAlreadyReported(view, adviceOnSilent(region)),
       )
       .map((region) => `${region.name}: ${adviceOnSilent(region)}`),
     ...hostViews(view).flatMap(({ name, awaits = {} }) =>
       Object.entries(awaits).map(([process, fields]) => describePendingRestart(name, process, fields)),
     ),
     ...(view.links ?? [])
-      .filter(({ isBad, from, to }) => isBad && !isStated(view, { key: `link/${from}/${to}` }))
+      .filter(({ isBad, from, to }) => isBad && !isAlreadyReported(view, { key: `link/${from}/${to}` }))
       .map(
         ({ from, to, lostPercent }) =>
           `the link from ${from} to ${to} loses ${lostPercent} % of packets; both regions are up`,
@@ -64,13 +64,13 @@ function certificateLines(view: StatusView, paint: Paint): string[] {
   for (const { process, endsAt } of certificates) {
     const leftMs = endsAt - Date.now();
     const text = `the certificate of ${process} ${leftMs < 0 ? "has expired" : `expires in ${describeSpan(leftMs)}`}`;
-    if (leftMs < lateMs && !isStated(view, text))
+    if (leftMs < renewalOverdueMs && !isAlreadyReported(view, text))
       lines.push(
         `  ${paint(leftMs < 0 ? "red" : "yellow", text)}; the process is running: see "holdfast security tls"`,
       );
   }
   for (const { authority, region, lateMs: leftMs } of revocationLists)
-    if (leftMs !== undefined && !isStated(view, describeRevocationList(authority, leftMs, region)))
+    if (leftMs !== undefined && !isAlreadyReported(view, describeRevocationList(authority, leftMs, region)))
       lines.push(
         `  ${paint(leftMs <= 0 ? "red" : "yellow", describeRevocationList(authority, leftMs, region))}; ${revocationListAdvice}`,
       );

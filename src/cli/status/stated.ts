@@ -3,7 +3,10 @@ import { withAdvice } from "../../core/model/diagnostic.ts";
 import type { StatusView } from "../../core/model/status.ts";
 
 /** Whether a task has this diagnostic's key, or contains this text. */
-export function isStated({ account }: StatusView, problem: { readonly key: string } | string): boolean {
+export function isAlreadyReported(
+  { account }: StatusView,
+  problem: { readonly key: string } | string,
+): boolean {
   const { now = [], byMorning = [] } = account ?? {};
   return [...now, ...byMorning].some((task) =>
     typeof problem === "string" ? withAdvice(task).includes(problem) : task.key === problem.key,

@@ -15,7 +15,7 @@ import { dataStoreLines, memberTable } from "./data-stores.ts";
 import { outcomeLines } from "./outcomes.ts";
 import { regionLines } from "./regions.ts";
 import { serviceLines } from "./services.ts";
-import { isStated } from "./stated.ts";
+import { isAlreadyReported } from "./stated.ts";
 
 export function statusText(view: StatusView, paint: Paint): string {
   const titled = (title: string, lines: readonly string[]) =>
@@ -118,7 +118,7 @@ function controlLines(view: StatusView, paint: Paint): readonly string[] {
     ...labelled("failover", [`mode ${view.mode}, lease ${view.profile}${formatFittedLeases(view)}`]),
     ...labelled("routing table", [
       routing ? `generation ${routing.generation} (${routing.because})` : "none yet",
-      ...(unpublished && !isStated(view, unpublished)
+      ...(unpublished && !isAlreadyReported(view, unpublished)
         ? [`${paint("red", "the newest routing table is not published:")} ${unpublished}`]
         : []),
     ]),

@@ -9,7 +9,7 @@ import {
   readStoredTopology,
   storedTopologyName,
 } from "../../agent/process/stored-topology.ts";
-import type { TopologyInForce } from "../../features/rollout/record.ts";
+import type { ActiveTopology } from "../../features/rollout/record.ts";
 import { recordedStateDir } from "./host-directories.ts";
 import {
   fileFor,
@@ -69,7 +69,7 @@ export function effectiveTopology(
   file: string,
   stateDir: string,
   options: LoadOptions = {},
-): TopologyInForce & { readonly loaded: Extract<LoadedTopology, { kind: "valid" }> } {
+): ActiveTopology & { readonly loaded: Extract<LoadedTopology, { kind: "valid" }> } {
   const stored = readStoredTopology(stateDir);
   const compiled = stored && compileInPlace(file, stored.text);
   if (stored === null || compiled?.kind !== "valid") {

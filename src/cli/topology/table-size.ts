@@ -20,7 +20,7 @@ export function tableSizeWarnings(
     readonly file: string;
   },
   digest: (text: string) => string,
-): { readonly room: TableSize; readonly doubts: readonly Problem[] } {
+): { readonly room: TableSize; readonly warnings: readonly Problem[] } {
   const table = firstTable(read.topology, digest);
   // Placeholders with the length of a real key ID and signature.
   const text = encodeTable({ table, keyId: "0".repeat(16), signature: "0".repeat(88) });
@@ -33,18 +33,20 @@ export function tableSizeWarnings(
     ...(read.places.get(path) ?? { line: 1, column: 1, length: 1 }),
   };
   const because = tableSizeProblem(text);
-  if (because !== "") {
+  if (because !== null) {
     const [message = "", hint = ""] = because.split(": ");
     return {
       room,
-      doubts: [{ severity: "error", message: `${message}, so no edge would receive it`, hint, ...location }],
+      warnings: [
+        { severity: "error", message: `${message}, so no edge would receive it`, hint, ...location },
+      ],
     };
   }
-  if (room.bytes <= warningThreshold * room.bytesMax) return { room, doubts: [] };
+  if (room.bytes <= warningThreshold * room.bytesMax) return { room, warnings: [] };
   const message = `the routing table takes ${describeTableSize(room)}`;
   const hint =
     "shorten the services' pages (levels.page.body) or split the topology before the table reaches the limit";
-  return { room, doubts: [{ severity: "warning", message, hint, ...location }] };
+  return { room, warnings: [{ severity: "warning", message, hint, ...location }] };
 }
 
 export function describeTableSize({ bytes, bytesMax }: TableSize): string {

@@ -28,7 +28,7 @@ export type LoadedTopology =
       readonly topology: Topology;
       /** The source location of each resource, by path such as `DataStore/orders-db`. */
       readonly places: ReadonlyMap<string, SourceSpan>;
-      readonly doubts: readonly Problem[];
+      readonly warnings: readonly Problem[];
       /** Set only with `isStrict`. */
       readonly room?: TableSize;
       readonly file: string;
@@ -106,9 +106,10 @@ export function baseDirOf(file: string): string {
 /** Fails with the problems of an invalid file. */
 export function requireTopology(file: string, options: LoadOptions = {}) {
   const read = options.isStrict ? withStrictChecks(loadTopology(file, options)) : loadTopology(file, options);
-  const isRefused = options.isStrict && read.kind === "valid" && read.doubts.some(isError);
+  const isRefused = options.isStrict && read.kind === "valid" && read.warnings.some(isError);
   if (read.kind === "valid" && !isRefused) return read;
-  const loaded = read.kind === "valid" ? { ...read, kind: "invalid" as const, problems: read.doubts } : read;
+  const loaded =
+    read.kind === "valid" ? { ...read, kind: "invalid" as const, problems: read.warnings } : read;
   if (!options.json) fail(formatLoadError(loaded), exit.invalid);
   const problems = loaded.kind === "invalid" ? loaded.problems : [];
   const because = loaded.kind === "unreadable" ? { because: loaded.because } : {};
@@ -126,11 +127,11 @@ export function requireValid(text: string, file: string): Topology {
 /** Adds problems that need more than the text: the size of the routing table, certificates and zone files. */
 function withStrictChecks(read: LoadedTopology): LoadedTopology {
   if (read.kind !== "valid") return read;
-  const { room, doubts } = tableSizeWarnings(read, digest);
+  const { room, warnings: sizeWarnings } = tableSizeWarnings(read, digest);
   return {
     ...read,
     room,
-    doubts: [...read.doubts, ...certificateWarnings(read), ...zoneFileWarnings(read), ...doubts],
+    warnings: [...read.warnings, ...certificateWarnings(read), ...zoneFileWarnings(read), ...sizeWarnings],
   };
 }
 
@@ -140,19 +141,19 @@ function isError({ severity }: Problem): boolean {
 
 /** Prints warnings to standard error, in the form of problems. */
 export function printWarnings({
-  doubts,
+  warnings,
   text,
 }: {
-  readonly doubts: readonly Problem[];
+  readonly warnings: readonly Problem[];
   readonly text: string;
 }): void {
   const paint = paintFor(process.stderr);
-  for (const warning of doubts) process.stderr.write(`${frameProblem(warning, text, paint)}\n`);
+  for (const warning of warnings) process.stderr.write(`${frameProblem(warning, text, paint)}\n`);
 }
 
 /** Prints warnings in one line each, for the log of a process that starts despite them. */
-export function logWarnings({ doubts }: { readonly doubts: readonly Problem[] }): void {
-  for (const { severity, file, line, column, message, hint } of doubts)
+export function logWarnings({ warnings }: { readonly warnings: readonly Problem[] }): void {
+  for (const { severity, file, line, column, message, hint } of warnings)
     process.stderr.write(`${severity}: ${file}:${line}:${column}: ${message}; ${hint}\n`);
 }
 

@@ -9,7 +9,7 @@ import {
   upgradeRisks,
 } from "../../core/model/database/major-upgrade.ts";
 import { userName } from "../../host/accounts.ts";
-import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
+import { agentCommand, type Connection, type ConnectOptions, connect, nullWhilePending } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
 import { parseSpanWithin } from "../input/span.ts";
 import { progressLines, resultText } from "./postgres-text.ts";
@@ -121,7 +121,7 @@ async function follow(
     }
     if (record.phase === "done") return record;
     await sleep(300);
-    const latest = await orNotYet(read());
+    const latest = await nullWhilePending(read());
     if (latest?.id === first.id) [record, reportedAt] = [latest, performance.now()];
   }
   return null;

@@ -44,7 +44,7 @@ export function checkGuardrails(acts: readonly PlannedAction[], facts: GuardFact
       const why = acts
         .filter((planned) => !planned.isEnd && appliesTo(guardrail, planned, facts))
         .map((planned) => whyRefused(guardrail, planned, facts))
-        .find((reason) => reason !== "");
+        .find((reason) => reason !== null);
       return why
         ? [{ guardrail, because: `guardrail "${guardrail.name}" (${guardrail.about}): ${why}` }]
         : [];
@@ -100,8 +100,8 @@ function appliesTo(
   );
 }
 
-/** Returns the guardrail's objection, or "" if the action passes. */
-function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAction, facts: GuardFacts): string {
+/** Returns the guardrail's objection, or null if the action passes. */
+function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAction, facts: GuardFacts): string | null {
   const { topology, view, now } = facts;
   switch (refuse.kind) {
     case "always":
@@ -111,7 +111,9 @@ function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAction, facts: Gu
         string,
         string,
       ];
-      return from <= now && now < until ? `changes are frozen from ${refuse.from} until ${refuse.until}` : "";
+      return from <= now && now < until
+        ? `changes are frozen from ${refuse.from} until ${refuse.until}`
+        : null;
     }
     case "fewerRegions": {
       // After a switchover, the old primary remains a standby. A region that is drained, restarted or
@@ -123,17 +125,17 @@ function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAction, facts: Gu
         if (remaining.length < refuse.than)
           return `${remaining.length === 0 ? "no region" : remaining.join(" and ")} could take ${store.name} over afterwards, but at least ${refuse.than} must be able to`;
       }
-      return "";
+      return null;
     }
     case "outside": {
-      if (act !== "switchover" && act !== "failback") return "";
+      if (act !== "switchover" && act !== "failback") return null;
       const store = topology.dataStores.find(({ name }) => name === on.dataStore);
       const named =
         on.region === undefined ? (store?.members ?? []).map(({ region }) => region) : [on.region];
       const outside = topology.regions.find(
         ({ name, jurisdiction }) => named.includes(name) && !refuse.jurisdictions.includes(jurisdiction),
       );
-      if (!outside) return "";
+      if (!outside) return null;
       const where = `${outside.name} is in ${outside.jurisdiction}`;
       return on.region === undefined ? `${where}, and could get the primary: name a region with --to` : where;
     }

@@ -159,24 +159,24 @@ export function authorizeAction(
     return refuse(`${needed}, and ${actor.name} is ${role}`);
   }
   const isUnscoped = rule.reads || rule.movesNothing || act === "confirm";
-  const violation = isUnscoped ? "" : scopeViolation(actor.grant, on, services);
-  if (violation !== "") return refuse(`${actor.name} ${violation} (PEOPLE-3)`);
+  const violation = isUnscoped ? null : scopeViolation(actor.grant, on, services);
+  if (violation !== null) return refuse(`${actor.name} ${violation} (PEOPLE-3)`);
   if (!rule.needsSecond || actor.how === "break-glass" || actor.confirmedBy !== undefined)
     return { kind: "allowed" };
   return { kind: "needs-second", because: `rule "${act}" (${rule.means}) needs two users (PEOPLE-2)` };
 }
 
-/** PEOPLE-3. Returns why the subject is outside the user's scope, or "" if it is inside. */
+/** PEOPLE-3. Returns why the subject is outside the user's scope, or null if it is inside. */
 function scopeViolation(
   { services: allowedServices, regions }: Grant,
   { service, dataStore, region }: Subject,
   services: readonly Pick<Topology["services"][number], "name" | "dataStores">[],
-): string {
+): string | null {
   if (regions.length > 0 && region === undefined)
     return `is limited to ${regions.join(", ")}, and this action names no region`;
   if (regions.length > 0 && !regions.includes(region as string))
     return `is limited to ${regions.join(", ")}, and this action concerns ${region}`;
-  if (allowedServices.length === 0) return "";
+  if (allowedServices.length === 0) return null;
   const affectedServices =
     dataStore === undefined
       ? service === undefined
@@ -187,7 +187,7 @@ function scopeViolation(
     return `is limited to ${allowedServices.join(", ")}, and this action names no service`;
   const others = affectedServices.filter((name) => !allowedServices.includes(name));
   return others.length === 0
-    ? ""
+    ? null
     : `is limited to ${allowedServices.join(", ")}, and this action concerns ${others.join(", ")}`;
 }
 
@@ -206,7 +206,7 @@ export function confirmationRefusal(
   if (needs && !needs.includes(actor.grant.role))
     return `this action overrides a guardrail, which requires ${needs.join(" or ")}, and ${actor.name} is ${actor.grant.role}`;
   const violation = scopeViolation(actor.grant, on, services);
-  return violation === "" ? "" : `${actor.name} ${violation}`;
+  return violation === null ? "" : `${actor.name} ${violation}`;
 }
 
 /**

@@ -11,7 +11,7 @@ export interface Repair {
   /** Changed lines, counted from 0. The problem is reported at the first one. */
   readonly lines: readonly number[];
   /** Null if the text has only one possible meaning, so there is nothing to report. */
-  readonly slip: Typo | null;
+  readonly typo: Typo | null;
 }
 
 export interface Typo {
@@ -25,9 +25,9 @@ export interface Typo {
 export type Correction = (lines: readonly string[], problems: readonly Problem[]) => readonly Repair[];
 
 /** Returns an empty list if nothing changed. */
-function changed(before: readonly string[], after: readonly string[], slip: Typo | null): readonly Repair[] {
+function changed(before: readonly string[], after: readonly string[], typo: Typo | null): readonly Repair[] {
   const lines = after.flatMap((line, at) => (line === before[at] ? [] : [at]));
-  return lines.length === 0 ? [] : [{ text: after.join("\n"), lines, slip }];
+  return lines.length === 0 ? [] : [{ text: after.join("\n"), lines, typo }];
 }
 
 /**

@@ -88,7 +88,7 @@ function listDifferences(
 }
 
 function change(kind: Change["kind"], steps: Steps, before: string | null, after: string | null): Change {
-  return { kind, path: pathOf(steps), before, after, beware: beware(kind, steps, before, after) };
+  return { kind, path: pathOf(steps), before, after, beware: changeWarning(kind, steps, before, after) };
 }
 
 const rooms: Readonly<Record<string, string>> = {
@@ -119,7 +119,12 @@ const servingWords: ReadonlySet<string> = new Set(
 const onlyWhenMade = new Set(["login", "memberOf", "owner"]);
 
 /** Warning about the effect of a change on a running system, or an empty string if there is none. */
-function beware(kind: Change["kind"], steps: Steps, before: string | null, after: string | null): string {
+function changeWarning(
+  kind: Change["kind"],
+  steps: Steps,
+  before: string | null,
+  after: string | null,
+): string {
   const [room, name, part, member, field] = steps;
   const below = steps.length;
   if (room === "name" && below === 1)

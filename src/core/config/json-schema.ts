@@ -1,7 +1,7 @@
 /** Generates a JSON Schema from the shapes (draft 7, which editors support). Editors check each document of the file with it. */
 
 import { namePattern } from "./decoding/scalar.ts";
-import { type Field, needsNothing, type Shape } from "./decoding/shape.ts";
+import { type Field, isFullyDefaulted, type Shape } from "./decoding/shape.ts";
 import {
   addressPattern,
   durationPattern,
@@ -95,7 +95,7 @@ function schemaOf(shape: Shape): JsonSchema {
     case "object": {
       const needed = Object.keys(shape.fields).filter((key) => {
         const field = shape.fields[key]!;
-        return field.need === "required" && !needsNothing(field);
+        return field.need === "required" && !isFullyDefaulted(field);
       });
       return {
         type: "object",

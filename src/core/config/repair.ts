@@ -70,7 +70,7 @@ function mended<Valid extends { readonly kind: "valid" }>(
         chosen = repair;
       }
       isMended = chosen !== null;
-      if (chosen?.slip) slips.push(problemOf(text, file, chosen.lines, chosen.slip));
+      if (chosen?.typo) slips.push(problemOf(text, file, chosen.lines, chosen.typo));
     }
   }
   if (best.text === text) return best.compiled;
@@ -80,8 +80,8 @@ function mended<Valid extends { readonly kind: "valid" }>(
 }
 
 /** Whether the key of a corrected line is still wrong: then the repair guessed the wrong typo. */
-function isLeftWrong({ text, lines, slip }: Repair, compiled: { readonly kind: "valid" } | Invalid): boolean {
-  if (slip === null || lines.length !== 1 || compiled.kind === "valid") return false;
+function isLeftWrong({ text, lines, typo }: Repair, compiled: { readonly kind: "valid" } | Invalid): boolean {
+  if (typo === null || lines.length !== 1 || compiled.kind === "valid") return false;
   const [at = 0] = lines;
   const key = /^\s*(?:- )*/.exec(text.split("\n")[at] ?? "")?.[0].length ?? 0;
   return compiled.problems.some(({ line, column }) => line === at + 1 && column <= key + 1);

@@ -39,7 +39,7 @@ export type Compiled =
       /** `DataStore/orders-db` -> where its name stands; `Edge/edge-west spec.tls.certificates[0]` -> where that is. */
       readonly places: ReadonlyMap<string, SourceSpan>;
       /** Errors for fields that cannot work although they are valid, and warnings for probable mistakes (`warnings.ts`). */
-      readonly doubts: readonly Problem[];
+      readonly warnings: readonly Problem[];
     }
   | Invalid;
 
@@ -75,7 +75,7 @@ function compileText(source: Source, digest: (text: string) => string): Compiled
       ...drafts.Edge.flatMap(certificatePlaces),
       ...drafts.DnsZone.map(zoneFilePlace),
     ]),
-    doubts: sortProblems([
+    warnings: sortProblems([
       ...doubtful,
       ...findWarnings(drafts).map((doubt) => ({
         ...problemOf(source.file, doubt),
@@ -114,13 +114,13 @@ function decodeDocument(
   names: Names,
   found: Found,
 ): readonly Problem[] {
-  const misfits: DecodeProblem[] = [];
-  const scope: Scope = { document, names, misfits, doubtful: [], nodesLeft: nodesMax };
+  const mismatches: DecodeProblem[] = [];
+  const scope: Scope = { document, names, mismatches, suspiciousValues: [], nodesLeft: nodesMax };
   const at = rangeOf(document, []);
   const kind = kindOf(document);
   const exact = kindNames.find((candidate) => candidate === kind?.value);
   if (exact === undefined) {
-    misfits.push(kind === null ? kindMissing(document, at) : kindUnknown(kind));
+    mismatches.push(kind === null ? kindMissing(document, at) : kindUnknown(kind));
   } else {
     const value = decode(scope, documentShape(exact), document.content, rangeOf(document, ["kind"]));
     const name = value?.metadata?.name;
@@ -129,7 +129,7 @@ function decodeDocument(
     found[exact].push({ kind: exact, name, spec: value?.spec ?? {}, at: place } as Draft<KindName>);
   }
   if (scope.nodesLeft < 0) {
-    misfits.push({
+    mismatches.push({
       at,
       path: [],
       message: "anchors make this document too large",
@@ -145,13 +145,13 @@ function decodeDocument(
     const where = `${label}${formatPath(path)}`.trimEnd();
     return { severity, file: reading.file, path: where, message, hint, related: [], ...reading.place(range) };
   };
-  for (const misfit of misfits) {
+  for (const misfit of mismatches) {
     const problem = tell(misfit, "error");
-    const { soundUntilLine } = document;
-    const sound = problem.line < soundUntilLine && !(misfit.absent && Number.isFinite(soundUntilLine));
+    const { firstInvalidLine } = document;
+    const sound = problem.line < firstInvalidLine && !(misfit.absent && Number.isFinite(firstInvalidLine));
     if (sound) reading.problems.push(problem);
   }
-  return scope.doubtful.map((doubt) => tell(doubt, "warning"));
+  return scope.suspiciousValues.map((doubt) => tell(doubt, "warning"));
 }
 
 function kindMissing(document: TextDocument, at: Range): DecodeProblem {
@@ -212,14 +212,14 @@ function namesIn(documents: readonly TextDocument[]): Names {
     const referred = referable.find((to) => to === kind);
     if (referred) note(referred, nameIn(document));
     // It could be any of them.
-    if (kind === null || document.swallows) for (const to of referable) incomplete.add(to);
+    if (kind === null || document.extendsIntoNextDocument) for (const to of referable) incomplete.add(to);
   }
   const complete = Object.entries(names).filter(([to]) => !incomplete.has(to as Referable));
   return Object.fromEntries(complete.map(([to, known]) => [to, [...known]]));
 }
 
 function isSound(document: TextDocument): boolean {
-  return document.soundUntilLine === Number.POSITIVE_INFINITY;
+  return document.firstInvalidLine === Number.POSITIVE_INFINITY;
 }
 
 function tellAbsentKinds(reading: ParsedText, documents: readonly TextDocument[]): void {

@@ -25,7 +25,7 @@ export interface AlertFacts {
   readonly now: WallMs;
   readonly self: RegionName;
   /** The conditions that have lasted long enough for an alert (`isLasting`), each with its start. */
-  readonly standing: readonly { readonly condition: Diagnostic; readonly since: WallMs }[];
+  readonly activeConditions: readonly { readonly condition: Diagnostic; readonly since: WallMs }[];
   readonly view: StatusView;
   readonly notifiers: readonly Notifier[];
   readonly link: string;
@@ -57,7 +57,7 @@ export function notificationOf(
   alarm: AlertRecord,
   notifier: Notifier,
   { about, number, alert, isAgain = false }: DueNotification & { readonly alert: number },
-  { now, self, standing, view, link, acknowledgeAt }: AlertFacts,
+  { now, self, activeConditions: standing, view, link, acknowledgeAt }: AlertFacts,
 ): NotificationMessage {
   const byUrgency = Object.entries(alarm.conditions).toSorted(
     ([, a], [, b]) => ranks[b.urgency] - ranks[a.urgency],
@@ -141,14 +141,18 @@ function shortList(lines: readonly string[]): readonly string[] {
 }
 
 /** Returns the most urgent active condition, or the most urgent of all once they are resolved. */
-export function headOf({ conditions }: Pick<AlertRecord, "conditions">): AlertCondition | undefined {
+export function mostUrgentCondition({
+  conditions,
+}: Pick<AlertRecord, "conditions">): AlertCondition | undefined {
   const all = Object.values(conditions).toSorted((a, b) => ranks[b.urgency] - ranks[a.urgency]);
   return all.find(({ until }) => until === null) ?? all[0];
 }
 
 /** Summarizes the alert for the status. If all conditions are resolved, it names the last, which starts the quiet period. */
-export function headView(alert: AlertRecord): Pick<AlertView, "text" | "since" | "isPast" | "lapsedBy"> {
-  const head = headOf(alert);
+export function alertSummaryOf(
+  alert: AlertRecord,
+): Pick<AlertView, "text" | "since" | "isPast" | "lapsedBy"> {
+  const head = mostUrgentCondition(alert);
   const [last] = Object.values(alert.conditions).toSorted((a, b) => (b.until ?? 0) - (a.until ?? 0));
   const isLater = head?.until != null && head.until < (last?.until ?? 0);
   const {
@@ -170,7 +174,7 @@ const togetherMs = 30_000;
 
 /** The title of an incident. If several regions were silent, it names them all. */
 export function headlineOf(alert: Pick<AlertRecord, "conditions" | "openedAt">): string {
-  const head = headOf(alert);
+  const head = mostUrgentCondition(alert);
   const silences = Object.entries(alert.conditions)
     .flatMap(([key, one]) => (key.startsWith("region-silent/") ? [one] : []))
     .toSorted((a, b) => a.since - b.since);
@@ -202,9 +206,9 @@ function titleOf(
   const joined = ({ joinedAt, since }: AlertCondition) => joinedAt ?? since;
   switch (about) {
     case "opened":
-      return `${view.topology}: ${first}${more}${forCustomers(view, first)}`;
+      return `${view.topology}: ${first}${more}${describeUserImpact(view, first)}`;
     case "again":
-      return `${view.topology}: not acknowledged: ${latest}${more}${forCustomers(view, latest)}`;
+      return `${view.topology}: not acknowledged: ${latest}${more}${describeUserImpact(view, latest)}`;
     case "worse": {
       const [newest] = active.toSorted((a, b) => joined(b) - joined(a));
       const was = newest ? shortened(newest.text) : first;
@@ -213,13 +217,13 @@ function titleOf(
       const { served, text } = verdictOf(view, conditionsOf(view));
       // Service has been restored meanwhile.
       if (served === "yes") return `${view.topology}: ${lowered(text)}: ${worst}${more}`;
-      return `${view.topology} is worse: ${worst}${more}${forCustomers(view, worst)}`;
+      return `${view.topology} is worse: ${worst}${more}${describeUserImpact(view, worst)}`;
     }
     case "acknowledged":
       return `${view.topology}: acknowledged by ${alert.acknowledged?.by ?? "somebody"}: ${latest}`;
     case "over": {
       const hasUserImpact = verdictOf(view, conditionsOf(view)).tone === "bad";
-      return `${view.topology}: over: ${shortened(withoutCommand(worth[0]?.text ?? first))}${hasUserImpact ? forCustomers(view, "") : ""}`;
+      return `${view.topology}: over: ${shortened(withoutCommand(worth[0]?.text ?? first))}${hasUserImpact ? describeUserImpact(view, "") : ""}`;
     }
     default:
       return about satisfies never;
@@ -227,7 +231,7 @@ function titleOf(
 }
 
 /** Describes the current impact on users, unless `headline` already does. */
-function forCustomers(view: StatusView, headline: string): string {
+function describeUserImpact(view: StatusView, headline: string): string {
   const lower = lowered(verdictOf(view, conditionsOf(view)).text);
   return headline.startsWith(lower) ? "" : `; ${lower}`;
 }

@@ -64,7 +64,7 @@ const alertAfterMs: Readonly<Record<string, SpanMs>> = {
 /** After a switchover between two members, the old primary streams again within this time. */
 const commitsAloneMs: SpanMs = 15_000;
 
-export function isLasting({ code, severity, params }: Diagnostic, activeMs: SpanMs): boolean {
+export function hasLastedLongEnough({ code, severity, params }: Diagnostic, activeMs: SpanMs): boolean {
   if (params.isPassing) return false;
   if (params.variant === "commits-alone") return commitsAloneMs <= activeMs;
   return activeMs >= (alertAfterMs[code] ?? (severity === "error" ? 3_000 : 30_000));
@@ -79,7 +79,7 @@ export interface AlertStep {
 
 export function nextAlertStep(last: AlertRecord | null, facts: AlertFacts): AlertStep {
   const before = last && notAfter(last, facts.now);
-  const worth = facts.standing.filter(({ condition }) =>
+  const worth = facts.activeConditions.filter(({ condition }) =>
     isWorth(alertJson(condition).urgency, facts.notifiers),
   );
   const isOpen =
@@ -161,7 +161,11 @@ function opened({ now }: AlertFacts): AlertRecord {
 }
 
 /** ALARM-1. */
-function follow(alert: AlertRecord, active: AlertFacts["standing"], { now, view }: AlertFacts): AlertRecord {
+function follow(
+  alert: AlertRecord,
+  active: AlertFacts["activeConditions"],
+  { now, view }: AlertFacts,
+): AlertRecord {
   const conditions = { ...alert.conditions };
   const keys = new Set(active.map(({ condition }) => condition.key));
   for (const [key, known] of Object.entries(conditions))
@@ -204,7 +208,10 @@ function follow(alert: AlertRecord, active: AlertFacts["standing"], { now, view 
 }
 
 /** When the alert's first condition began. The alert itself opens later. */
-export function beginningOf({ openedAt, conditions }: Pick<AlertRecord, "openedAt" | "conditions">): WallMs {
+export function firstConditionAt({
+  openedAt,
+  conditions,
+}: Pick<AlertRecord, "openedAt" | "conditions">): WallMs {
   return Math.min(
     openedAt,
     ...Object.values(conditions).map((one) => one.returned?.after[0]?.[0] ?? one.since),

@@ -8,14 +8,14 @@ import type { SpanMs } from "../model/time.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
 import { trafficConditions } from "./conditions/traffic.ts";
 import { peakDemand } from "./demand.ts";
-import { crashesIn, silencesIn, unaidedMs } from "./incident.ts";
+import { crashesIn, recoveryWithoutApprovalMs, silencesIn } from "./incident.ts";
 import { type ProofFacts, recentMax } from "./proofs.ts";
 
 /**
  * The estimates of `holdfast config check`: the time until another region sees a write, and the worst
  * recovery time of each kind.
  */
-export interface Computed {
+export interface StaticEstimates {
   readonly roundTripMs: SpanMs;
   readonly silenceMs: SpanMs;
   readonly crashMs: SpanMs;
@@ -23,7 +23,7 @@ export interface Computed {
 
 export interface AssumedFacts extends ProofFacts {
   readonly view: StatusView;
-  readonly computed: Computed;
+  readonly computed: StaticEstimates;
 }
 
 export function assumptionsOf(facts: AssumedFacts): readonly Assumption[] {
@@ -47,7 +47,7 @@ function recoveries({ computed, incidents, topology }: AssumedFacts): readonly A
   return kinds.flatMap(([what, worstMs, incidents]) => {
     const spans = incidents
       .toSorted((a, b) => b.impactAt - a.impactAt)
-      .flatMap((one) => unaidedMs(one) ?? [])
+      .flatMap((one) => recoveryWithoutApprovalMs(one) ?? [])
       .slice(0, recentMax);
     if (spans.length === 0) return [];
     const longestMs = Math.max(...spans);

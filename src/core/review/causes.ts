@@ -46,7 +46,7 @@ type Change = Pick<RecentView["changes"][number], "at" | "kind" | "key" | "text"
 const togetherMs: SpanMs = 10_000;
 
 /** Services that went down in a region together, or came back, are one change. `changes`: the oldest first, as the result is. */
-export function gatheredChanges<T extends Change>(changes: readonly T[]): readonly T[] {
+export function groupChanges<T extends Change>(changes: readonly T[]): readonly T[] {
   const groups: T[][] = [];
   for (const change of changes) {
     const group = groups.findLast(

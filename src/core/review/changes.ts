@@ -25,7 +25,7 @@ export interface Change {
 /** The active conditions by key. `since` is when each reached its current severity. */
 export interface Watched {
   readonly view: StatusView;
-  readonly standing: ReadonlyMap<
+  readonly activeConditions: ReadonlyMap<
     string,
     { readonly condition: Diagnostic; readonly since: WallMs; readonly isTold: boolean }
   >;
@@ -63,7 +63,11 @@ export function watch(
   for (const condition of conditionsOf(view)) {
     const isReported = before?.open?.some(({ key }) => key === condition.key) === true;
     const beganAt = at - (condition.params.lastedMs ?? 0);
-    const known = before?.standing.get(condition.key) ?? { condition, since: beganAt, isTold: isReported };
+    const known = before?.activeConditions.get(condition.key) ?? {
+      condition,
+      since: beganAt,
+      isTold: isReported,
+    };
     // A full disk is as urgent as one that is nearly full, but has its own beginning.
     const isFilled =
       condition.params.variant === "disk-full" && known.condition.params.variant !== "disk-full";
@@ -76,13 +80,13 @@ export function watch(
     if (isDue) changes.push(changeOf("began", condition, since));
     active.set(condition.key, { condition, since, isTold: known.isTold || isDue });
   }
-  const reported = [...(before?.standing.values() ?? [])].flatMap((one) =>
+  const reported = [...(before?.activeConditions.values() ?? [])].flatMap((one) =>
     one.isTold ? [one.condition] : [],
   );
   const gone = [...(before?.open ?? []), ...reported].filter(({ key }) => !active.has(key));
   const open = gone.filter(({ key }) => isUnmeasured(view, key) || isCovered(view, key));
   for (const condition of gone) if (!open.includes(condition)) changes.push(changeOf("ended", condition, at));
-  return { next: { view, standing: active, open, led: primaries }, changes };
+  return { next: { view, activeConditions: active, open, led: primaries }, changes };
 }
 
 export function isUnmeasured({ dataStores, isStoreLost }: StatusView, key: string): boolean {

@@ -76,7 +76,7 @@ export const steadyCounts = 3;
  * Returns the median of `last`, which ends with `newest`. It reports no requests if samples are too few, or
  * the available regions changed.
  */
-export function steady(last: readonly DemandHour[], newest: DemandHour): DemandHour {
+export function sustainedDemand(last: readonly DemandHour[], newest: DemandHour): DemandHour {
   if (last.length < steadyCounts || last.some(({ away }) => away !== newest.away))
     return { ...newest, asked: 0, carried: {} };
   const median = (rateOf: (count: DemandHour) => number) =>
@@ -107,7 +107,7 @@ export function isWorthRecording(
 }
 
 /** Adds a sample to the record. `holds` has the data sizes that were just measured. */
-export function recorded(
+export function withSample(
   known: DemandRecord | null,
   { version, topology, since }: DemandRecord["runs"],
   hour: DemandHour,
@@ -166,7 +166,7 @@ export function peakDemand(records: readonly DemandRecord[], end: WallMs): numbe
 }
 
 /** The installation's load and data size on one day. */
-export interface Extent {
+export interface DailyUsage {
   readonly at: WallMs;
   /** The sum of each region's busiest moment in the week up to that day, so that a Sunday compares with a Monday. */
   readonly rps: number;
@@ -175,7 +175,7 @@ export interface Extent {
 }
 
 /** Returns one entry per day, oldest first. */
-export function extentsOf(records: readonly DemandRecord[]): readonly Extent[] {
+export function dailyUsageOf(records: readonly DemandRecord[]): readonly DailyUsage[] {
   const all: readonly DemandDay[] = records.flatMap(({ days = [] }) => days);
   const byDay = [...groupBy(all, ({ at }) => String(at)).values()]
     .map((days) => ({ at: days[0]?.at ?? 0, asked: sumOf(days.map(({ asked }) => asked)), days }))

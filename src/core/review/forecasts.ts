@@ -16,9 +16,16 @@ import { survivalText } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { Topology } from "../model/topology.ts";
 import { regionOf } from "../model/topology.ts";
-import type { Computed } from "./assumptions.ts";
+import type { StaticEstimates } from "./assumptions.ts";
 import { peakDemand, peakServed } from "./demand.ts";
-import { crashesIn, type IncidentRecord, isSilence, measured, silencesIn, unaidedMs } from "./incident.ts";
+import {
+  crashesIn,
+  type IncidentRecord,
+  incidentDurations,
+  isSilence,
+  recoveryWithoutApprovalMs,
+  silencesIn,
+} from "./incident.ts";
 import { latencyAfterLoss } from "./latency-forecast.ts";
 import {
   drillProof,
@@ -35,7 +42,7 @@ export interface ForecastFacts extends ProofFacts {
   /** What would happen without these regions. */
   readonly outlook: (lost: readonly RegionName[]) => RegionOutlook;
   readonly people: Pick<UsersRecord, "provider" | "accounts">;
-  readonly computed: Computed;
+  readonly computed: StaticEstimates;
 }
 
 export type GradedForecast = Omit<Forecast, "grade"> & { readonly findings: readonly Diagnostic[] };
@@ -139,7 +146,7 @@ export function lossOf(
 }
 
 /** Forecasts the loss of a primary's host and zone. The loss of its region has a separate forecast. */
-export function nearLossesOf(
+export function hostAndZoneLossesOf(
   facts: ForecastFacts,
   { name, survival = [] }: DataStoreView,
 ): readonly GradedForecast[] {
@@ -206,7 +213,7 @@ export function grayFailures(facts: ForecastFacts): readonly GradedForecast[] {
 }
 
 /** Forecasts the loss of shared dependencies that only some functions need. */
-export function outsideLosses(facts: ForecastFacts): readonly GradedForecast[] {
+export function dependencyLosses(facts: ForecastFacts): readonly GradedForecast[] {
   const writes = facts.view.dataStores.every(({ primary }) => primary !== null)
     ? "writes continue"
     : "writes that have stopped do not resume";
@@ -290,7 +297,10 @@ const noticeMs: SpanMs = 100;
  * starts at the pause.
  */
 function pauseIn(incident: IncidentRecord, topology: Topology): readonly SpanMs[] {
-  const [writableMs, { ttdMs }] = [unaidedMs(incident), measured(incident.chronicle)];
+  const [writableMs, { ttdMs }] = [
+    recoveryWithoutApprovalMs(incident),
+    incidentDurations(incident.chronicle),
+  ];
   if (writableMs === null || ttdMs === null || incident.request)
     return writableMs === null ? [] : [writableMs];
   if (!isSilence(incident, topology)) return [writableMs - ttdMs + noticeMs];

@@ -71,7 +71,7 @@ export const emptyTimeline: IncidentTimeline = {
 };
 
 /** Returns TTD, TTA and the achieved recovery time. Each is null if a timestamp is missing. */
-export function measured(chronicle: IncidentTimeline): {
+export function incidentDurations(chronicle: IncidentTimeline): {
   readonly ttdMs: SpanMs | null;
   readonly ttaMs: SpanMs | null;
   readonly writableMs: SpanMs | null;
@@ -87,8 +87,8 @@ export function measured(chronicle: IncidentTimeline): {
 }
 
 /** Returns the time until writes resumed, excluding the wait for approval, or null if unknown. */
-export function unaidedMs({ chronicle, isApproved }: IncidentRecord): SpanMs | null {
-  const { writableMs, ttaMs } = measured(chronicle);
+export function recoveryWithoutApprovalMs({ chronicle, isApproved }: IncidentRecord): SpanMs | null {
+  const { writableMs, ttaMs } = incidentDurations(chronicle);
   if (!isApproved || writableMs === null) return writableMs;
   return ttaMs === null ? null : writableMs - ttaMs;
 }
@@ -116,7 +116,8 @@ const isFailover = ({ kind, from, to, stuckMs }: IncidentRecord) =>
   kind === "failover" && from !== to && !stuckMs;
 /** A fitted lease's duration is not recorded, but a crash is reported before the shortest lease expires. */
 export const isSilence = ({ chronicle }: Pick<IncidentRecord, "chronicle">, { profile }: Profile) =>
-  (profile.name === "fitted" ? leaseProfiles.fast : profile).leaseMs <= (measured(chronicle).ttdMs ?? 0);
+  (profile.name === "fitted" ? leaseProfiles.fast : profile).leaseMs <=
+  (incidentDurations(chronicle).ttdMs ?? 0);
 
 /** Returns the display title. A failover to the previous primary is a restart, of that member or of all members. */
 export function titleOf({

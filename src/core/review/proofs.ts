@@ -12,7 +12,7 @@ import { hasMultiHostRegion } from "../model/survival.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { regionOf, type Topology } from "../model/topology.ts";
 import type { DemandRecord } from "../model/traffic/demand.ts";
-import type { Extent } from "./demand.ts";
+import type { DailyUsage } from "./demand.ts";
 import { drillCommand, drillCoverageOf, drillValidityMs } from "./failures.ts";
 import type { IncidentRecord } from "./incident.ts";
 
@@ -22,7 +22,7 @@ export interface ProofFacts {
   readonly drills: readonly DrillRecord[];
   readonly demand: readonly DemandRecord[];
   /** Derived from `demand`. */
-  readonly extents: readonly Extent[];
+  readonly extents: readonly DailyUsage[];
   readonly now: WallMs;
 }
 
@@ -137,7 +137,7 @@ export function isOld(facts: ProofFacts, at: WallMs): boolean {
 function changeAfter({ demand, extents }: ProofFacts, at: WallMs) {
   const [then, last] = [extents.findLast((day) => day.at <= at), extents.at(-1)];
   const grown = (what: "rps" | "bytes", text: string) => {
-    const hasGrown = (day?: Extent) =>
+    const hasGrown = (day?: DailyUsage) =>
       grownRatio * Math.max(small[what], then?.[what] ?? 0) <= (day?.[what] ?? 0);
     const first = then && hasGrown(last) && extents.find((day) => at < day.at && hasGrown(day));
     return first ? [{ at: first.at, text }] : [];

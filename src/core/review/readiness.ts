@@ -17,15 +17,15 @@ import type { SpanMs } from "../model/time.ts";
 import { version } from "../model/version.ts";
 import { type AssumedFacts, assumptionsOf } from "./assumptions.ts";
 import { conditionsOf } from "./conditions.ts";
-import { extentsOf, peakDemand } from "./demand.ts";
+import { dailyUsageOf, peakDemand } from "./demand.ts";
 import {
   changesOf,
+  dependencyLosses,
   type ForecastFacts,
   grayFailures,
   hasPrimary,
+  hostAndZoneLossesOf,
   lossOf,
-  nearLossesOf,
-  outsideLosses,
 } from "./forecasts.ts";
 import { type StandbyFacts, standbysOf } from "./standbys.ts";
 import { unprotectedIn } from "./unprotected.ts";
@@ -37,7 +37,7 @@ export interface ReadinessFacts extends Omit<ForecastFacts & AssumedFacts & Stan
 }
 
 export function readinessOf(given: ReadinessFacts): ReadinessView {
-  const facts = { ...given, extents: extentsOf(given.demand) };
+  const facts = { ...given, extents: dailyUsageOf(given.demand) };
   const { topology, view, now } = facts;
   const judged = [
     ...topology.regions.map(({ name }) => lossOf(facts, `region/${name}`, name, [name])),
@@ -46,9 +46,9 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
     ),
     ...view.dataStores
       .filter(hasPrimary)
-      .flatMap((store) => [...nearLossesOf(facts, store), ...changesOf(facts, store)]),
+      .flatMap((store) => [...hostAndZoneLossesOf(facts, store), ...changesOf(facts, store)]),
     ...grayFailures(facts),
-    ...outsideLosses(facts),
+    ...dependencyLosses(facts),
   ];
   const assumptions = assumptionsOf(facts);
   const failing = assumptions.filter(({ holds }) => !holds);

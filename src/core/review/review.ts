@@ -18,13 +18,13 @@ import {
 import type { Run } from "../model/run.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { type DrillResult, verifyingDrill } from "./actions.ts";
-import { acknowledgementsOf, beginningOf, timesOf } from "./alert.ts";
+import { acknowledgementsOf, firstConditionAt, timesOf } from "./alert.ts";
 import { headlineOf } from "./alert-text.ts";
-import { gatheredChanges } from "./causes.ts";
+import { groupChanges } from "./causes.ts";
 import { type IncidentRecord, significantSteps, stepText, titleOf } from "./incident.ts";
 import type { Period } from "./outcomes/ledger.ts";
 import { summaryOf } from "./summary.ts";
-import { budgetUsed, filedImpact, impactMsOf } from "./trends.ts";
+import { budgetUsed, impactMsOf, recordedImpact } from "./trends.ts";
 
 /** Clocks of hosts differ a little, and agents look once a second. */
 const sameWithinMs = 5_000;
@@ -64,7 +64,7 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   if (!alert && !first) return null;
   const beganAt = Math.min(
     ...incidents.map(({ impactAt }) => impactAt),
-    alert ? beginningOf(alert) : Number.POSITIVE_INFINITY,
+    alert ? firstConditionAt(alert) : Number.POSITIVE_INFINITY,
   );
   const ends = incidents.map(({ impactAt, chronicle }) => impactAt + (chronicle.t8Mitigated ?? 0));
   const impactMs = impactMsOf(alert, incidents, now);
@@ -91,7 +91,7 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
       beganAt <= (run.ended?.at ?? now),
   );
   const [acknowledged] = alert ? acknowledgementsOf(alert) : [];
-  const impact = filedImpact(evidence) ?? facts.measure?.({ from: beganAt, to: until + recentMs }) ?? null;
+  const impact = recordedImpact(evidence) ?? facts.measure?.({ from: beganAt, to: until + recentMs }) ?? null;
   const responses = counted.length === 0 ? null : counted.reduce(sum);
   const impactFigures = {
     acknowledgedAfterMs: acknowledged ? acknowledged.at - beganAt : null,
@@ -124,7 +124,7 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
     ...impactFigures,
     acknowledgedBy: acknowledged?.by ?? "",
     timeline: [
-      ...gatheredChanges(seen).map(({ at, text, kind, seenBy }) => ({ at, text, kind, seenBy })),
+      ...groupChanges(seen).map(({ at, text, kind, seenBy }) => ({ at, text, kind, seenBy })),
       ...incidents.flatMap(stepLines),
       ...operatorRequests.map(requestLine),
       ...(alert ? acknowledgementsOf(alert) : []).map(acknowledgedLine),

@@ -29,7 +29,7 @@ import {
 import type { SpanMs } from "../model/time.ts";
 import { type Cause, causesOf } from "./causes.ts";
 import { reachesMajority } from "./conditions/condition.ts";
-import { isWhole } from "./conditions/data.ts";
+import { isHealthyMember } from "./conditions/data.ts";
 import { conditionsOf } from "./conditions.ts";
 import { servedText } from "./served.ts";
 import { affectsCustomers, indicatesErrors, verdictOf, withSilentPrimary } from "./verdict.ts";
@@ -112,7 +112,7 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
     });
   // The cost of one more failure depends on whether the primary still holds its lease.
   const isUnsure = isBlind || (customers.served === "unknown" && now.length === 0);
-  const until = causes.length === 0 || isUnsure ? "" : oneMore(view, outlook().regions);
+  const until = causes.length === 0 || isUnsure ? "" : describeNextRegionLoss(view, outlook().regions);
   // Within a minute a stalled archive either recovers or raises an alert.
   const retried = (view.archives ?? []).filter(({ problem }) => problem !== "");
   const isOpen = customers.served !== "yes" || retried.length > 0;
@@ -285,7 +285,7 @@ function recoveringKeys(store: DataStoreView, view: StatusView): readonly string
   const returning = returningOf(store, view);
   const reporting = liveRegions(hostViews(view));
   const isAll = memberAndWalCopyViews(store).every(
-    (copy) => reporting.includes(hostOf(copy)) && (isWhole(copy, store) || returning.includes(copy)),
+    (copy) => reporting.includes(hostOf(copy)) && (isHealthyMember(copy, store) || returning.includes(copy)),
   );
   return returning.length > 0 && isAll ? [`unprotected/${store.name}`] : [];
 }
@@ -296,7 +296,7 @@ function isLeftBehind(member: MemberView, epoch: Epoch, { mode }: StatusView): b
 }
 
 /** The worst that the loss of one more region would bring. */
-function oneMore({ regions }: StatusView, outlooks: readonly RegionOutlook[]): string {
+function describeNextRegionLoss({ regions }: StatusView, outlooks: readonly RegionOutlook[]): string {
   const living = liveRegions(regions);
   const left = outlooks.filter(({ region }) => living.includes(region));
   const worst =

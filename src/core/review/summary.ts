@@ -10,7 +10,7 @@ import type { Run } from "../model/run.ts";
 import type { SpanMs } from "../model/time.ts";
 import { acknowledgementsOf } from "./alert.ts";
 import { type IncidentRecord, titleOf } from "./incident.ts";
-import { describeBudget, noticedMsOf } from "./trends.ts";
+import { describeBudget, detectionMsOf } from "./trends.ts";
 
 interface Facts extends Pick<ReviewView, "withoutWritesMs" | "requests" | "acknowledgedAfterMs"> {
   /** Changes of primary, the oldest first. */
@@ -37,7 +37,7 @@ const noticeableMs = 100;
 export function summaryOf(facts: Facts): readonly string[] {
   const { incidents, operatorRequests, runs, alarm, impactMs, budget, withoutWritesMs, requests, impact } =
     facts;
-  const noticedMs = noticedMsOf(alarm ?? undefined, incidents);
+  const noticedMs = detectionMsOf(alarm ?? undefined, incidents);
   const titles = groupBy(incidents, titleOf);
   // A full disk takes writes for as long as they fit into its files.
   const upTo = incidents.some(({ stuckMs }) => stuckMs) ? "up to " : "";

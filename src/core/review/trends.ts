@@ -11,8 +11,8 @@ import { errorsIn, type Impact, recentMs } from "../model/review/outcomes.ts";
 import type { EvidenceRecord } from "../model/review/review.ts";
 import type { DurationStats, TrendMonth, TrendsView } from "../model/review/trends.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import { acknowledgementsOf, beginningOf, timesOf } from "./alert.ts";
-import { type IncidentRecord, measured } from "./incident.ts";
+import { acknowledgementsOf, firstConditionAt, timesOf } from "./alert.ts";
+import { type IncidentRecord, incidentDurations } from "./incident.ts";
 import type { Period } from "./outcomes/ledger.ts";
 import { affectsCustomers } from "./verdict.ts";
 
@@ -86,7 +86,7 @@ export function budgetUsed(impactMs: SpanMs, availabilities: readonly number[]):
 }
 
 /** Every agent measures all regions, so their figures are not added. The one with the most errors has missed the fewest. */
-export function filedImpact(evidence: readonly EvidenceRecord[]): Impact | undefined {
+export function recordedImpact(evidence: readonly EvidenceRecord[]): Impact | undefined {
   const errors = ({ http, sql }: Impact) => errorsIn(http) + errorsIn(sql);
   return evidence.flatMap(({ impact }) => impact ?? []).toSorted((a, b) => errors(b) - errors(a))[0];
 }
@@ -117,7 +117,7 @@ export function changesDuring(
   incidents: readonly IncidentRecord[],
   now: WallMs,
 ): readonly IncidentRecord[] {
-  const beganAt = beginningOf(alert);
+  const beganAt = firstConditionAt(alert);
   const endOf = ({ impactAt, chronicle }: IncidentRecord) => impactAt + (chronicle.t5Writable ?? 0);
   const planned = incidents.filter((one) => one.kind !== "failover" && endOf(one) < beganAt);
   return incidents.filter((one) => {
@@ -130,7 +130,7 @@ export function changesDuring(
 }
 
 /** The longest time until the fault behind a failover was noticed. Where the agent that took over does not know it, the alert does. */
-export function noticedMsOf(
+export function detectionMsOf(
   alert: EvidenceRecord["alarm"] | undefined,
   changes: readonly IncidentRecord[],
 ): SpanMs | null {
@@ -144,7 +144,7 @@ export function noticedMsOf(
         const after = signs
           .map((at) => at - impactAt)
           .filter((ms) => 0 <= ms && ms <= (chronicle.t3Decided ?? 0));
-        return measured(chronicle).ttdMs ?? (after.length === 0 ? null : Math.min(...after));
+        return incidentDurations(chronicle).ttdMs ?? (after.length === 0 ? null : Math.min(...after));
       }),
   );
 }
@@ -157,15 +157,15 @@ function incidentsOf({ incidents, evidence, measure, now }: TrendFacts): readonl
   const alerted = [...alerts.values()].map((alert): Incident => {
     const changes = during(alert);
     const impacting = Object.entries(alert.conditions).filter(([key]) => affectsCustomers(key));
-    const at = Math.min(beginningOf(alert), ...changes.map(({ impactAt }) => impactAt));
+    const at = Math.min(firstConditionAt(alert), ...changes.map(({ impactAt }) => impactAt));
     const ends = impacting.flatMap(([, one]) => timesOf(one, now)).map(([from, to]) => to - from);
-    const times = changes.map(({ chronicle }) => measured(chronicle));
+    const times = changes.map(({ chronicle }) => incidentDurations(chronicle));
     const failed = evidence.filter((one) => one.alarm.id === alert.id);
-    const impact = filedImpact(failed);
+    const impact = recordedImpact(failed);
     const [acknowledged] = acknowledgementsOf(alert);
     return {
       at,
-      detectedMs: noticedMsOf(alert, changes),
+      detectedMs: detectionMsOf(alert, changes),
       acknowledgedMs: acknowledged ? acknowledged.at - at : null,
       recoveredMs: most([...times.map(({ writableMs }) => writableMs), ...ends]),
       hurtMs: impactMsOf(alert, changes, now),
@@ -178,7 +178,7 @@ function incidentsOf({ incidents, evidence, measure, now }: TrendFacts): readonl
   const unalerted = failovers
     .filter(({ id }) => !known.has(id))
     .map(({ impactAt, chronicle }): Incident => {
-      const { ttdMs, writableMs } = measured(chronicle);
+      const { ttdMs, writableMs } = incidentDurations(chronicle);
       const impactMs = writableMs ?? 0;
       const impact = measure?.({ from: impactAt, to: impactAt + impactMs + recentMs });
       const failedRequests = impact ? errorsIn(impact.http) : 0;

@@ -21,9 +21,9 @@ export interface AutomaticRules {
   /** Pause between two raises because of rejections, so that the first one can take effect. */
   readonly raiseEveryMs: SpanMs;
   /** Calm before the level first goes down. Shorter: features return sooner, but are switched off again more often. */
-  readonly calmMs: SpanMs;
+  readonly cooldownMs: SpanMs;
   /** The longest calm, after relapses. */
-  readonly calmMaxMs: SpanMs;
+  readonly cooldownMaxMs: SpanMs;
 }
 
 export const automaticRules: AutomaticRules = {
@@ -31,8 +31,8 @@ export const automaticRules: AutomaticRules = {
   requestsAtLeast: 10,
   spare: 0.1,
   raiseEveryMs: 5000,
-  calmMs: 30_000,
-  calmMaxMs: 480_000,
+  cooldownMs: 30_000,
+  cooldownMaxMs: 480_000,
 };
 
 export interface AutomaticLevel {
@@ -42,9 +42,9 @@ export interface AutomaticLevel {
   readonly raisedAt: InstantMs;
   readonly loweredAt: InstantMs;
   /** Since when the level below would be enough, or null if it would not. */
-  readonly calmSince: InstantMs | null;
+  readonly cooldownSince: InstantMs | null;
   /** Length of the calm that is needed now. */
-  readonly patienceMs: SpanMs;
+  readonly requiredCooldownMs: SpanMs;
 }
 
 export const initialAutomaticLevel: AutomaticLevel = {
@@ -52,8 +52,8 @@ export const initialAutomaticLevel: AutomaticLevel = {
   hot: 0,
   raisedAt: Number.NEGATIVE_INFINITY,
   loweredAt: Number.NEGATIVE_INFINITY,
-  calmSince: null,
-  patienceMs: automaticRules.calmMs,
+  cooldownSince: null,
+  requiredCooldownMs: automaticRules.cooldownMs,
 };
 
 /** Measurement of the last second. */
@@ -85,22 +85,22 @@ export function nextAutomaticLevel(
   );
   if (level < needed) {
     const hot = before.hot + 1;
-    if (hot < 2) return { ...before, level, hot, calmSince: null };
+    if (hot < 2) return { ...before, level, hot, cooldownSince: null };
     return {
       ...before,
       level: needed,
       hot: 0,
       raisedAt: now,
-      calmSince: null,
-      patienceMs: patience(before, now, rules),
+      cooldownSince: null,
+      requiredCooldownMs: patience(before, now, rules),
     };
   }
   // A single rejected request keeps the level.
   const isCalm = sample.rejected === 0 && fitting(levels, sample, 1 - rules.spare) < level;
-  if (level === 0 || !isCalm) return { ...before, level, hot: 0, calmSince: null };
-  const calmSince = before.calmSince ?? now;
-  if (now < calmSince + before.patienceMs) return { ...before, level, hot: 0, calmSince };
-  return { ...before, level: level - 1, hot: 0, loweredAt: now, calmSince: null };
+  if (level === 0 || !isCalm) return { ...before, level, hot: 0, cooldownSince: null };
+  const cooldownSince = before.cooldownSince ?? now;
+  if (now < cooldownSince + before.requiredCooldownMs) return { ...before, level, hot: 0, cooldownSince };
+  return { ...before, level: level - 1, hot: 0, loweredAt: now, cooldownSince: null };
 }
 
 /** The lowest level at which the capacity is enough for the load, or the highest allowed one if there is none. */
@@ -120,11 +120,11 @@ function fitting(
 
 /** DEGRADE-3. Only the first raise after a lowering shows that it was too early. */
 function patience(
-  { raisedAt, loweredAt, patienceMs }: AutomaticLevel,
+  { raisedAt, loweredAt, requiredCooldownMs }: AutomaticLevel,
   now: InstantMs,
   rules: AutomaticRules,
 ): SpanMs {
-  if (loweredAt <= raisedAt) return patienceMs;
-  const isRelapse = now - loweredAt < 2 * patienceMs;
-  return isRelapse ? Math.min(rules.calmMaxMs, 2 * patienceMs) : rules.calmMs;
+  if (loweredAt <= raisedAt) return requiredCooldownMs;
+  const isRelapse = now - loweredAt < 2 * requiredCooldownMs;
+  return isRelapse ? Math.min(rules.cooldownMaxMs, 2 * requiredCooldownMs) : rules.cooldownMs;
 }

@@ -53,7 +53,7 @@ export function tryVersions(
 }
 
 /** Whether a region serves only part of its traffic, or none. */
-export function servesLess(
+export function hasReducedTraffic(
   state: RegionState | undefined,
   health: "up" | "down" | undefined,
   kept: number,

@@ -23,7 +23,7 @@ import { type CanaryRelease, type Drain, drainName, undrainedShare } from "../mo
 import { responseTimeoutOf } from "../model/traffic/rules.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
 import { type Digest, digestOf } from "./accept.ts";
-import { servesLess, tryVersions } from "./canary.ts";
+import { hasReducedTraffic, tryVersions } from "./canary.ts";
 import { inCanonicalOrder, isSameJson } from "./canonical.ts";
 import { orderedStep, stricter } from "./degrade.ts";
 import { placeService } from "./distance/placement.ts";
@@ -276,7 +276,8 @@ function serviceRoute(
     service,
     drainTargets(service, listed, drained, regions),
     facts.canaries ?? [],
-    (name) => servesLess(regions[name], health[name], undrainedShare(drained.drains, service.name, name)),
+    (name) =>
+      hasReducedTraffic(regions[name], health[name], undrainedShare(drained.drains, service.name, name)),
   );
   const isReachable = (target: Target) => target.weight > 0 && regions[target.region] !== "drained";
   const relayed = [...service.endpoints, ...(service.versions ?? [])].filter(({ relays }) => relays);

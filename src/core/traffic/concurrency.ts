@@ -34,9 +34,9 @@ export interface ConcurrencyLimit {
   readonly answers: number;
   readonly sumMs: SpanMs;
   readonly longestMs: SpanMs;
-  readonly inFlightMost: number;
+  readonly inFlightPeak: number;
   /** Number of windows from which the usual latency was learnt. */
-  readonly learnt: number;
+  readonly baselineWindows: number;
   /** During a trial: only requests that began until then count. */
   readonly countsUntil: InstantMs;
   /** During a trial: the limit before it; otherwise 0. */
@@ -76,8 +76,8 @@ export const initialLimit: ConcurrencyLimit = {
   answers: 0,
   sumMs: 0,
   longestMs: 0,
-  inFlightMost: 0,
-  learnt: 0,
+  inFlightPeak: 0,
+  baselineWindows: 0,
   countsUntil: 0,
   before: 0,
 };
@@ -139,12 +139,12 @@ export function afterResponse(
     answers: before.answers + 1,
     sumMs: before.sumMs + Math.max(0.01, tookMs),
     longestMs: Math.max(before.longestMs, tookMs),
-    inFlightMost: Math.max(before.inFlightMost, inFlight),
+    inFlightPeak: Math.max(before.inFlightPeak, inFlight),
   };
-  const leastMs = before.learnt < firstWindows ? firstWindowMs : windowMs;
+  const leastMs = before.baselineWindows < firstWindows ? firstWindowMs : windowMs;
   const forMs = Math.max(leastMs, Math.min(windowMaxMs, window.longestMs));
   if (window.answers < windowAnswers || now - since < forMs) return window;
-  return { ...afterWindow(window, now, rules), answers: 0, sumMs: 0, longestMs: 0, inFlightMost: 0 };
+  return { ...afterWindow(window, now, rules), answers: 0, sumMs: 0, longestMs: 0, inFlightPeak: 0 };
 }
 
 /** Enough to fill the usual pool of ten SQL sessions. */
@@ -158,11 +158,11 @@ export function afterFailover(before: ConcurrencyLimit, { most }: ConcurrencyRul
 function afterWindow(window: ConcurrencyLimit, now: InstantMs, rules: ConcurrencyRules): ConcurrencyLimit {
   const { limit, usualMs } = window;
   const meanMs = window.sumMs / window.answers;
-  const isBusy = limit / 2 <= window.inFlightMost;
+  const isBusy = limit / 2 <= window.inFlightPeak;
   // LIMIT-2. The first windows count in any case, since nothing is known yet.
   const next =
-    !isBusy || window.learnt < firstWindows || meanMs < usualMs
-      ? { ...window, usualMs: newUsual(window, meanMs), learnt: window.learnt + 1 }
+    !isBusy || window.baselineWindows < firstWindows || meanMs < usualMs
+      ? { ...window, usualMs: newUsual(window, meanMs), baselineWindows: window.baselineWindows + 1 }
       : window;
   // Few requests say nothing about the limit, and it must not grow untested.
   if (!isBusy) return { ...next, knownAt: now };
@@ -222,8 +222,8 @@ function inTrial(
  * Responses twice as fast as usual count at once: the load has gone, and the latency learnt under load is
  * outdated.
  */
-function newUsual({ usualMs, learnt }: ConcurrencyLimit, meanMs: SpanMs): SpanMs {
-  const weight = 2 * meanMs < usualMs ? 0.5 : Math.max(learning, 1 / (learnt + 1));
+function newUsual({ usualMs, baselineWindows }: ConcurrencyLimit, meanMs: SpanMs): SpanMs {
+  const weight = 2 * meanMs < usualMs ? 0.5 : Math.max(learning, 1 / (baselineWindows + 1));
   return usualMs === 0 ? meanMs : usualMs + (meanMs - usualMs) * weight;
 }
 

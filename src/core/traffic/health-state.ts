@@ -6,14 +6,14 @@ import type { CheckRules } from "../model/traffic/traffic.ts";
 export interface HealthState {
   readonly isHealthy: boolean;
   /** Results in a row that speak against `isHealthy`. */
-  readonly against: number;
+  readonly contraryResults: number;
 }
 
 /** An upstream counts as healthy before its first check, so that an edge serves at once after its start. */
-export const unchecked: HealthState = { isHealthy: true, against: 0 };
+export const unchecked: HealthState = { isHealthy: true, contraryResults: 0 };
 
 /** An instance that joins others gets requests after its first passed check, because DNS may list it before it is ready. */
-export const unproven: HealthState = { isHealthy: false, against: Number.POSITIVE_INFINITY };
+export const unproven: HealthState = { isHealthy: false, contraryResults: Number.POSITIVE_INFINITY };
 
 /** For instances of a service without `checks`. Agents only judge a region as a whole, so edges must find its unhealthy instances. */
 export const instanceChecks: CheckRules = {
@@ -26,10 +26,13 @@ export const instanceChecks: CheckRules = {
 };
 
 export function afterCheck(before: HealthState, passed: boolean, rules: CheckRules): HealthState {
-  if (passed === before.isHealthy) return before.against === 0 ? before : { ...before, against: 0 };
-  const against = before.against + 1;
+  if (passed === before.isHealthy)
+    return before.contraryResults === 0 ? before : { ...before, contraryResults: 0 };
+  const contraryResults = before.contraryResults + 1;
   const needed = before.isHealthy ? rules.unhealthyAfter : rules.healthyAfter;
-  return against < needed ? { ...before, against } : { isHealthy: passed, against: 0 };
+  return contraryResults < needed
+    ? { ...before, contraryResults }
+    : { isHealthy: passed, contraryResults: 0 };
 }
 
 /** `point` in [0, 1): spreads the pauses evenly around `everyMs`, so that edges do not check at the same moment. */

@@ -15,7 +15,7 @@ const failedSessionsMax = 4096;
 const sameLossMs: SpanMs = 1000;
 const failureKeptMs: SpanMs = 60_000;
 
-export class ServiceHabits {
+export class ServiceBaseline {
   /** Whether any request had a session, and whether one had it in `Authorization`, where no cookie can keep it in a region. */
   hasSessions = false;
   hasTokens = false;

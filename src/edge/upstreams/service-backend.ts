@@ -16,7 +16,7 @@ import { Outliers } from "../../core/traffic/failover/outliers.ts";
 import { type SamplingContext, TrafficSampler } from "../../core/traffic/failover/sampler.ts";
 import { RetryCounter } from "../../core/traffic/retry-budget.ts";
 import { compileServiceFinder, type ServiceFinder } from "../../core/traffic/service.ts";
-import { ServiceHabits } from "../../core/traffic/service-habits.ts";
+import { ServiceBaseline } from "../../core/traffic/service-habits.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { mergeRules, type UpstreamRules } from "../../core/traffic/upstream-rules.ts";
 import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/worker-share.ts";
@@ -79,7 +79,7 @@ export class ServiceBackend {
   #upstreams: readonly Upstream[] | null = null;
   /** The value is null if the routing table alone orders the regions. */
   overflow: Overflow | null = null;
-  #habits: ServiceHabits | null = null;
+  #habits: ServiceBaseline | null = null;
 
   constructor(name: string, route: ServiceRoute, context: PickerContext, sampling: SamplingContext) {
     this.#sampling = sampling;
@@ -103,8 +103,8 @@ export class ServiceBackend {
     return this.#sampler;
   }
 
-  get habits(): ServiceHabits {
-    this.#habits ??= new ServiceHabits();
+  get habits(): ServiceBaseline {
+    this.#habits ??= new ServiceBaseline();
     return this.#habits;
   }
 

@@ -6,7 +6,7 @@ import { recordKeys } from "../../core/model/record.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { isLasting, nextAlertStep, withAcknowledgement } from "../../core/review/alert.ts";
+import { hasLastedLongEnough, nextAlertStep, withAcknowledgement } from "../../core/review/alert.ts";
 import type { AlertFacts } from "../../core/review/alert-text.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
 import type { StoredRecord } from "../../ports/store.ts";
@@ -37,7 +37,7 @@ export interface AlertParts {
   /** The channel of each receiver. Without it, no notification is sent. */
   readonly channels?: ReadonlyMap<NotifierName, OpenChannel>;
   /** Creates the links with which receivers acknowledge an alert. */
-  readonly alarmLinks?: AlertLinks;
+  readonly alertLinks?: AlertLinks;
   /** Returns the time since a region's last beacon, or null if unknown. */
   readonly silence?: (region: RegionName) => SpanMs | null;
 }
@@ -46,7 +46,7 @@ interface Options {
   readonly topology: Topology;
   readonly region: RegionName;
   readonly parts: AlertParts;
-  readonly trail: { standing(): AlertFacts["standing"] };
+  readonly recentHistory: { activeConditions(): AlertFacts["activeConditions"] };
   readonly view: () => StatusView;
 }
 
@@ -54,9 +54,12 @@ const writeTimeoutMs = 1_500;
 /** A control store that responds but refuses writes, such as a full one, counts as down after this time. */
 const refusedForMs = 5_000;
 
-export function startAlerts(runtime: Runtime, { topology, region, parts, trail, view }: Options): Alerting {
+export function startAlerts(
+  runtime: Runtime,
+  { topology, region, parts, recentHistory, view }: Options,
+): Alerting {
   const { clock, log, signal } = runtime;
-  const links = parts.alarmLinks;
+  const links = parts.alertLinks;
   const channels = parts.channels ?? new Map<string, OpenChannel>();
   const notifiers = topology.notifiers ?? [];
   const messaged = notifiers.filter(({ name }) => channels.get(name)?.kind === "messenger");
@@ -118,10 +121,10 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
 
   const delivery = createDelivery(runtime, topology, region, channels, note);
 
-  const factsOf = (now: StatusView, active: AlertFacts["standing"]): AlertFacts => ({
+  const factsOf = (now: StatusView, active: AlertFacts["activeConditions"]): AlertFacts => ({
     now: clock.wall(),
     self: region,
-    standing: active,
+    activeConditions: active,
     view: now,
     notifiers: messaged,
     link: consoleLink(now),
@@ -141,7 +144,9 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
     const facts = { ...contact, topology, view: now, alarm: last?.record, now: clock.now(), silenceMs };
     const isSending = isSender(region, facts);
     const wall = clock.wall();
-    const active = trail.standing().filter(({ condition, since }) => isLasting(condition, wall - since));
+    const active = recentHistory
+      .activeConditions()
+      .filter(({ condition, since }) => hasLastedLongEnough(condition, wall - since));
     const isInformed = isSending || (contact.lostAt === null && contact.settledAt <= facts.now);
     firing = isInformed ? active.map(({ condition }) => condition) : [];
     if (!isSending) return;

@@ -75,7 +75,7 @@ export function isSender(self: RegionName, facts: SenderFacts): boolean {
 export function alertsToPost(
   posted: readonly Alert[],
   postedMsAgo: SpanMs,
-  active: AlertFacts["standing"],
+  active: AlertFacts["activeConditions"],
   now: WallMs,
 ): readonly Alert[] | null {
   const alerts = active.map(({ condition, since }) => ({ ...alertJson(condition), since, until: null }));

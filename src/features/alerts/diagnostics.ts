@@ -1,6 +1,6 @@
 /** Adds the open alert and unreachable notifiers to the status. */
 import type { Topology } from "../../core/model/topology.ts";
-import { headView } from "../../core/review/alert-text.ts";
+import { alertSummaryOf } from "../../core/review/alert-text.ts";
 import type { Alerting } from "./controller.ts";
 
 export function alertStatus(notifying: Alerting, topology: Topology) {
@@ -11,7 +11,7 @@ export function alertStatus(notifying: Alerting, topology: Topology) {
         id: alert.id,
         openedAt: alert.openedAt,
         acknowledgedBy: alert.acknowledged?.by ?? null,
-        ...headView(alert),
+        ...alertSummaryOf(alert),
       },
     }),
     ...(unsent.size > 0 && {

@@ -89,7 +89,7 @@ export function createDelivery(
       void send(notifier, notice, record?.told[notifier.name]?.number ?? 0);
   };
 
-  const post = async (view: StatusView, active: AlertFacts["standing"]): Promise<void> => {
+  const post = async (view: StatusView, active: AlertFacts["activeConditions"]): Promise<void> => {
     const before = posted;
     const alerts = alertsToPost(before.alerts, clock.now() - before.at, active, clock.wall());
     if (isPosting || alerts === null) return;

@@ -8,10 +8,10 @@ export const alertRoutes = {
   acknowledge: {
     ...writeRoute,
     path: "/v1/alarm/acknowledge",
-    gives: null,
+    responseSchema: null,
     summary: "Acknowledge the open alert, so that other operators know that you are handling it",
     needs: ["acknowledge"],
-    takes: actorBodySchema,
+    requestSchema: actorBodySchema,
     answers: {
       204: "accepted",
       409: "there is no open alert, or the acknowledgement could not be saved to the control store",
@@ -20,10 +20,10 @@ export const alertRoutes = {
   tryNotifier: {
     ...writeRoute,
     path: "/v1/notifiers/:id/try",
-    gives: null,
+    responseSchema: null,
     summary: "Send a test notification to a notifier",
     needs: ["acknowledge"],
-    takes: actorBodySchema,
+    requestSchema: actorBodySchema,
     answers: {
       204: "the receiver accepted the notification",
       404: "no such notifier",

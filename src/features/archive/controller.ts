@@ -29,7 +29,7 @@ import {
   isOurTurn,
   reportOn,
   type Source,
-  shouldRelieve,
+  shouldTakeOverTurn,
   sourceIn,
 } from "./decisions/turn.ts";
 import { viewArchive } from "./diagnostics.ts";
@@ -43,7 +43,7 @@ const keepEveryMs: SpanMs = 5000;
 export interface ArchiveParts {
   readonly members: ReadonlyMap<string, { readonly database: { readonly wal?: MemberWal } }>;
   /** Opens an archive destination. If omitted, this agent archives nothing. */
-  readonly openPlace?: (place: ArchiveDestination, store: string, keyFile?: string) => Objects;
+  readonly openDestination?: (place: ArchiveDestination, store: string, keyFile?: string) => Objects;
   readonly runArchiveTask?: RunArchiveTask;
 }
 
@@ -51,7 +51,7 @@ interface Options {
   readonly region: RegionName;
   readonly parts: ArchiveParts;
   /** Whether the agent of that region is alive. */
-  readonly wasHeard: (state: AgentState, region: RegionName) => boolean;
+  readonly isAgentAlive: (state: AgentState, region: RegionName) => boolean;
   readonly state: () => AgentState;
 }
 
@@ -63,8 +63,8 @@ export interface Archiving {
   requestBackup(targets: BackupTargets, signal: AbortSignal): Promise<string | null>;
 }
 
-export function startArchiving(runtime: Runtime, { region, parts, state, wasHeard }: Options): Archiving {
-  const { members, openPlace, runArchiveTask } = parts;
+export function startArchiving(runtime: Runtime, { region, parts, state, isAgentAlive }: Options): Archiving {
+  const { members, openDestination, runArchiveTask } = parts;
   const { clock, log } = runtime;
   const { dataStores } = state().topology;
   const prefix = recordKeys.archive("", "").slice(0, -1);
@@ -94,13 +94,13 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
     const shipping = createShipping(runtime, destination);
     const upkeep = runArchiveTask && createTaskRunner(runtime, destination, own, runArchiveTask, restoreTest);
     const relieves = (record: ArchiveRecord, source: Source) =>
-      shouldRelieve({
+      shouldTakeOverTurn({
         record,
         source,
         streamedFrom: (streamed.get(dataStore.name) ?? source).end,
         own: reportOn(state(), dataStore, region),
         holder: reportOn(state(), dataStore, record.by),
-        gaveMs: shipping.gaveMs(),
+        sinceYieldMs: shipping.sinceYieldMs(),
       });
     const loop = runtime.every(`archiving ${dataStore.name} in ${place.name}`, shipEveryMs, async () => {
       // Its backup has failed, or this agent was restarted.
@@ -115,7 +115,11 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
       const now = clock.now();
       const turn = { self: region, record, isPrimary: source.isPrimary, unchangedMs: now - seenAt };
       const hasTurn =
-        isOurTurn({ ...turn, isAlive: isAlive(state(), record?.by, now), gaveMs: shipping.gaveMs() }) ||
+        isOurTurn({
+          ...turn,
+          isAlive: isAlive(state(), record?.by, now),
+          sinceYieldMs: shipping.sinceYieldMs(),
+        }) ||
         (record !== null && relieves(record, source) && (await shipping.canReach()));
       if (!hasTurn) return;
       const claim = claimOf(record, region, place);
@@ -134,8 +138,8 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
 
   for (const dataStore of dataStores)
     for (const place of dataStore.archive?.places ?? [])
-      if (openPlace && (place.to.kind === "s3" || hostOf(place.to) === region))
-        startPlace(dataStore, place, openPlace(place, dataStore.name, dataStore.archive?.keyFile));
+      if (openDestination && (place.to.kind === "s3" || hostOf(place.to) === region))
+        startPlace(dataStore, place, openDestination(place, dataStore.name, dataStore.archive?.keyFile));
 
   /** ARCHIVESLOT-1. WAL that no destination needs, or ever needed, is released once. */
   const keep = async () => {
@@ -178,7 +182,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
             clock.now() - (seen.get(recordKeys.archive(dataStore.name, place.name))?.seenAt ?? startedAt),
           isSupported: allAgentsSupport(state(), "archives"),
           keptBytes: kept.get(dataStore.name) ?? 0,
-          isHeard: (other) => other === region || wasHeard(state(), other),
+          isHeard: (other) => other === region || isAgentAlive(state(), other),
         }),
       ),
     );

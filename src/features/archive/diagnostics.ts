@@ -36,7 +36,7 @@ export function viewArchive(
   const because = !facts.isSupported
     ? "archiving starts when the agents of all regions have a version that supports archives"
     : record?.problem || (standsMs < stillMs && isReached ? "" : whyLate);
-  const problem = because === "" ? "" : tellStill(because, behindMs, facts.keptBytes);
+  const problem = because === "" ? "" : describeStall(because, behindMs, facts.keptBytes);
   const retained = retainedFrom(record ?? null, archive ? facts.now - archive.keepMs : 0);
   // A base backup can be restored only with the WAL that was written while it ran.
   const from = record?.backlogBytes && (completeAt ?? 0) < (retained ?? 0) ? null : retained;
@@ -87,7 +87,7 @@ function whyUnwritten(to: ArchiveDestination["to"]): string {
     : "the archive is written only while an agent runs whose member is primary or streaming";
 }
 
-function tellStill(because: string, behindMs: SpanMs | null, keptBytes: number): string {
+function describeStall(because: string, behindMs: SpanMs | null, keptBytes: number): string {
   const loss =
     behindMs === null
       ? "nothing can be restored from it yet"

@@ -123,7 +123,7 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     }
   };
 
-  return { ship, fail, canReach, gaveMs: () => (gaveAt === null ? null : clock.now() - gaveAt) };
+  return { ship, fail, canReach, sinceYieldMs: () => (gaveAt === null ? null : clock.now() - gaveAt) };
 }
 
 /**

@@ -8,10 +8,10 @@ export const archiveRoutes = {
   requestBackup: {
     ...writeRoute,
     path: "/v1/backups",
-    gives: null,
+    responseSchema: null,
     summary: "Request a base backup in archive destinations; the status shows when it is complete",
     needs: ["back-up"],
-    takes: z.strictObject({ dataStore: name, place: name, by }),
+    requestSchema: z.strictObject({ dataStore: name, place: name, by }),
     answers: {
       204: "accepted",
       409: "a destination is unknown or has no archive yet, an agent is too old, or the request could not be saved",

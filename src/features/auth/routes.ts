@@ -145,7 +145,7 @@ export const authRoutes = {
     ...readRoute,
     path: "/v1/me",
     summary: "The authenticated user and that user's permissions",
-    gives: z.looseObject({
+    responseSchema: z.looseObject({
       name: text,
       how: text,
       ...grant,
@@ -158,7 +158,7 @@ export const authRoutes = {
     ...readRoute,
     path: "/v1/people",
     summary: "Accounts and their roles, without token values",
-    gives: z.looseObject({
+    responseSchema: z.looseObject({
       number: z.int(),
       accounts: z.array(
         z.looseObject({
@@ -189,8 +189,8 @@ export const authRoutes = {
     path: "/v1/people",
     summary: "Add and remove users, tokens and the identity provider",
     needs: ["manage-people", "change-trust"],
-    takes: usersBodySchema,
-    gives: z.looseObject({ number: z.int(), token: text.nullable().describe("shown once") }),
+    requestSchema: usersBodySchema,
+    responseSchema: z.looseObject({ number: z.int(), token: text.nullable().describe("shown once") }),
     answers: {
       200: "done",
       409: "no such account or token, or an agent of a version that has no user accounts",
@@ -204,7 +204,7 @@ export const authRoutes = {
     path: "/v1/login",
     summary: "The identity provider at which users log in",
     needs: [],
-    gives: z.looseObject({
+    responseSchema: z.looseObject({
       provider: z.looseObject({ issuer: text, clientId: text, hasSecret: z.boolean() }).nullable(),
     }),
     answers: { 200: "the identity provider; null: there is none" },
@@ -214,8 +214,8 @@ export const authRoutes = {
     path: "/v1/login",
     summary: "Exchange an identity token for a session of twelve hours",
     needs: [],
-    takes: loginBodySchema,
-    gives: sessionResponse,
+    requestSchema: loginBodySchema,
+    responseSchema: sessionResponse,
     answers: {
       200: "a session",
       401: "the token is not accepted, or gives no role",
@@ -227,8 +227,8 @@ export const authRoutes = {
     path: "/v1/login/begin",
     summary: "Begin a login in a browser, for the console of this agent",
     needs: [],
-    takes: null,
-    gives: z.looseObject({
+    requestSchema: null,
+    responseSchema: z.looseObject({
       url: text.describe("URL of the identity provider to which the browser is redirected"),
     }),
     answers: {
@@ -243,8 +243,8 @@ export const authRoutes = {
     path: "/v1/login/end",
     summary: "Complete a browser login: the session is returned in an HttpOnly cookie",
     needs: [],
-    takes: endLoginBodySchema,
-    gives: z.looseObject({ name: text, ...grant, until: timestamp }),
+    requestSchema: endLoginBodySchema,
+    responseSchema: z.looseObject({ name: text, ...grant, until: timestamp }),
     answers: {
       200: "the authenticated user",
       401: "the identity provider refuses, or gives no role",
@@ -258,8 +258,8 @@ export const authRoutes = {
     path: "/v1/logout",
     summary: "Log a browser out",
     needs: [],
-    takes: null,
-    gives: null,
+    requestSchema: null,
+    responseSchema: null,
     answers: { 204: "forgotten" },
   },
   confirm: {
@@ -267,8 +267,8 @@ export const authRoutes = {
     path: "/v1/proposals/:id",
     summary: "Confirm another user's action, which then runs",
     needs: ["confirm"],
-    takes: null,
-    gives: null,
+    requestSchema: null,
+    responseSchema: null,
     answers: {
       200: "the response of the action",
       403: "a different user must confirm the action",
@@ -280,8 +280,8 @@ export const authRoutes = {
     path: "/v1/break-glass",
     summary: "Open an emergency access as an admin, with the shared token of a host; the status shows it",
     needs: ["break-glass"],
-    takes: breakGlassBodySchema,
-    gives: sessionResponse.partial(),
+    requestSchema: breakGlassBodySchema,
+    responseSchema: sessionResponse.partial(),
     answers: {
       200: "a session, or nothing if emergency access was revoked",
       422: "the reason is missing, or the duration is too long",
@@ -292,8 +292,11 @@ export const authRoutes = {
     path: "/v1/evidence",
     summary: "Sign the digests of the files for an auditor, if the included audit log matches this region's",
     needs: ["review"],
-    takes: evidenceBodySchema,
-    gives: z.looseObject({ publicKey: text.describe("PEM"), signature: text.describe("Ed25519, base64") }),
+    requestSchema: evidenceBodySchema,
+    responseSchema: z.looseObject({
+      publicKey: text.describe("PEM"),
+      signature: text.describe("Ed25519, base64"),
+    }),
     answers: { 200: "the signature", 409: "the audit log does not match", 422: "no digests" },
   },
   audit: {
@@ -314,7 +317,7 @@ export const authRoutes = {
         schema: { type: "integer", minimum: 1, maximum: 1000, default: 1000 },
       },
     ],
-    gives: z.looseObject({
+    responseSchema: z.looseObject({
       region: text,
       end: z.int().describe("number of the newest entry that the agent has written to its file").optional(),
       lines: z.array(text).describe("audit entries as JSON, exactly as stored in the agent's file"),

@@ -38,7 +38,7 @@ import { createDrillRecords } from "./record.ts";
 export interface LiveDrills {
   /** The newest first. */
   all(): readonly FaultOrder[];
-  told(): Pick<StatusView, "drill">;
+  statusFields(): Pick<StatusView, "drill">;
   start(body: FaultBody, signal: AbortSignal): Promise<FaultOutcome>;
   stop(by: string, signal: AbortSignal): Promise<FaultOutcome>;
 }
@@ -257,7 +257,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
   runtime.every("the live drill", drillsEveryMs, reconcile);
   return {
     all: () => all(),
-    told() {
+    statusFields() {
       const drill = running();
       if (!drill) return {};
       const { id, fault, by, why, at } = drill;

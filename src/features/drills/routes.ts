@@ -63,17 +63,17 @@ export const faultRoutes = {
   faults: {
     ...readRoute,
     path: "/v1/faults",
-    gives: z.array(faultResponse),
+    responseSchema: z.array(faultResponse),
     summary: "Live drills, the newest first",
     answers: { 200: "an array of FaultOrders" },
   },
   injectFault: {
     ...writeRoute,
     path: "/v1/faults",
-    gives: faultResponse,
+    responseSchema: faultResponse,
     summary: "Start a live drill: kill a primary, or make the edges of a region fail or delay requests",
     needs: ["inject-fault"],
-    takes: faultBodySchema,
+    requestSchema: faultBodySchema,
     answers: {
       200: "a FaultOrder",
       409: "refused: redundancy is missing, or another change is in progress",
@@ -85,10 +85,10 @@ export const faultRoutes = {
   stopFault: {
     ...writeRoute,
     path: "/v1/faults/stop",
-    gives: faultResponse,
+    responseSchema: faultResponse,
     summary: "Stop the running live drill",
     needs: ["stop-drill"],
-    takes: z.strictObject({ by }),
+    requestSchema: z.strictObject({ by }),
     answers: {
       200: "a FaultOrder",
       409: "no drill is running",

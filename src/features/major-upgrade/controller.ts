@@ -22,7 +22,7 @@ import { parseUpgradeRecord } from "./record.ts";
 
 interface Options {
   readonly state: () => AgentState;
-  readonly tell: (event: AgentEventBody) => void;
+  readonly dispatch: (event: AgentEventBody) => void;
   readonly parts: {
     readonly members: ReadonlyMap<string, { readonly database: Database }>;
     readonly peers: Peers;
@@ -46,7 +46,7 @@ const refusals = {
 
 export function startMajorUpgrades(
   runtime: Runtime,
-  { state, tell, parts, archiving }: Options,
+  { state, dispatch, parts, archiving }: Options,
 ): MajorUpgrades {
   const { clock, log } = runtime;
   const { dataStores } = state().topology;
@@ -78,7 +78,7 @@ export function startMajorUpgrades(
         };
         const order = orderOf(facts);
         if (JSON.stringify(order) !== JSON.stringify(facts.state.dataStores[name]?.cutover ?? null))
-          tell({ kind: "cutover-ordered", dataStore: name, order });
+          dispatch({ kind: "cutover-ordered", dataStore: name, order });
         yield facts;
       }
     },

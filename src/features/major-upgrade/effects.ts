@@ -13,7 +13,7 @@ export async function runStep(
   switch (step) {
     case "check": {
       if (action !== "roll-back" || !kept) return await port.check(to, context);
-      const result = await port.checkKept(kept.incarnations[member] ?? "", context);
+      const result = await port.checkRetainedData(kept.incarnations[member] ?? "", context);
       return { ...result, findings: [...(result.findings ?? []), lossOf(kept)] };
     }
     case "rehearse":

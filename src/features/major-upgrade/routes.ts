@@ -8,18 +8,18 @@ export const majorUpgradeRoutes = {
   majorUpgrades: {
     ...readRoute,
     path: "/v1/major-upgrades",
-    gives: z.array(upgradeRecordSchema),
+    responseSchema: z.array(upgradeRecordSchema),
     summary: "The current or last major upgrade of PostgreSQL for each data store",
     answers: { 200: "an array of UpgradeRecords" },
   },
   upgradeMajor: {
     ...writeRoute,
     path: "/v1/major-upgrades",
-    gives: upgradeRecordSchema,
+    responseSchema: upgradeRecordSchema,
     summary:
       "Check, rehearse, start, cancel or roll back a major upgrade of PostgreSQL, or drop the old data",
     needs: ["upgrade-postgres", "try-upgrade", "roll-back-upgrade"],
-    takes: z.strictObject({
+    requestSchema: z.strictObject({
       id: text.min(1).max(100).describe("requests with the same id start only one run"),
       dataStore: text,
       action: z.enum([...upgradeActions, "cancel"]),
@@ -40,10 +40,10 @@ export const majorUpgradeRoutes = {
   upgradePiece: {
     ...writeRoute,
     path: "/v1/peer/upgrade-piece",
-    gives: z.looseObject({ bytes: text.describe("base64") }),
+    responseSchema: z.looseObject({ bytes: text.describe("base64") }),
     summary: "Another agent reads the files that pg_upgrade has created here",
     needs: ["process"],
-    takes: z.looseObject({ member: text, index: z.int().min(0) }),
+    requestSchema: z.looseObject({ member: text, index: z.int().min(0) }),
     answers: { 200: "a piece", 404: "no such piece", 422: "not a valid request" },
   },
 } as const;

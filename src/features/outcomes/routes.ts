@@ -73,17 +73,17 @@ export const outcomeRoutes = {
   outcomeHistory: {
     ...readRoute,
     path: "/v1/outcomes/:id",
-    gives: z.looseObject({ bucketMs: millis, regions: z.record(text, outcomeBuckets) }),
+    responseSchema: z.looseObject({ bucketMs: millis, regions: z.record(text, outcomeBuckets) }),
     summary: "Users' outcomes in the last hour by entry region, for http-SERVICE or sql-DATASTORE",
     answers: { 200: "an OutcomeHistory", 404: "no such service or data store" },
   },
   outcomeReport: {
     ...writeRoute,
     path: "/v1/peer/outcomes",
-    gives: outcomeReport,
+    responseSchema: outcomeReport,
     summary: "Another agent reads the counters of edges, and the results of synthetic checks",
     needs: ["process"],
-    takes: z.looseObject({ edges: z.array(text) }),
+    requestSchema: z.looseObject({ edges: z.array(text) }),
     answers: { 200: "an OutcomeReport", 422: "not a valid request" },
   },
 } as const;

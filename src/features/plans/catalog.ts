@@ -16,13 +16,13 @@ import type { StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { majorityOf, votingRegions } from "../../core/model/voters.ts";
-import { type IncidentRecord, measured } from "../../core/review/incident.ts";
+import { type IncidentRecord, incidentDurations } from "../../core/review/incident.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { type Expand, expandMaintenance, expandPlan, planNames } from "./decisions/expand.ts";
 import { planMarkdown } from "./decisions/page.ts";
 import type { PlanFacts } from "./decisions/region-plans.ts";
 import { wasAlreadyDone } from "./decisions/run.ts";
-import { pastKey, viewPlan, whyStuck } from "./decisions/view.ts";
+import { durationKeyOf, viewPlan, whyStuck } from "./decisions/view.ts";
 
 export interface PlansOptions {
   readonly topology: Topology;
@@ -30,7 +30,7 @@ export interface PlansOptions {
   /** Saves all plans on the disk of this host, and their pages by name. If undefined, they are not saved. */
   readonly keep: ((view: PlansView, pages: Readonly<Record<string, string>>) => Promise<void>) | undefined;
   readonly incidents: () => Promise<readonly IncidentRecord[]>;
-  readonly shortWithout: (status: StatusView) => NonNullable<PlanFacts["shortWithout"]>;
+  readonly shortageWithout: (status: StatusView) => NonNullable<PlanFacts["shortageWithout"]>;
   readonly view: () => StatusView;
   readonly whyNoDrain: (region: string) => string;
   /** Returns the earlier runs. */
@@ -67,7 +67,7 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
     topology,
     view: status,
     whyNoDrain,
-    shortWithout: options.shortWithout(status),
+    shortageWithout: options.shortageWithout(status),
     // A change of primary is timed best by its own record.
     past: { ...stepTimes(options.runs()), ...past },
   });
@@ -95,7 +95,7 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
     if (epochs !== lastEpochs.epochs) lastEpochs = { epochs, since: clock.now() };
     const isFresh = clock.now() - lastEpochs.since < recordedWithinMs;
     if (!isFresh && clock.now() - pastReadAt < pastEveryMs) return;
-    past = pastTimes(await options.incidents());
+    past = pastDurations(await options.incidents());
     pastReadAt = clock.now();
   };
 
@@ -122,10 +122,10 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
 }
 
 /** Measures the time until clients were served again, not until the last step. */
-export function pastTimes(incidents: readonly IncidentRecord[]): Readonly<Record<string, PastDuration>> {
+export function pastDurations(incidents: readonly IncidentRecord[]): Readonly<Record<string, PastDuration>> {
   const spans: Record<string, SpanMs[]> = {};
   for (const { kind, dataStore, chronicle } of incidents) {
-    const { recoveryMs } = chronicle ? measured(chronicle) : { recoveryMs: null };
+    const { recoveryMs } = chronicle ? incidentDurations(chronicle) : { recoveryMs: null };
     if (recoveryMs === null) continue;
     spans[`${kind}/${dataStore}`] ??= [];
     spans[`${kind}/${dataStore}`]?.push(recoveryMs);
@@ -142,7 +142,7 @@ export function stepTimes(runs: readonly Run[]): Readonly<Record<string, PastDur
       if (step?.state !== "done" || step.endedAt === undefined) continue;
       // The duration of a step that had nothing to do would give a misleading estimate.
       if (wasAlreadyDone(step) || (act.kind === "wait" && act.for.kind !== "served")) continue;
-      const key = pastKey(act);
+      const key = durationKeyOf(act);
       spans[key] = [...(spans[key] ?? []), Math.max(0, step.endedAt - step.at)];
     }
   return Object.fromEntries(Object.entries(spans).map(([name, all]) => [name, pastTimeOf(all)]));

@@ -17,7 +17,7 @@ import { createRunRequests, type RequestParts, type RunRequests } from "./reques
 export interface RunsOptions extends RecordParts, Omit<EffectParts, "clock">, RequestParts {
   readonly region: RegionName;
   readonly boot: string;
-  readonly measurements: Pick<Measurements, "whyNot" | "isHopeless">;
+  readonly measurements: Pick<Measurements, "whyNot" | "isUnattainable">;
   /** Returns the plans that are due to start automatically. */
   readonly due: () => readonly DuePlan[];
 }

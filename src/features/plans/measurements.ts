@@ -32,7 +32,7 @@ export interface Measurements {
    */
   whyNot(condition: Condition, withinMs?: SpanMs): string | null;
   /** Whether a check in the last `withinMs` has shown that the condition will not be met. */
-  isHopeless(condition: Condition, withinMs: SpanMs): boolean;
+  isUnattainable(condition: Condition, withinMs: SpanMs): boolean;
   /** Resolves with an empty string if the query returns a result, expected or not. */
   queryProblem(question: Question): Promise<string>;
 }
@@ -212,7 +212,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
         () => "",
         (error: unknown) => describeNetworkError(error, queryTimeoutMs),
       ),
-    isHopeless(condition, withinMs) {
+    isUnattainable(condition, withinMs) {
       const last = compared.get(JSON.stringify(condition));
       return last !== undefined && last.isWorse && clock.now() - withinMs <= last.at;
     },

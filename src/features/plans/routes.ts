@@ -36,7 +36,7 @@ export const runBodySchema = z.strictObject({
   why,
 });
 
-export const answerBodySchema = z
+export const runResponseBodySchema = z
   .strictObject({
     step: z
       .string()
@@ -136,14 +136,14 @@ export const planRoutes = {
   plans: {
     ...readRoute,
     path: "/v1/plans",
-    gives: plansResponse,
+    responseSchema: plansResponse,
     summary: "The current step-by-step plans for leaving each region and returning to it",
     answers: { 200: "a PlansView" },
   },
   checkPlans: {
     ...readRoute,
     path: "/v1/plans/check",
-    gives: z.looseObject({
+    responseSchema: z.looseObject({
       region: text,
       steps: z.array(
         z.looseObject({
@@ -160,24 +160,24 @@ export const planRoutes = {
   runs: {
     ...readRoute,
     path: "/v1/runs",
-    gives: z.array(runResponse),
+    responseSchema: z.array(runResponse),
     summary: "Current and past runs of plans, the newest first",
     answers: { 200: "an array of RunViews" },
   },
   run: {
     ...readRoute,
     path: "/v1/runs/:id",
-    gives: runResponse,
+    responseSchema: runResponse,
     summary: "The progress of a run, and the decisions that it waits for",
     answers: { 200: "a RunView", 404: "no record has this id" },
   },
   startRun: {
     ...writeRoute,
     path: "/v1/runs",
-    gives: runResponse,
+    responseSchema: runResponse,
     summary: "Start a plan, which the agents of all regions then run",
     needs: ["run-plan", "drain"],
-    takes: runBodySchema,
+    requestSchema: runBodySchema,
     reads: [idempotencyKey("the plan is started")],
     answers: {
       200: "a RunView",
@@ -189,10 +189,10 @@ export const planRoutes = {
   answerRun: {
     ...writeRoute,
     path: "/v1/runs/:id",
-    gives: runResponse,
+    responseSchema: runResponse,
     summary: "Decide on a step that waits for an operator, roll back all steps, or stop the run",
     needs: ["run-plan", "approve-step"],
-    takes: answerBodySchema,
+    requestSchema: runResponseBodySchema,
     answers: {
       200: "a RunView",
       404: "no record has this id",

@@ -24,7 +24,7 @@ export interface ReadOnlyParts {
 
 interface Machine {
   state(): AgentState;
-  tell(event: AgentEventBody): void;
+  dispatch(event: AgentEventBody): void;
 }
 
 export interface ReadOnlyFallback {
@@ -91,7 +91,7 @@ function startFallback(
       const until = usableUntil(watch, store);
       const isWanted = phase !== "normal" && now < until;
       if (isWanted !== (store.isStandbyWanted ?? false)) {
-        machine.tell({ kind: "standby-wanted", dataStore: name, isWanted });
+        machine.dispatch({ kind: "standby-wanted", dataStore: name, isWanted });
         saving.wake();
       }
       const next = phase === "read-only" ? remarkOn(store, until, now) : null;

@@ -31,17 +31,17 @@ import {
   decideRollout,
   problemsOf,
   type RolloutWatch,
-  wantedIn,
+  targetTopologyFor,
   watchedIn,
   watchRollout,
 } from "./decisions/progress.ts";
-import { createTopologyReader, decodeRollout, type TopologyInForce } from "./record.ts";
-import { agentsOf, answerRollout, beginRollout } from "./requests.ts";
+import { type ActiveTopology, createTopologyReader, decodeRollout } from "./record.ts";
+import { agentsOf, beginRollout, respondToRollout } from "./requests.ts";
 
 export interface RolloutOptions {
   readonly region: RegionName;
   readonly state: () => AgentState;
-  readonly inForce: () => TopologyInForce;
+  readonly inForce: () => ActiveTopology;
   readonly seal: RecordSigner;
   /**
    * Compiles a text as if it were this host's file. Returns an error message if it is invalid, and rejects on
@@ -49,14 +49,14 @@ export interface RolloutOptions {
    */
   readonly compile: (text: string) => Promise<Topology | string>;
   /** Switches to another topology. Rejects if the agent keeps the previous one. */
-  readonly change: (next: TopologyInForce) => Promise<void>;
+  readonly change: (next: ActiveTopology) => Promise<void>;
   /** Saves the running topology for the next start. */
   readonly keep: () => void;
   /**
-   * Checks the control store of `next` from this host. Returns an error message, or an empty string if it is
+   * Checks the control store of `next` from this host. Returns an error message, or null if it is
    * usable.
    */
-  readonly whyNoStore: (next: Topology) => Promise<string>;
+  readonly whyNoStore: (next: Topology) => Promise<string | null>;
   /**
    * Describes the running plan steps, whose outcome a switch would lose. Returns an empty string if there are
    * none.
@@ -72,7 +72,7 @@ export interface RolloutOptions {
 export type TopologyOutcome = { readonly kind: "answered"; readonly view: TopologyView } | Refused;
 
 export interface Rollout {
-  hear(record: StoredRecord): void;
+  onRecord(record: StoredRecord): void;
   view(): TopologyView;
   inForce(): ActiveTopologyView;
   change(body: TopologyBody, signal: AbortSignal): Promise<TopologyOutcome>;
@@ -118,7 +118,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
   /** Returns the topology that this agent should switch to now, or null. */
   const adoptable = async ({ record, revision }: ObservedRecord<RolloutRecord>) => {
     const { topology, overrides } = options.inForce();
-    const wanted = wantedIn(record, region, {
+    const wanted = targetTopologyFor(record, region, {
       digest: topology.digest,
       profile: topology.profile.name,
       overrides,
@@ -165,17 +165,17 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     if (record.ended !== null || !options.state().storeLoaded) return null;
     const watchedNames = await watchedBefore(record);
     const agents = agentsOf(options.state(), clock.now());
-    const troubles = problemsOf(agents, record, watchedNames, record.next);
+    const problems = problemsOf(agents, record, watchedNames, record.next);
     // Only agents with the new topology probe the new endpoints, and they discard the results on rollback.
-    for (const target of Object.keys(troubles)) {
+    for (const target of Object.keys(problems)) {
       const detail = options.healthProblems?.().get(target);
-      if (detail !== undefined && watch?.troubles[target] === undefined && !record.known.includes(target))
-        log("warning", `${troubles[target]}: ${detail}`);
+      if (detail !== undefined && watch?.problems[target] === undefined && !record.known.includes(target))
+        log("warning", `${problems[target]}: ${detail}`);
     }
     const step = watchRollout(watch, record, {
       now: clock.now(),
       wall: clock.wall(),
-      troubles,
+      problems,
       agents,
       because: record.regions[record.reached - 1] === region ? problem : "",
     });
@@ -183,7 +183,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     return step.write;
   };
 
-  startController<ControllerFacts<TopologyInForce>, RolloutRecord, TopologyInForce, never>(runtime, {
+  startController<ControllerFacts<ActiveTopology>, RolloutRecord, ActiveTopology, never>(runtime, {
     name: "the rollout of a topology",
     everyMs: 500,
     write: records.write,
@@ -259,7 +259,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
   };
 
   return {
-    hear: records.receive,
+    onRecord: records.receive,
     view,
     inForce,
     async change(body, signal) {
@@ -278,10 +278,10 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
       const next =
         body.act === "apply"
           ? beginRollout(body, topology, current(), { ...options, clock })
-          : answerRollout(body, current(), clock);
+          : respondToRollout(body, current(), clock);
       if ("code" in next) return { kind: "refused", problem: next };
-      const whyNoStore = typeof topology === "string" ? "" : await options.whyNoStore(topology);
-      if (whyNoStore !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", whyNoStore);
+      const whyNoStore = typeof topology === "string" ? null : await options.whyNoStore(topology);
+      if (whyNoStore !== null) return refuse("HOLDFAST_REQUEST_CONFLICT", whyNoStore);
       const { refused } =
         typeof topology === "string" ? { refused: [] } : await newUnmetRequirements(topology);
       if (refused.length > 0) return refuse("HOLDFAST_REQUEST_CONFLICT", refused.join("; "));

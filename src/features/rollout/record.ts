@@ -80,7 +80,7 @@ function signedText({
 }
 
 /** The topology that an agent runs, with its text. */
-export interface TopologyInForce {
+export interface ActiveTopology {
   readonly topology: Topology;
   readonly text: string;
   /** The number of its rollout, or 0 if it comes from this host's file. */
@@ -107,7 +107,7 @@ export function createTopologyReader(options: {
   };
 
   /** Returns the topology, or an error message if this agent cannot use it. */
-  const open = async (stored: StoredTopology): Promise<TopologyInForce | string> => {
+  const open = async (stored: StoredTopology): Promise<ActiveTopology | string> => {
     const { number, digest } = stored;
     try {
       const text = unpackTopology(stored, options.seal);

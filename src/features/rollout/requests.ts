@@ -18,14 +18,14 @@ import type { RecordSigner } from "../../ports/secrets.ts";
 import { problem } from "../../runtime/problem.ts";
 import { inOrder, leaseHoldersOf } from "./decisions/order.ts";
 import { type ObservedAgent, problemsOf, watchedIn } from "./decisions/progress.ts";
-import type { TopologyInForce } from "./record.ts";
+import type { ActiveTopology } from "./record.ts";
 import { packTopology } from "./record.ts";
 
 interface Facts {
   readonly region: RegionName;
   readonly clock: Clock;
   readonly state: () => AgentState;
-  readonly inForce: () => TopologyInForce;
+  readonly inForce: () => ActiveTopology;
   readonly seal: RecordSigner;
 }
 
@@ -130,7 +130,7 @@ function hasInstances({ services }: Topology): boolean {
 }
 
 /** The rollout as a person wants it: confirmed, or taken back. */
-export function answerRollout(
+export function respondToRollout(
   { act, number, by, why }: Extract<TopologyBody, { number: number }>,
   last: RolloutRecord | undefined,
   clock: Clock,

@@ -78,17 +78,17 @@ export const rolloutRoutes = {
   topology: {
     ...readRoute,
     path: "/v1/topology",
-    gives: topologyResponse,
+    responseSchema: topologyResponse,
     summary: "The topology that this region runs, and the last one that was applied",
     answers: { 200: "a TopologyView" },
   },
   changeTopology: {
     ...writeRoute,
     path: "/v1/topology",
-    gives: topologyResponse,
+    responseSchema: topologyResponse,
     summary: "Roll out a topology to all regions, one after the other; confirm it, or roll it back",
     needs: ["apply", "end-apply", "try-apply"],
-    takes: topologyBodySchema,
+    requestSchema: topologyBodySchema,
     answers: {
       200: "a TopologyView: its first region is about to apply it",
       409: "another topology is being rolled out or is in force, or a rule forbids the change",

@@ -52,7 +52,7 @@ interface SecretsParts {
    * Signs the current routing table with the new key, so that the old one can be retired. Resolves with true
    * on success.
    */
-  readonly signTableAgain: (signal: AbortSignal) => Promise<boolean>;
+  readonly renewTableSignature: (signal: AbortSignal) => Promise<boolean>;
 }
 
 const callTimeoutMs = 1500;
@@ -127,7 +127,7 @@ export function startSecrets(
     const signal = clock.timeout(callTimeoutMs);
     const { number } = secrets;
     const edges = await parts.planes.trust(secrets.trust(), signal);
-    const isSigned = !secrets.alsoBefore.includes("signing-key") || (await parts.signTableAgain(signal));
+    const isSigned = !secrets.alsoBefore.includes("signing-key") || (await parts.renewTableSignature(signal));
     const table = isSigned ? [] : ["the routing table still has a signature of the old key"];
     distributed = { number, waitsFor: [...edges, ...table] };
   };
@@ -213,7 +213,7 @@ export function startSecrets(
         syncError === ""
           ? whyOutdated(body.after, number, latestChange)
           : `${region} does not have the latest secrets change: ${syncError}`;
-      if (conflict !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", conflict);
+      if (conflict !== null) return refuse("HOLDFAST_REQUEST_CONFLICT", conflict);
       const isFirst = role !== null && lacksPassword(role, await collectLogins());
       let next: Awaited<ReturnType<typeof secrets.prepareChange>>;
       try {

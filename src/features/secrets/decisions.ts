@@ -238,10 +238,10 @@ export function lacksPassword(role: string, members: readonly MemberLogins[]): b
   return reports.length > 0 && !reports.some((sessions) => Object.hasOwn(sessions, role));
 }
 
-/** Returns a conflict message, or "" if `after` is the latest change. */
-export function whyOutdated(after: number, number: number, last: SecretsRecord | null): string {
+/** Returns a conflict message, or null if `after` is the latest change. */
+export function whyOutdated(after: number, number: number, last: SecretsRecord | null): string | null {
   const what = last ? ` ("${last.did}" by ${last.by})` : "";
-  return after === number ? "" : `the request expects change ${after}, but the latest is ${number}${what}`;
+  return after === number ? null : `the request expects change ${after}, but the latest is ${number}${what}`;
 }
 
 /**

@@ -94,7 +94,7 @@ export const secretsRoutes = {
   secrets: {
     ...readRoute,
     path: "/v1/secrets",
-    gives: secretsResponse,
+    responseSchema: secretsResponse,
     summary:
       "Which secrets this region has, by digest and age; the response contains no secret in clear text",
     needs: ["see-secrets"],
@@ -103,10 +103,10 @@ export const secretsRoutes = {
   changeSecrets: {
     ...writeRoute,
     path: "/v1/secrets",
-    gives: secretsChangeResponse,
+    responseSchema: secretsChangeResponse,
     summary: "Give all regions a new secret, or retire the previous one",
     needs: ["rotate-passwords", "change-trust"],
-    takes: secretsBodySchema,
+    requestSchema: secretsBodySchema,
     answers: {
       200: "done, or there was nothing to do",
       409: "another request has changed the secrets meanwhile, or an agent cannot take part",
@@ -118,10 +118,10 @@ export const secretsRoutes = {
   issueCertificate: {
     ...writeRoute,
     path: "/v1/peer/certificate",
-    gives: z.looseObject({ certificate: text.describe("PEM") }),
+    responseSchema: z.looseObject({ certificate: text.describe("PEM") }),
     summary: "A witness or an edge requests one of its own certificates",
     needs: ["process"],
-    takes: z.strictObject({
+    requestSchema: z.strictObject({
       uri: z.string().max(1000).describe("the identity of the process"),
       publicKey: z.string().max(1000).describe("P-256, PEM"),
       proof: z.string().max(64).describe("HMAC of the other two fields, made with the host's renewal key"),
@@ -131,14 +131,14 @@ export const secretsRoutes = {
   hostSecrets: {
     ...writeRoute,
     path: "/v1/peer/secrets",
-    gives: z.looseObject({
+    responseSchema: z.looseObject({
       number: wholeNumber.describe("number of the last change"),
       files: z.record(text, text).describe("name in the secrets directory -> text"),
       withheld: z.record(text, text).describe("name -> SHA-256, of keys that the caller must not keep"),
     }),
     summary: "Another host's agent requests the secrets of its role, over mutual TLS",
     needs: ["process"],
-    takes: z.strictObject({
+    requestSchema: z.strictObject({
       etcdCertificate: z.string().describe("PEM, to be extended if it is due; may be empty"),
     }),
     answers: { 200: "the secrets", 422: "an invalid body", 503: "another certificate is being issued" },

@@ -18,7 +18,7 @@ export interface HookOptions {
 
 export interface Hook {
   /** Runs the command if it is due, and resolves when it has exited. */
-  look(): Promise<void>;
+  reconcile(): Promise<void>;
   remarks(): readonly MemberDiagnostic[];
 }
 
@@ -28,7 +28,7 @@ export function createHook(options: HookOptions): Hook {
   const { name, commands, clock, log, signal } = options;
   let last = { key: "", failures: 0, retryAt: 0, problem: "" };
   return {
-    async look() {
+    async reconcile() {
       const wanted = options.role();
       if (wanted === null) return;
       const { role, epoch, primary } = wanted;

@@ -26,7 +26,7 @@ export interface SingletonParts {
 export interface HostSingletons {
   readonly supervisors: ReadonlyMap<MemberName, Supervisor>;
   /** The state of a member's singletons and hooks, for the status. */
-  remarksOn(member: MemberName): readonly MemberDiagnostic[];
+  diagnosticsOf(member: MemberName): readonly MemberDiagnostic[];
 }
 
 /** A search of /proc takes some milliseconds. */
@@ -78,11 +78,13 @@ export function startSingletons(
     const hooks = onRoleChange.map((name) => createHook({ ...common, name, commands: host.commands, role }));
     supervisors.set(member.name, supervisor);
     reporters.set(member.name, [supervisor, ...hooks]);
-    runtime.every(`the check of the singletons of ${dataStore}`, superviseEveryMs, () => supervisor.look());
-    for (const hook of hooks) runtime.every(`a hook of ${dataStore}`, hooksEveryMs, () => hook.look());
+    runtime.every(`the check of the singletons of ${dataStore}`, superviseEveryMs, () =>
+      supervisor.reconcile(),
+    );
+    for (const hook of hooks) runtime.every(`a hook of ${dataStore}`, hooksEveryMs, () => hook.reconcile());
   }
   return {
     supervisors,
-    remarksOn: (member) => reporters.get(member)?.flatMap((one) => one.remarks()) ?? [],
+    diagnosticsOf: (member) => reporters.get(member)?.flatMap((one) => one.remarks()) ?? [],
   };
 }

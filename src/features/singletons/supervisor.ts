@@ -23,7 +23,7 @@ export interface SupervisorOptions {
 
 export interface Supervisor {
   /** Reconciles the processes with the desired action. Does not wait for a stop. */
-  look(): Promise<void>;
+  reconcile(): Promise<void>;
   /** Stops all with their timeouts, and rejects if one is left. */
   stop(): Promise<void>;
   /** Kills all at once, and rejects if one is left. */
@@ -89,7 +89,7 @@ export function createSupervisor(options: SupervisorOptions): Supervisor {
     else if (isOrdered(epoch)) fail(name, `could not start: ${because}`);
   };
 
-  const look = async () => {
+  const reconcile = async () => {
     const order = options.order();
     if (allowListAt + allowListEveryMs <= clock.now()) {
       allowListAt = clock.now();
@@ -126,7 +126,7 @@ export function createSupervisor(options: SupervisorOptions): Supervisor {
   };
 
   return {
-    look,
+    reconcile,
     async stop() {
       if (isUnused()) return;
       await Promise.all([...processes.list().keys(), ...stopping.keys()].map((name) => stopOne(name)));

@@ -11,8 +11,8 @@ import type { Service } from "../../core/model/topology.ts";
 import { type DrainOrder, type DrainRecord, drainName } from "../../core/model/traffic/drain.ts";
 import type { AutomaticDrain } from "../../core/model/traffic/traffic-failover.ts";
 import { needs } from "../../core/traffic/drain.ts";
-import type { BrakeFacts } from "../../core/traffic/failover/evacuation.ts";
-import { brakesFromHistory } from "../../core/traffic/failover/history.ts";
+import type { EvacuationLimitFacts } from "../../core/traffic/failover/evacuation.ts";
+import { limitFactsFromHistory } from "../../core/traffic/failover/history.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
 import type { TrafficParts } from "./parts.ts";
 import { type TrafficRecords, writeWithinMs } from "./records.ts";
@@ -76,19 +76,24 @@ export function whyNoEvacuation(
 ): string {
   const service = state.topology.services.find((one) => one.name === name);
   if (!service) return "";
-  const facts = brakeFactsOf(state, { service, region, holdDownMs: 0 }, { all: [], heardAt: 0 }, clock);
+  const facts = evacuationLimitFactsOf(
+    state,
+    { service, region, holdDownMs: 0 },
+    { all: [], heardAt: 0 },
+    clock,
+  );
   return facts.isNeeded ? `some requests to ${name} may be served only in ${region}` : facts.shortage;
 }
 
 /** A move is recorded before its drain, which arrives within this time whatever the clocks say. */
 const drainFollowsMs: SpanMs = 5000;
 
-export function brakeFactsOf(
+export function evacuationLimitFactsOf(
   state: DrainState,
   { service, region, holdDownMs }: { service: Service; region: RegionName; holdDownMs: SpanMs },
   { all: moves, heardAt }: ReturnType<TrafficRecords["moves"]>,
   clock: TrafficParts["clock"],
-): Omit<BrakeFacts, "isSurge"> {
+): Omit<EvacuationLimitFacts, "isSurge"> {
   const drain = { region, service: service.name, percent: 100, number: 0 };
   const decision = decideDrain(state, drain);
   const { regions = {}, services = {} } = state.routing.signed?.table ?? {};
@@ -101,7 +106,7 @@ export function brakeFactsOf(
     isNeeded: needs(service, region, facts),
     shortage: decision.kind === "refuse" ? decision.because : "",
     percentMax: decision.kind === "refuse" ? decision.percentMax : 100,
-    ...brakesFromHistory({
+    ...limitFactsFromHistory({
       service: service.name,
       region,
       serving: service.endpoints.map((endpoint) => endpoint.region).filter(isListed),

@@ -91,7 +91,7 @@ export class Measurements {
   /** Errors during a change of primary are reported as that. */
   #isDatabaseCalm(name: ServiceName): boolean {
     const service = this.#services.get(name);
-    return service !== undefined && totalsOverMs + settleMs <= this.databaseCalmMs(service);
+    return service !== undefined && totalsOverMs + settleMs <= this.databaseStableMs(service);
   }
 
   /** What shows best how a region serves: its own edges, or else all that this agent reads. */
@@ -153,7 +153,7 @@ export class Measurements {
     }
   }
 
-  databaseCalmMs({ dataStores }: Service): SpanMs {
+  databaseStableMs({ dataStores }: Service): SpanMs {
     const since = dataStores.flatMap((name) => this.#stores.get(name)?.calmSince ?? []);
     return this.#parts.clock.now() - Math.max(Number.NEGATIVE_INFINITY, ...since);
   }

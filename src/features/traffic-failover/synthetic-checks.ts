@@ -11,7 +11,7 @@ import { isReadOnlyCheck } from "../../core/model/synthetic-check.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Endpoint, Service, SyntheticCheck } from "../../core/model/topology.ts";
 import type { RequestSample, TrafficFailoverRules } from "../../core/model/traffic/traffic-failover.ts";
-import { compareRegion, toLeave } from "../../core/traffic/failover/compare.ts";
+import { compareRegion, evacuationStrictness } from "../../core/traffic/failover/compare.ts";
 import type { Finding } from "../../core/traffic/failover/evacuation.ts";
 import type { TrafficParts } from "./parts.ts";
 
@@ -117,7 +117,13 @@ export function createSyntheticChecks(
     }
     watch.runs = watch.runs.filter(({ at }) => now - at < Math.min(keptMs, withinMs));
     const samples = watch.runs.map(({ at, sample }) => ({ ...sample, ageMs: now - at }));
-    const found = compareRegion({ samples, region, rules, strictness: toLeave, comparesLatency: false });
+    const found = compareRegion({
+      samples,
+      region,
+      rules,
+      strictness: evacuationStrictness,
+      comparesLatency: false,
+    });
     if (found.kind !== "same") watch.comparesUntil = now + comparesForMs;
     const doPass = found.kind === "same" && 2 * runsMin <= samples.length;
     if (found.kind !== "worse") return { finding: null, doPass };

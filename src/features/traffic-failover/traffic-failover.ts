@@ -23,7 +23,7 @@ import {
 } from "../../core/traffic/failover/evacuation.ts";
 import { ServiceShifts, type Shift } from "../../core/traffic/failover/service-shifts.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { brakeFactsOf, type DrainState, writeDrain } from "./automatic-drains.ts";
+import { type DrainState, evacuationLimitFactsOf, writeDrain } from "./automatic-drains.ts";
 import { createDependencyChecks } from "./dependency-checks.ts";
 import { Measurements } from "./measurements.ts";
 import type { TrafficParts } from "./parts.ts";
@@ -39,10 +39,10 @@ interface Options {
 }
 
 export interface TrafficFailover {
-  look(): Promise<void>;
-  /** `living`: the regions whose reports count. */
-  view(living: readonly RegionName[]): TrafficView;
-  fasterLocally(living: readonly RegionName[]): Measurements["fasterLocally"];
+  reconcile(): Promise<void>;
+  /** `liveRegions`: the regions whose reports count. */
+  view(liveRegions: readonly RegionName[]): TrafficView;
+  fasterLocally(liveRegions: readonly RegionName[]): Measurements["fasterLocally"];
   readonly hasSlowRequest: Measurements["hasSlowRequest"];
 }
 
@@ -83,7 +83,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
   };
 
   const brakesOf = (service: Service, region: RegionName) =>
-    brakeFactsOf(
+    evacuationLimitFactsOf(
       state(),
       { service, region, holdDownMs: rulesOf(service).holdDownMs },
       records.moves(),
@@ -128,23 +128,21 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
         ? probed.journeys.some((one) => one.service === service.name && one.failed > 0)
         : null,
       isEvacuated: shiftOf(service, self)?.automatic.owner === host,
-      withinMs: measurements.databaseCalmMs(service) - settleMs,
+      withinMs: measurements.databaseStableMs(service) - settleMs,
     });
-    const living = others.filter(({ region }) => probed.living.includes(region));
-    const reports = new Map(living.map(({ region }) => [region, reportFrom(region)]));
+    const live = others.filter(({ region }) => probed.liveRegions.includes(region));
+    const reports = new Map(live.map(({ region }) => [region, reportFrom(region)]));
     const needed = dependencies.check(service, probed.dependencies, reports);
     // The link to the primary's region may be the only one that this region has left.
-    const hasWayOut = living.some(
-      ({ region }) => (probed.sees[`${service.name}/${region}`] ?? "up") === "up",
-    );
+    const hasWayOut = live.some(({ region }) => (probed.sees[`${service.name}/${region}`] ?? "up") === "up");
     return combineResults([journeys, needed, ...(hasWayOut ? primaries : [])]);
   };
 
   /** The data stores whose primary this region does not reach. */
-  const checkPrimaries = (living: readonly RegionName[]): Probed["primaries"] => {
+  const checkPrimaries = (liveRegions: readonly RegionName[]): Probed["primaries"] => {
     const { unreached } = measurements;
     const results = [...regionsUsing].map(([store, regions]) => {
-      const others = living.filter((name) => name !== self && regions.has(name));
+      const others = liveRegions.filter((name) => name !== self && regions.has(name));
       const gate = state().routing.signed?.table.stores[store]?.writer?.gate ?? null;
       const reports = new Map(others.map((name) => [name, reportFrom(name)]));
       const result = dependencies.checkPrimary(store, gate, unreached.has(store), reports);
@@ -198,16 +196,16 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     return { ...about, cause: shift.automatic.cause, evidence, brake: "capacity", because };
   };
 
-  const measureShifts = (service: Service, { livingHosts }: Probed) => {
+  const measureShifts = (service: Service, { liveHosts }: Probed) => {
     const shifts = service.endpoints.flatMap(({ region }) => shiftOf(service, region) ?? []);
     if (shifts.length === 0) return void shifted.delete(service.name);
     const known = shifted.get(service.name) ?? new ServiceShifts(service.name);
     shifted.set(service.name, known);
     const traffic = () => measurements.atAllEdges(service.name);
     const others = () =>
-      livingHosts.flatMap((name) => (name === host ? [] : (records.reportOf(name).results ?? [])));
+      liveHosts.flatMap((name) => (name === host ? [] : (records.reportOf(name).results ?? [])));
     known.measure(
-      { shifts, traffic, others, databaseCalmMs: measurements.databaseCalmMs(service) },
+      { shifts, traffic, others, databaseStableMs: measurements.databaseStableMs(service) },
       clock.now(),
     );
   };
@@ -229,7 +227,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
         mode: topology.mode,
         traffic,
         probes,
-        databaseCalmMs: measurements.databaseCalmMs(service),
+        databaseStableMs: measurements.databaseStableMs(service),
         primaryDistanceMs: primaryDistanceMs(service, region),
       };
       const isUp = countsAsUp(service, region, probed);
@@ -241,7 +239,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     return found.filter((one) => one !== null);
   };
 
-  const look = async () => {
+  const reconcile = async () => {
     await measurements.read(signal);
     const view = options.view();
     measurements.noteDataStores(view);
@@ -252,15 +250,15 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     }
     const { journeys = [], dependencies: last = [], regions } = view;
     const sees = hostViews(view).find(({ name }) => name === host)?.sees ?? {};
-    const living = liveRegions(regions);
-    const livingHosts = liveRegions(hostViews(view));
+    const live = liveRegions(regions);
+    const liveHosts = liveRegions(hostViews(view));
     const probed = {
       journeys,
       dependencies: last,
-      living,
-      livingHosts,
+      liveRegions: live,
+      liveHosts,
       sees,
-      primaries: checkPrimaries(living),
+      primaries: checkPrimaries(live),
     };
     const found: BlockedEvacuation[] = [];
     for (const service of topology.services) found.push(...(await consider(service, probed)));
@@ -280,11 +278,11 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
   };
 
   return {
-    look,
+    reconcile,
     hasSlowRequest: (target) => measurements.hasSlowRequest(target),
-    fasterLocally: (living) => living.flatMap((name) => records.reportOf(name).fasterLocally ?? []),
-    view(living) {
-      const others = living.filter((name) => name !== host).map(records.reportOf);
+    fasterLocally: (liveRegions) => liveRegions.flatMap((name) => records.reportOf(name).fasterLocally ?? []),
+    view(liveRegions) {
+      const others = liveRegions.filter((name) => name !== host).map(records.reportOf);
       return {
         clients: measurements.clients,
         succeededMsAgo: measurements.succeededMsAgo,
@@ -314,8 +312,8 @@ function regionsUsingStores({ services }: Topology): ReadonlyMap<StoreName, Read
 interface Probed {
   readonly journeys: readonly SyntheticCheckView[];
   readonly dependencies: readonly DependencyView[];
-  readonly living: readonly RegionName[];
-  readonly livingHosts: readonly HostName[];
+  readonly liveRegions: readonly RegionName[];
+  readonly liveHosts: readonly HostName[];
   readonly sees: Readonly<Record<string, string>>;
   readonly primaries: ReadonlyMap<StoreName, CheckResult>;
 }

@@ -10,7 +10,7 @@ import { type Identity, identityIn } from "./identity.ts";
 import { listsIn, readLists } from "./revocations.ts";
 
 /** Certificates are renewed ten days before they expire. With less than this left, renewal is failing. */
-export const lateMs = 8 * 24 * 3_600_000;
+export const renewalOverdueMs = 8 * 24 * 3_600_000;
 
 /** PEM texts. */
 export interface TrustTexts {

@@ -42,7 +42,7 @@ export interface FoundRoutes {
 interface KeyProbe {
   readonly once: string;
   readonly twice: string;
-  readonly isAnsweredAlike: boolean;
+  readonly hasSameResponse: boolean;
 }
 
 const routesMax = 12;
@@ -106,7 +106,7 @@ export async function findRoutes(
           told: isGood(again) ? again : response,
           words: [first, second],
           needsKey,
-          keyed: { once, twice, isAnsweredAlike: isGood(one) && one.status === other.status },
+          keyed: { once, twice, hasSameResponse: isGood(one) && one.status === other.status },
         });
       }
       last = null;
@@ -130,7 +130,7 @@ export async function findRoutes(
     // A service may store the request along with its idempotency key.
     const [once = 0, twice = 0] = [keyed?.once, keyed?.twice].map((each) => counts.get(each ?? "") ?? 0);
     const isFound = one > 0 && one === other;
-    const keepsKeys = keyed === null || !isFound ? null : keyed.isAnsweredAlike && once > 0 && once === twice;
+    const keepsKeys = keyed === null || !isFound ? null : keyed.hasSameResponse && once > 0 && once === twice;
     const rows = !isFound ? null : keepsKeys === true ? once : one;
     return {
       name: sameRoute.length === 0 ? name : `${name} (${sameRoute.length + 1})`,

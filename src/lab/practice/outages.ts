@@ -16,7 +16,7 @@ export interface PracticeParts {
 }
 
 /** The list is the same for every outage, so that it gives no hint. */
-export const callable = ["the company that runs our DNS", "the data centres", "the deployment team"] as const;
+export const contacts = ["the company that runs our DNS", "the data centres", "the deployment team"] as const;
 
 export interface Outage {
   /** The name of the equivalent lab scenario. */

@@ -8,7 +8,7 @@ import { clientLocationsOf } from "../drill.ts";
 import { type Load, startLoad } from "../load/load.ts";
 import type { Objective } from "../report/report.ts";
 import type { PracticeDns } from "./dns-server.ts";
-import { callable, type Outage } from "./outages.ts";
+import { contacts, type Outage } from "./outages.ts";
 
 /** An operator's action, or its result. */
 export interface PracticeEvent {
@@ -16,7 +16,7 @@ export interface PracticeEvent {
   readonly text: string;
 }
 
-export interface Practised {
+export interface PracticeResult {
   readonly beganAt: number;
   /** Null if the operator gave up. */
   readonly servedAfterMs: SpanMs | null;
@@ -29,7 +29,7 @@ export interface PracticeOptions {
   readonly demo: Demo;
   readonly names: PracticeDns;
   readonly outage: Outage;
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
   /** Calls back with an index into `callable`. */
   readonly onCall: (call: (party: number) => void) => void;
   /** Lists the operator's requests since the given time, from any interface. */
@@ -42,8 +42,8 @@ const baselineMs = 8000;
 /** How long orders must fail to confirm the outage, or succeed to confirm the recovery. */
 const confirmMs = 4000;
 
-export async function practise(options: PracticeOptions): Promise<Practised> {
-  const { demo, names, outage, say, signal } = options;
+export async function practise(options: PracticeOptions): Promise<PracticeResult> {
+  const { demo, names, outage, reportProgress, signal } = options;
   const { world, topology, observer } = demo;
   let loadRuns = 0;
   const startCustomers = (): Load =>
@@ -75,12 +75,12 @@ export async function practise(options: PracticeOptions): Promise<Practised> {
       },
     });
     options.onCall((party) => {
-      events.push({ at: Date.now(), text: `you called ${callable[party]}` });
-      say(`${callable[party]}: "${outage.says[party]}"`);
-      void fixes[party]?.().catch((error: Error) => say(error.message));
+      events.push({ at: Date.now(), text: `you called ${contacts[party]}` });
+      reportProgress(`${contacts[party]}: "${outage.says[party]}"`);
+      void fixes[party]?.().catch((error: Error) => reportProgress(error.message));
     });
     await untilOrders(customers, false, signal);
-    say(outage.symptoms);
+    reportProgress(outage.symptoms);
     const isServed = await untilOrders(customers, true, signal).then(
       () => true,
       () => false,
@@ -111,7 +111,7 @@ async function untilOrders(load: Load, areWanted: boolean, signal: AbortSignal):
 /** The review, for a terminal. */
 export function practiceReview(
   outage: Outage,
-  { beganAt, servedAfterMs, decidedAfterMs, events }: Practised,
+  { beganAt, servedAfterMs, decidedAfterMs, events }: PracticeResult,
 ): string {
   const after = (at: number) => `+${describeSpan(Math.round((at - beganAt) / 1000) * 1000)}`;
   const span = (ms: SpanMs | null) => (ms === null ? "never" : describeSpan(Math.round(ms / 1000) * 1000));
@@ -130,7 +130,11 @@ export function practiceReview(
 const servedWithinMs: SpanMs = 15 * 60_000;
 
 /** Builds the report that `holdfast drill record` accepts. */
-export function practiceReport(outage: Outage, { beganAt, servedAfterMs }: Practised, by: string): object {
+export function practiceReport(
+  outage: Outage,
+  { beganAt, servedAfterMs }: PracticeResult,
+  by: string,
+): object {
   const met = servedAfterMs !== null && servedAfterMs <= servedWithinMs;
   const check: Objective = {
     id: "served",

@@ -39,7 +39,7 @@ import {
   wrapPostgres,
 } from "../net/wall-clock.ts";
 import { Observer } from "../observer.ts";
-import { giveDelays, prepareDirectories, World } from "../world.ts";
+import { prepareDirectories, seedDelayHistory, World } from "../world.ts";
 import { clockFileOf } from "./inject-fault.ts";
 import { claim, directoryPrefix, makeLabsDirectory, stateFileOf } from "./labs.ts";
 import type { Scenario } from "./scenario.ts";
@@ -73,7 +73,7 @@ export interface LabOptions {
   readonly withBackups?: boolean;
   /** The RTO of the service in the topology. */
   readonly rtoMs: number;
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
   /** Lets a benchmark change the topology. */
   readonly compile?: typeof compileLayout;
   readonly signal: AbortSignal;
@@ -94,7 +94,7 @@ export interface Lab {
 
 /** Resolves when everything runs, with redundancy and routes. If that fails, ends and removes everything and rejects. */
 export async function startLab(options: LabOptions): Promise<Lab> {
-  const { say, signal, installed = {} } = options;
+  const { reportProgress, signal, installed = {} } = options;
   makeLabsDirectory();
   const enclosure = currentUserNamespace();
   const slot = enclosure ? takeSlot(claim) : takeSlot();
@@ -147,7 +147,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
     });
     if (installed.withZones) setRoundTrips(roundTripsOf(layout, options.links));
     prepareDirectories(layout);
-    if (options.topology.delays !== undefined) await giveDelays(layout, options.topology.delays);
+    if (options.topology.delays !== undefined) await seedDelayHistory(layout, options.topology.delays);
     const { disks: wanted } = options;
     const disks = layout.regions.flatMap(({ member, dir }) => {
       if (wanted?.of === "regions") return dir;
@@ -170,10 +170,12 @@ export async function startLab(options: LabOptions): Promise<Lab> {
     });
     // Syncs what the lab wrote to the disks, because after a power cut nothing would write it again.
     for (const disk of disks) settle(disk);
-    say(`three regions: ${network.regions.map(({ name, address }) => `${name} ${address}`).join(", ")}`);
+    reportProgress(
+      `three regions: ${network.regions.map(({ name, address }) => `${name} ${address}`).join(", ")}`,
+    );
     await world.start(signal);
     observer = await observePatiently(byAddress(topology, layout), layout.secretsDir, signal);
-    say("all processes run; creating the first primary and its standbys");
+    reportProgress("all processes run; creating the first primary and its standbys");
     await untilRedundant(observer, topology, 300_000, signal);
     await untilBackedUp(topology, AbortSignal.any([signal, AbortSignal.timeout(300_000)]));
     world.publish();

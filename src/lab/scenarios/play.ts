@@ -28,10 +28,10 @@ import { withStatusChecks } from "./status-verdict.ts";
 import { watchStatus } from "./status-watch.ts";
 import { judge, type Verdict } from "./verdict.ts";
 
-export interface PlayOptions {
+export interface ScenarioOptions {
   readonly lab: Lab;
   readonly scenario: Scenario;
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
   readonly signal: AbortSignal;
   /** Whether the faults were drawn, so that they may collide. */
   readonly isRandom?: boolean;
@@ -66,8 +66,8 @@ interface Clients {
   readonly load: Load;
 }
 
-export async function play(options: PlayOptions): Promise<Verdict> {
-  const { lab, scenario, say, signal } = options;
+export async function executeScenario(options: ScenarioOptions): Promise<Verdict> {
+  const { lab, scenario, reportProgress, signal } = options;
   const { observer, topology, world, network } = lab;
   const regionByMember = regionsByMember(topology);
   const parts = {
@@ -91,25 +91,25 @@ export async function play(options: PlayOptions): Promise<Verdict> {
       world,
       observer,
       topology,
-      say,
+      reportProgress,
       signal,
       baselineMs,
       afterMs,
       loads: clients.map(({ load }) => load),
       async inject() {
-        say(await leaders());
+        reportProgress(await leaders());
         const asking = new AbortController();
         const { statusSays } = scenario.expect;
         const said = statusSays === null ? null : askStatus(lab, new RegExp(statusSays, "i"), asking.signal);
         const [loadAverage = 0] = loadavg();
         const faults = await injectAllFaults(scenario.faults, parts, options).finally(() => asking.abort());
         const healedAt = monotonicNow();
-        say(`the faults are over: ${await leaders()}; waiting until every standby streams`);
+        reportProgress(`the faults are over: ${await leaders()}; waiting until every standby streams`);
         await untilRequestsFinished(options);
         return { faults, healedAt, loadAverage, said };
       },
       redundantWithinMs: scenario.expect.wholeWithin + 60_000,
-      onNotRedundant: ({ message }) => say(message),
+      onNotRedundant: ({ message }) => reportProgress(message),
       async finish() {
         const stalls = machine.longest;
         workload?.stop();
@@ -153,7 +153,7 @@ export async function play(options: PlayOptions): Promise<Verdict> {
 }
 
 /** A planned operation can outlast its command, and would then change the primary while the rows are read. */
-function untilRequestsFinished({ lab, scenario, signal }: PlayOptions): Promise<void> {
+function untilRequestsFinished({ lab, scenario, signal }: ScenarioOptions): Promise<void> {
   return lab.observer.until(
     "the planned operations to finish",
     scenario.expect.wholeWithin,
@@ -170,16 +170,19 @@ function logsOf({ world }: Lab): string {
 
 type Parts = Parameters<typeof injectFault>[0];
 
-async function placeEtcdLeader({ scenario, lab, say }: PlayOptions, parts: Parts): Promise<void> {
+async function placeEtcdLeader(
+  { scenario, lab, reportProgress }: ScenarioOptions,
+  parts: Parts,
+): Promise<void> {
   if (scenario.etcdLeader === null) return;
   const to = await regionOf(parts, scenario.etcdLeader);
   if ((await etcdLeader(lab.world.layout)) === to) return;
   await moveEtcdLeader(lab.world.layout, to);
-  say(`the leadership of etcd was moved to ${to}`);
+  reportProgress(`the leadership of etcd was moved to ${to}`);
 }
 
 /** Starts clients in a separate network, which know all edges, and some in each region, which know only the region's edge. */
-function startClients({ lab, scenario }: PlayOptions): Clients[] {
+function startClients({ lab, scenario }: ScenarioOptions): Clients[] {
   const { network, world } = lab;
   const id = randomUUID().slice(0, 8);
   const edges = world.layout.regions.map(({ name, host, ports }) => ({
@@ -229,7 +232,7 @@ function startClients({ lab, scenario }: PlayOptions): Clients[] {
 }
 
 /** Starts sessions through the edges' TCP listeners, which use registers, lists and a bank. Their history is checked for consistency. */
-function startHistory({ lab: { world, network }, scenario }: PlayOptions): RunningWorkload {
+function startHistory({ lab: { world, network }, scenario }: ScenarioOptions): RunningWorkload {
   const run = randomUUID().slice(0, 8);
   return startWorkload(
     {
@@ -250,16 +253,16 @@ function withProblems(verdict: HistoryVerdict, problems: readonly string[]): His
   return { ...verdict, problems: [...verdict.problems, ...problems] };
 }
 
-type Telling = Pick<PlayOptions, "say" | "signal">;
+type Telling = Pick<ScenarioOptions, "reportProgress" | "signal">;
 
 /** Resolves when all faults are over. If one fails, ends the others at once, and rejects after they have ended. */
 export async function injectAllFaults(
   faults: readonly ScenarioFault[],
   parts: Parts,
-  { say, signal }: Telling,
+  { reportProgress, signal }: Telling,
 ): Promise<readonly InjectedFault[]> {
   const failing = new AbortController();
-  const telling = { say, signal: AbortSignal.any([signal, failing.signal]) };
+  const telling = { reportProgress, signal: AbortSignal.any([signal, failing.signal]) };
   const all = faults.map((fault) => breakFor(telling, parts, fault));
   try {
     return await Promise.all(all);
@@ -273,13 +276,13 @@ export async function injectAllFaults(
 
 /** Injects a fault and waits for its end. Undoes it if it does not end by itself. */
 async function breakFor(
-  { say, signal }: Telling,
+  { reportProgress, signal }: Telling,
   parts: Parts,
   fault: ScenarioFault,
 ): Promise<InjectedFault> {
   await sleep(fault.after, undefined, { signal });
   const broken = await injectFault(parts, fault);
-  say(`${fault.fault}: ${broken.text}, for ${fault.for / 1000} s`);
+  reportProgress(`${fault.fault}: ${broken.text}, for ${fault.for / 1000} s`);
   try {
     await sleep(Math.max(0, broken.at + fault.for - monotonicNow()), undefined, { signal });
   } finally {

@@ -10,7 +10,7 @@ import { restoredCopyOf, runRestore } from "../dropped-table.ts";
 import { pause } from "../faults.ts";
 import { readOrders } from "../oracle/rows.ts";
 import type { Objective } from "../report/report.ts";
-import type { PlayOptions } from "../scenarios/play.ts";
+import type { ScenarioOptions } from "../scenarios/play.ts";
 import { objective } from "../scenarios/verdict.ts";
 import { openSession } from "../sql-session.ts";
 import { AcknowledgedOrders } from "./acknowledged-orders.ts";
@@ -27,7 +27,7 @@ export interface SoakReport {
   readonly resources: readonly JudgedSeries[];
 }
 
-interface SoakOptions extends Pick<PlayOptions, "lab" | "say" | "signal"> {
+interface SoakOptions extends Pick<ScenarioOptions, "lab" | "reportProgress" | "signal"> {
   readonly drivers: readonly string[];
   readonly isSynchronous: boolean;
 }
@@ -63,7 +63,7 @@ export class Soak {
   }
 
   async finish(): Promise<void> {
-    const { lab, say, signal, isSynchronous } = this.#options;
+    const { lab, reportProgress, signal, isSynchronous } = this.#options;
     this.#checkGrowth();
     this.#checkProductFailures();
     await this.#sessions.stop(signal);
@@ -76,11 +76,11 @@ export class Soak {
     const copy = restoredCopyOf(lab.world.layout);
     for (const { name } of lab.topology.dataStores[0]?.archive?.places ?? []) {
       try {
-        await runRestore(lab.world.layout, ["--to", "latest", "--from", name], say, signal);
+        await runRestore(lab.world.layout, ["--to", "latest", "--from", name], reportProgress, signal);
         const [, , , port, host] = readFileSync(join(copy, "postmaster.pid"), "utf8").split("\n");
         const address = { host, port: Number(port), user: "holdfast", database: "orders" };
         await this.#compare(`restore-${name}`, address, attempts);
-        await runRestore(lab.world.layout, ["--end"], say, signal);
+        await runRestore(lab.world.layout, ["--end"], reportProgress, signal);
       } finally {
         await terminateServer(copy);
       }
@@ -111,17 +111,17 @@ export class Soak {
           count("unbounded"),
         );
       else if (count("not-judged") === 0)
-        this.#options.say(`the run was too short to judge the growth of ${resource}`);
+        this.#options.reportProgress(`the run was too short to judge the growth of ${resource}`);
     }
   }
 
   #checkProductFailures(): void {
-    const { lab, say } = this.#options;
+    const { lab, reportProgress } = this.#options;
     const crashes = lab.world.processes().flatMap(crashesOf);
-    for (const crash of crashes) say(crash);
+    for (const crash of crashes) reportProgress(crash);
     this.#expectNone("crashes", "crashes of agents, edges and fencers", crashes.length);
     const requests = [...lab.observer.seen.requests.values()];
-    for (const { kind, status, detail } of requests) say(`${kind} ${status}: ${detail}`);
+    for (const { kind, status, detail } of requests) reportProgress(`${kind} ${status}: ${detail}`);
     const label = `kinds of planned operation that never succeeded, in ${requests.length} requests`;
     this.#expectNone("operations", label, kindsThatNeverSucceed(requests).length);
   }
@@ -137,7 +137,7 @@ export class Soak {
       ...history.findings.map(({ because }) => because),
       ...Object.entries(wrong).flatMap(([what, count]) => (count > 0 ? `${count} wrong ${what}` : [])),
     ];
-    for (const finding of findings) this.#options.say(`${name}: ${finding}`);
+    for (const finding of findings) this.#options.reportProgress(`${name}: ${finding}`);
     const label = `${name}: findings in ${attempts.length} driver transactions`;
     this.#expectNone(`${name}-drivers`, label, findings.length);
   }

@@ -8,7 +8,7 @@ import type { ProfileName } from "../../core/model/profile.ts";
 import { nothingAblated } from "../ablation.ts";
 import { type Fault, type FaultKind, fault, forever } from "../fault.ts";
 import { type Micros, seconds } from "../kernel.ts";
-import { nothingPromised, type Plan } from "../plan.ts";
+import { noTimingGuarantees, type Plan } from "../plan.ts";
 import { plainShape, type Shape } from "../shapes.ts";
 
 const shapes: readonly Partial<Shape>[] = [
@@ -80,7 +80,7 @@ export function livenessPlan(seed: number, profile?: ProfileName): Plan {
       );
     }
   return {
-    ...nothingPromised,
+    ...noTimingGuarantees,
     world: {
       seed,
       shape: { ...drawn, ...(profile && { profile }), edges: count, probesPorts: true },

@@ -33,7 +33,7 @@ export function replaceSlowLeaders(world: World, site: Site): void {
   kernel.after(seconds(1) + (successor ? seconds(2) + roundTrips * roundTripTo(leader) : 0), () => {
     if (successor && store.leader === leader && network.both(leader, successor.voter)) {
       kernel.hit("a slow leader of the store was replaced");
-      kernel.tell("part", "store", `${successor.voter} leads the store, at the request of ${region}`);
+      kernel.dispatch("part", "store", `${successor.voter} leads the store, at the request of ${region}`);
       store.leader = successor.voter;
       store.reconsider();
     }

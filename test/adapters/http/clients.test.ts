@@ -206,7 +206,7 @@ test("what is told goes over a connection that is kept, and who is not there is 
   const peers = new PeersClient({ agents, token: "t0" });
   t.after(() => peers.close());
   const signal = AbortSignal.timeout(2000);
-  await peers.keepNear(signal);
+  await peers.keepConnectionsWarm(signal);
   const seal = { basis: 9, position: 110 };
   const report = { ...sealedReport, seal };
   await peers.sendSeal("eu-west", { member: "pg-b", boot: "b-1", beat: 3, report }, signal);
@@ -222,7 +222,7 @@ test("a peer that is silent does not keep a round from its end", { timeout: 5000
   t.after(() => peers.close());
   const limit = new AbortController();
   const { mock } = t.mock.method(AbortSignal, "timeout", () => limit.signal);
-  const round = peers.keepNear(new AbortController().signal);
+  const round = peers.keepConnectionsWarm(new AbortController().signal);
   limit.abort();
   await round;
   assert.deepEqual(mock.calls[0]?.arguments, [2000]);

@@ -390,8 +390,8 @@ test("RESTORE-7: a moment is restored from the history that led then", async () 
   await restoredInPlace(place);
   const found = [];
   for (const at of [2500, 5000, 11_000, 13_000, 16_000]) {
-    const { isLeft, stop } = await planRestore(place, noon + at, within());
-    found.push([at, isLeft, Date.parse(stop.lastCommitAt ?? "") - noon]);
+    const { isAbandoned, stop } = await planRestore(place, noon + at, within());
+    found.push([at, isAbandoned, Date.parse(stop.lastCommitAt ?? "") - noon]);
   }
   assert.deepEqual(found, [
     [2500, false, 2000],

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../src/adapters/system/certificate-authority.ts";
+import { createCa, issueLeaf } from "../../../src/adapters/system/certificate-authority.ts";
 import { HostTrust } from "../../../src/adapters/system/host-trust.ts";
 import { agentOf } from "../../../src/host/trust/identity.ts";
 
@@ -18,7 +18,7 @@ test("a running agent shows the certificate that a client of ACME has renewed", 
   assert.ok(commands);
   const folder = join(root, "trust");
   mkdirSync(folder);
-  const authority = await makeAuthority("orders");
+  const authority = await createCa("orders");
   writeFileSync(join(folder, "authority.pem"), authority.certificate);
   const wish = { identity: agentOf("orders", "eu-west"), hosts: ["west.example"] };
   /** As certbot does: another pair in the same place, and then its hook. */

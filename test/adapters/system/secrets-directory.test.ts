@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { SecretsDirectory } from "../../../src/adapters/adapters.ts";
-import { readAuthority, readTrust, trustDirectoryOf } from "../../../src/adapters/system/trust-directory.ts";
+import { readCa, readTrust, trustDirectoryOf } from "../../../src/adapters/system/trust-directory.ts";
 import type { SecretsRecord } from "../../../src/core/model/secrets.ts";
 import { changeSecrets } from "../../../src/features/secrets/decisions.ts";
 import { certificatesIn } from "../../../src/host/trust/credentials.ts";
@@ -124,8 +124,8 @@ test("the authority comes to the other regions, and the next one is believed bef
     assert.ok(change.kind === "changed");
     await west.apply(change.record);
     await north.apply(change.record);
-    const issuer = readAuthority(trustDirectoryOf(north.directory));
-    assert.deepEqual(issuer, readAuthority(trustDirectoryOf(west.directory)));
+    const issuer = readCa(trustDirectoryOf(north.directory));
+    assert.deepEqual(issuer, readCa(trustDirectoryOf(west.directory)));
     return {
       issuer,
       believed: certificatesIn(readTrust(trustDirectoryOf(north.directory)).authorities ?? ""),

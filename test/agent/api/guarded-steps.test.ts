@@ -31,7 +31,7 @@ test("a guardrail against handing over does not keep people from leaving a regio
       expand,
       runs: () => [],
     });
-    return guard.against(guard.actionsOf(asked, body));
+    return guard.checkGuardrails(guard.actionsOf(asked, body));
   };
   assert.match(judge([])?.because ?? "", /a second user must confirm it/);
   assert.equal(judge(["west"]), null);

@@ -45,7 +45,7 @@ function schemaOf(name: keyof typeof routes): Schema {
 
 function check(name: keyof typeof routes, given: unknown): void {
   const answer: unknown = JSON.parse(JSON.stringify(given));
-  const parsed = routes[name].gives?.safeParse(answer);
+  const parsed = routes[name].responseSchema?.safeParse(answer);
   assert.equal(parsed?.success, true, `${name}: ${parsed?.error?.message}`);
   assert.deepEqual(undescribed(schemaOf(name), answer, name), []);
 }

@@ -10,7 +10,7 @@ test("a shutdown outlasts its time limit while its checkpoint progresses, and is
   let abortedAt = 0;
   const { signal: never } = new AbortController();
   const checkpoints = { progress: () => String(Math.min(now, 120_000)) };
-  const limits = { timeoutMs: 15_000, overtaken: never, stopping: never, checkpoints };
+  const limits = { timeoutMs: 15_000, superseded: never, stopping: never, checkpoints };
   const outcome = withDeadline(
     { ...systemClock, now: () => now },
     { kind: "stop-in-order" },

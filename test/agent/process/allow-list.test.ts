@@ -8,7 +8,7 @@ import { readSandboxPolicy, sandboxFileIn } from "../../../src/adapters/postgres
 import { AllowList, allowListIn } from "../../../src/agent/process/allow-list.ts";
 import {
   deactivatePolicies,
-  inactive,
+  inactivePathOf,
   writeAllowList,
   writeSandboxPolicy,
 } from "../../../src/cli/setup/postgres-policy.ts";
@@ -130,7 +130,10 @@ test("an operator's exceptions remove an obstacle, and survive an undo", () => {
     return writeSandboxPolicy(topologyOf(textWith(`cp %p ${wal}/%f`)), "west", host).length;
   };
   assert.equal(harden(), 1);
-  writeFileSync(inactive(file), JSON.stringify({ ...readSandboxPolicy(inactive(file)), writable: [wal] }));
+  writeFileSync(
+    inactivePathOf(file),
+    JSON.stringify({ ...readSandboxPolicy(inactivePathOf(file)), writable: [wal] }),
+  );
   writeFileSync(allowListIn(home.path), "library pg_cron");
   assert.equal(harden(), 0);
   deactivatePolicies(home.path);

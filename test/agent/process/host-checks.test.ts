@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSy
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../src/adapters/system/certificate-authority.ts";
+import { createCa, issueLeaf } from "../../../src/adapters/system/certificate-authority.ts";
 import { firstStart, setTiming } from "../../../src/agent/process/etcd-settings.ts";
 import { checkEtcdSize } from "../../../src/agent/process/host-checks/etcd-size.ts";
 import { checkExpiry } from "../../../src/agent/process/host-checks/expiry.ts";
@@ -101,7 +101,7 @@ test("a restore to another major version needs consent, and the programs on ever
 
 test("a CA raises an alert before it expires, although its leaf lasts longer; an unused CA does not", async () => {
   const dayMs = 86_400_000;
-  const [unused, authority] = await Promise.all([makeAuthority("old", dayMs), makeAuthority("shop")]);
+  const [unused, authority] = await Promise.all([createCa("old", dayMs), createCa("shop")]);
   const { certificate } = await issueLeaf(authority, {
     identity: agentOf("shop", "west"),
     hosts: [],

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { makeAuthority, revocationList } from "../../../src/adapters/system/certificate-authority.ts";
+import { createCa, revocationList } from "../../../src/adapters/system/certificate-authority.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import {
@@ -72,7 +72,7 @@ test("a list that ends is told of days before, with what to do, and wakes people
   timeout: 60_000,
 }, async (t) => {
   const now = Date.now();
-  const authority = await makeAuthority("orders", now - lifeMs);
+  const authority = await createCa("orders", now - lifeMs);
   const trust = join(root, "trust");
   mkdirSync(trust);
   const state = initialState({ self: "west", boot: "a", topology: threeRegions(), at: 0 });
@@ -116,7 +116,7 @@ test("a list that ends is told of days before, with what to do, and wakes people
       1,
       { transitions: 0, commands: 0 },
       {
-        sights: () => [],
+        views: () => [],
         revocationLists: () => lists,
       },
     );

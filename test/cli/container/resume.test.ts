@@ -43,7 +43,7 @@ async function resumeWith(fault: Fault) {
   };
   const ask = async (question: (client: unknown) => unknown) => await question(client);
   await resume(
-    { connection: { ask } as Connection, host: "a", storeNeeds: async () => "", log: () => undefined },
+    { connection: { ask } as Connection, host: "a", checkQuorum: async () => null, log: () => undefined },
     new AbortController().signal,
   );
   return { primary, failbacks };

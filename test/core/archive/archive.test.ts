@@ -105,7 +105,7 @@ test("the agent that writes goes on, and others take over once it is silent, sta
     unchangedMs: 5000,
     isAlive: true,
     isPrimary: false,
-    gaveMs: null,
+    sinceYieldMs: null,
   };
   assert.equal(isOurTurn({ ...turn, self: "west" }), true);
   assert.equal(isOurTurn(turn), false);
@@ -113,7 +113,7 @@ test("the agent that writes goes on, and others take over once it is silent, sta
   assert.equal(isOurTurn({ ...turn, isAlive: false }), true);
   assert.equal(isOurTurn({ ...turn, isAlive: false, isPrimary: true }), false);
   assert.equal(isOurTurn({ ...turn, isAlive: false, isPrimary: true, unchangedMs: 10_000 }), true);
-  assert.equal(isOurTurn({ ...turn, isAlive: false, gaveMs: 1000 }), false);
+  assert.equal(isOurTurn({ ...turn, isAlive: false, sinceYieldMs: 1000 }), false);
   assert.equal(shouldYieldTurn(60_000, 0), false);
   assert.equal(shouldYieldTurn(60_000, 2), true);
 });

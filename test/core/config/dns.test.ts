@@ -95,7 +95,7 @@ test("a whole name below the domain is doubted, since it would have the domain t
   const text = withZone(['names:\n    "@"', 'names:\n    "www.shop.example.com"']);
   const compiled = compile(text);
   assert.ok(compiled.kind === "valid");
-  const found = compiled.doubts.map(({ message, hint }) => `${message}; ${hint}`);
+  const found = compiled.warnings.map(({ message, hint }) => `${message}; ${hint}`);
   assert.deepEqual(
     found.filter((one) => one.includes("below the domain")),
     [

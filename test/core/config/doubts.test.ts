@@ -20,7 +20,7 @@ const spread = three
 function doubtsOf(text: string) {
   const compiled = compile(text);
   assert.ok(compiled.kind === "valid", JSON.stringify(compiled));
-  return compiled.doubts.map(({ severity, line, message, hint }) => ({ severity, line, message, hint }));
+  return compiled.warnings.map(({ severity, line, message, hint }) => ({ severity, line, message, hint }));
 }
 
 const limit = (prefix: string) =>
@@ -301,8 +301,8 @@ test("edges take the first table of every topology without an error", () => {
     fc.property(topologyArb, (written) => {
       const compiled = compile(writeTopology(written));
       assert.ok(compiled.kind === "valid");
-      const { topology, doubts } = compiled;
-      if (doubts.some(({ severity }) => severity === "error")) return;
+      const { topology, warnings } = compiled;
+      if (warnings.some(({ severity }) => severity === "error")) return;
       if (topology.services.length + topology.dataStores.length === 0) return;
       const facts = { regions: {}, stores: {}, health: {}, modes: {} };
       const request = { topology, facts, previous: null, issuedAt: 0, issuedBy: "r", digest: sha256 };

@@ -140,7 +140,7 @@ test("an order is compiled, written again as it was, and warned of where port 80
   assert.match(String(listener?.acme?.authorityFile), /^\/.*\/root\.crt$/);
   assert.deepEqual(topologyOf(writeTopology(compiled.topology)).edges, compiled.topology.edges);
   assert.ok(
-    compiled.doubts.some(({ message }) =>
+    compiled.warnings.some(({ message }) =>
       /ACME CA connects to port 80, but this edge listens on 8110/.test(message),
     ),
   );

@@ -234,7 +234,7 @@ test("merge keys fill in what a mapping does not say itself", () => {
 test("a number with a point before three digits is doubted, because it may mean thousands", () => {
   const compiled = compile(edit(three, "requestsPerSecond: 3000", "requestsPerSecond: 3.000"));
   assert.equal(compiled.kind, "valid");
-  const [doubt, ...more] = compiled.kind === "valid" ? compiled.doubts : [];
+  const [doubt, ...more] = compiled.kind === "valid" ? compiled.warnings : [];
   assert.deepEqual(more, []);
   assert.deepEqual([doubt?.severity, doubt?.line], ["warning", 91]);
   assert.match(`${doubt?.message}; ${doubt?.hint}`, /^3.000 means 3, .*; write 3000 or 3$/);

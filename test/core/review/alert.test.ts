@@ -16,7 +16,7 @@ import {
   sendWithinMs,
   withAcknowledgement,
 } from "../../../src/core/review/alert.ts";
-import { headlineOf, headOf, headView } from "../../../src/core/review/alert-text.ts";
+import { alertSummaryOf, headlineOf, mostUrgentCondition } from "../../../src/core/review/alert-text.ts";
 import { reviewOf } from "../../../src/core/review/review.ts";
 import { impactMsOf } from "../../../src/core/review/trends.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
@@ -35,7 +35,7 @@ class World {
   view: StatusView = statusView;
   notifiers: readonly Notifier[] = [pager, chat];
   /** How long a condition has stood when it becomes worth a message. */
-  stoodMs = 0;
+  unchangedMs = 0;
   readonly #since = new Map<string, number>();
 
   /** Region of a condition that its loss explains. */
@@ -50,14 +50,14 @@ class World {
       for (const key of this.#since.keys())
         if (!Object.keys(standing).some((one) => known(one) === key)) this.#since.delete(key);
       const conditions = Object.entries(standing).map(([key, urgency]) => {
-        const since = this.#since.get(known(key)) ?? this.now - this.stoodMs;
+        const since = this.#since.get(known(key)) ?? this.now - this.unchangedMs;
         this.#since.set(known(key), since);
         return { condition: alerting(key, urgency, `${key} ${this.says}`, this.within[key]), since };
       });
       const { record, due } = nextAlertStep(this.record, {
         now: this.now,
         self: "west",
-        standing: conditions,
+        activeConditions: conditions,
         view: this.view,
         notifiers: this.notifiers,
         link: "",
@@ -146,7 +146,7 @@ test("a message says what customers notice, and does not count a silent region a
     const facts = {
       now: 9,
       self: "west",
-      standing: [silent, ...others].map((condition) => ({ condition, since: 1 })),
+      activeConditions: [silent, ...others].map((condition) => ({ condition, since: 1 })),
       notifiers: [pager],
       link: "",
     };
@@ -238,7 +238,7 @@ test("a message names the writes that a failover has lost, whatever its receiver
   const { due } = nextAlertStep(null, {
     now: 9,
     self: "east",
-    standing: [{ condition, since: 1 }],
+    activeConditions: [{ condition, since: 1 }],
     notifiers: [pager],
     link: "",
     view: { ...statusView, dataStores: [{ ...store, primary } as unknown as DataStoreView] },
@@ -251,7 +251,7 @@ test("what a lost region brings with it is no new alert, once somebody has taken
   world.tick({ "region-silent/west": "page" }, 5);
   assert.ok(world.record);
   world.record = { ...world.record, acknowledged: { by: "lead", at: world.now } };
-  world.stoodMs = 5_000;
+  world.unchangedMs = 5_000;
   world.tick({ "region-silent/west": "page", "unprotected/orders": "page" }, 70);
   assert.equal(world.record?.acknowledged?.by, "lead");
   assert.equal(world.sent.at(-1)?.alert, undefined);
@@ -261,7 +261,8 @@ test("what a lost region brings with it is no new alert, once somebody has taken
 
 test("an alarm that nobody acknowledges is told again, and one that somebody has is not", () => {
   const world = new World();
-  const hours = (count: number, standing: Parameters<World["tick"]>[0]) => world.tick(standing, 3600 * count);
+  const hours = (count: number, activeConditions: Parameters<World["tick"]>[0]) =>
+    world.tick(activeConditions, 3600 * count);
   hours(5, { "disk/pg-west": "page" });
   assert.deepEqual(world.to("pager"), ["opened", "opened"]);
   assert.match(world.sent.at(-1)?.title ?? "", /^shop: not acknowledged: disk\/pg-west is wrong/);
@@ -287,7 +288,7 @@ test("a lost region with forty services is one line", () => {
       notifiers: [chat],
       link: "",
       view: statusView,
-      standing: conditions.map((condition) => ({ condition, since: 1 })),
+      activeConditions: conditions.map((condition) => ({ condition, since: 1 })),
     }).due[0]?.notice.lines.slice(2);
   assert.deepEqual(linesFor([silent, ...down]), [
     "east is lost: its agent is silent: look (40 more problems result from it)",
@@ -321,7 +322,7 @@ test("what hurts customers is an alarm without notifiers too, and ends", () => {
 test("what began before the first message, and was worth one only afterwards, is told too", () => {
   const world = new World();
   world.tick({ "region-silent/west": "page" });
-  world.stoodMs = 3000;
+  world.unchangedMs = 3000;
   world.tick({ "region-silent/west": "page", "writes-stopped/orders": "page" }, 70);
   assert.deepEqual(world.to("pager"), ["opened", "worse"]);
   assert.match(world.sent.at(-1)?.title ?? "", /writes-stopped\/orders is wrong/);
@@ -380,7 +381,7 @@ test("an alarm is named after what stands, and after the worst of all once it is
   world.tick({ "link/a/b": "look" });
   world.tick({ "writes-stopped/orders": "page", "link/a/b": "look" });
   assert.equal(headline(), "writes-stopped/orders is wrong");
-  assert.equal(headOf(world.record as AlertRecord)?.since, world.now);
+  assert.equal(mostUrgentCondition(world.record as AlertRecord)?.since, world.now);
   world.tick({ "link/a/b": "look" });
   assert.equal(headline(), "link/a/b is wrong");
   world.tick({}, 200);
@@ -429,7 +430,7 @@ test("a disk that has become full is no longer called nearly full, and that wake
   world.tick({ "disk/pg-west": "page" });
   world.says = "is full";
   world.tick({ "disk/pg-west": "page" }, 70);
-  assert.equal(world.record && headView(world.record).text, "disk/pg-west is full");
+  assert.equal(world.record && alertSummaryOf(world.record).text, "disk/pg-west is full");
   // PagerDuty names the alarm by its first title when somebody acknowledges it there.
   assert.equal(world.record?.conditions["disk/pg-west"]?.text, "disk/pg-west is wrong");
   assert.deepEqual(world.to("pager"), ["opened"]);
@@ -563,7 +564,7 @@ test("ALARM-5: an acknowledgement covers writes that had stopped before it, and 
   const silent = { "region-silent/west": "page" } as const;
   world.tick(silent, 5);
   world.record = withAcknowledgement(world.record as AlertRecord, "ana", world.now);
-  world.stoodMs = 3000;
+  world.unchangedMs = 3000;
   world.tick({ ...silent, "writes-stopped/orders": "page" }, 2);
   assert.equal(world.record?.acknowledged?.by, "ana");
 });

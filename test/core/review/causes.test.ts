@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { alertJson } from "../../../src/core/model/diagnostic-json.ts";
 import type { RegionView, ServiceView, StatusView } from "../../../src/core/model/status.ts";
-import { causesOf, gatheredChanges } from "../../../src/core/review/causes.ts";
+import { causesOf, groupChanges } from "../../../src/core/review/causes.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 
@@ -88,7 +88,7 @@ test("a service that the routing table sends nowhere is down, once there is a ta
 test("services that went down together are one change, and others stay as they are", () => {
   const change = (at: number, key: string, kind: "began" | "ended" = "began") =>
     ({ at, kind, key, urgency: "look", text: key }) as const;
-  const found = gatheredChanges([
+  const found = groupChanges([
     change(0, "service-down/a/west"),
     change(5, "primary/orders"),
     change(10, "service-down/b/west"),

@@ -3,17 +3,17 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DemandHour, DemandRecord } from "../../../src/core/model/traffic/demand.ts";
 import {
+  dailyUsageOf,
   type EdgeCounts,
-  extentsOf,
   growthOf,
   isWorthRecording,
   peakDemand,
   peakServed,
   ratesBetween,
-  recorded,
   replicationLoad,
-  steady,
+  sustainedDemand,
   withDemand,
+  withSample,
 } from "../../../src/core/review/demand.ts";
 
 const hourMs = 3_600_000;
@@ -85,7 +85,7 @@ test("the peak and the size of each day are kept for 13 months, and each change 
     ] as const) {
       const at = (day * 24 + hour) * hourMs;
       const runs = { version: "0.3.0", topology: String(Math.floor(day / 200)), since: at - hourMs };
-      record = recorded(
+      record = withSample(
         record,
         runs,
         { at, asked, carried: {}, wrote: {} },
@@ -94,7 +94,7 @@ test("the peak and the size of each day are kept for 13 months, and each change 
     }
   assert.ok(record);
   assert.deepEqual([record.changedAt, record.runs.since], [[4808 * hourMs], 9608 * hourMs]);
-  const extents = extentsOf([record, record]);
+  const extents = dailyUsageOf([record, record]);
   assert.equal(extents.length, 396);
   assert.deepEqual(extents.at(-1), { at: 499 * 24 * hourMs, rps: 998, bytes: 498 });
 });
@@ -107,7 +107,7 @@ test("a burst is no demand, and nothing is counted while regions go or come", ()
     wrote: {},
     ...(away && { away }),
   });
-  const of = (...last: readonly DemandHour[]) => steady(last, last.at(-1) as DemandHour);
+  const of = (...last: readonly DemandHour[]) => sustainedDemand(last, last.at(-1) as DemandHour);
   assert.deepEqual(of(count(20), count(60), count(33)), count(33));
   assert.equal(of(count(33), count(33)).asked, 0);
   assert.deepEqual(of(count(33), count(66, "east"), count(66, "east")).carried, {});
@@ -118,7 +118,7 @@ test("clients of a lost region who come to another edge count once", () => {
   const region = (...counts: readonly (readonly [asked: number, away?: string])[]) =>
     counts.reduce<DemandRecord | null>(
       (known, [asked, away]) =>
-        recorded(
+        withSample(
           known,
           { version: "", topology: "", since: 0 },
           { at: 1, asked, carried: {}, wrote: {}, ...(away && { away }) },
@@ -127,7 +127,7 @@ test("clients of a lost region who come to another edge count once", () => {
       null,
     ) ?? [];
   const records = [region([30], [60, "east"]), region([30], [30, "east"]), region([30])].flat();
-  assert.deepEqual([peakDemand(records, 2), extentsOf(records)[0]?.rps], [90, 90]);
+  assert.deepEqual([peakDemand(records, 2), dailyUsageOf(records)[0]?.rps], [90, 90]);
 });
 
 test("only a busier moment or a new hour is worth a write", () => {

@@ -5,20 +5,20 @@ import { leaseProfiles } from "../../../src/core/model/profile.ts";
 import {
   emptyTimeline,
   type IncidentRecord,
+  incidentDurations,
   isSilence,
-  measured,
+  recoveryWithoutApprovalMs,
   titleOf,
-  unaidedMs,
 } from "../../../src/core/review/incident.ts";
 
 test("a span between marks is null until both are reached", () => {
-  assert.deepEqual(measured(emptyTimeline), {
+  assert.deepEqual(incidentDurations(emptyTimeline), {
     ttdMs: null,
     ttaMs: null,
     writableMs: null,
     recoveryMs: null,
   });
-  assert.deepEqual(measured({ ...emptyTimeline, t0Impact: 0, t1Detected: 900 }), {
+  assert.deepEqual(incidentDurations({ ...emptyTimeline, t0Impact: 0, t1Detected: 900 }), {
     ttdMs: 900,
     ttaMs: null,
     writableMs: null,
@@ -35,7 +35,12 @@ test("recovery counts from the impact, not from its detection", () => {
     t5Writable: 1500,
     t7Validated: 1800,
   };
-  assert.deepEqual(measured(chronicle), { ttdMs: 890, ttaMs: 50, writableMs: 1490, recoveryMs: 1790 });
+  assert.deepEqual(incidentDurations(chronicle), {
+    ttdMs: 890,
+    ttaMs: 50,
+    writableMs: 1490,
+    recoveryMs: 1790,
+  });
 });
 
 test("who leads again after everybody was down has not failed over", () => {
@@ -57,6 +62,6 @@ test("the loss of a region is told from a crash by the lease that had to end, ho
 
 test("the time that a person took to approve is no part of how long a failover takes", () => {
   const chronicle = { ...emptyTimeline, t1Detected: 5000, t2Acknowledged: 24_000, t5Writable: 24_500 };
-  assert.equal(unaidedMs({ chronicle } as IncidentRecord), 24_500);
-  assert.equal(unaidedMs({ chronicle, isApproved: true } as IncidentRecord), 5500);
+  assert.equal(recoveryWithoutApprovalMs({ chronicle } as IncidentRecord), 24_500);
+  assert.equal(recoveryWithoutApprovalMs({ chronicle, isApproved: true } as IncidentRecord), 5500);
 });

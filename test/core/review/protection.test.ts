@@ -3,14 +3,16 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AlertRecord } from "../../../src/core/model/notification.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
-import { isLasting, markedSent, nextAlertStep } from "../../../src/core/review/alert.ts";
+import { hasLastedLongEnough, markedSent, nextAlertStep } from "../../../src/core/review/alert.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { about, led, lost, unprotected, whole } from "./worlds.ts";
 
 /** Returns what the operator has to do, and the codes that page after 30 s. */
 function urgencyOf(change: Partial<StatusView>) {
   const view = { ...whole, ...change };
-  const pages = conditionsOf(view).filter((one) => one.severity === "error" && isLasting(one, 30_000));
+  const pages = conditionsOf(view).filter(
+    (one) => one.severity === "error" && hasLastedLongEnough(one, 30_000),
+  );
   return [about(view).you, ...pages.map(({ code }) => code)];
 }
 
@@ -51,10 +53,17 @@ test("each break-glass access reaches a pager at once, also if it is closed or a
   for (const [index, field] of ["breakGlass", "closedBreakGlass"].entries()) {
     const now = 1000 * (index + 1);
     const view = { ...whole, [field]: [{ id: field, by: "root", why: "login is down", until: 9000 }] };
-    const standing = conditionsOf(view)
-      .filter((one) => isLasting(one, 0))
+    const activeConditions = conditionsOf(view)
+      .filter((one) => hasLastedLongEnough(one, 0))
       .map((condition) => ({ condition, since: now }));
-    const { record, due } = nextAlertStep(alarm, { now, self: "east", standing, view, notifiers, link: "" });
+    const { record, due } = nextAlertStep(alarm, {
+      now,
+      self: "east",
+      activeConditions,
+      view,
+      notifiers,
+      link: "",
+    });
     assert.equal(due.length, 1, field);
     alarm = record && markedSent(record, "pager", index + 1);
   }

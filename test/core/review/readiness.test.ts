@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { readinessResponse } from "../../../src/agent/api/review-routes.ts";
-import { computedFor, outlookWithout } from "../../../src/agent/status/outlook.ts";
+import { estimatesFor, outlookWithout } from "../../../src/agent/status/outlook.ts";
 import { noUsers, type UsersRecord } from "../../../src/core/model/access/users.ts";
 import type { DrillRecord } from "../../../src/core/model/review/drill.ts";
 import type { ReadinessView } from "../../../src/core/model/review/readiness.ts";
@@ -143,7 +143,7 @@ const proven: ReadinessFacts = {
   people: noUsers,
   runs: [],
   planNames: ["scale west", "rebuild"],
-  computed: computedFor(topology),
+  computed: estimatesFor(topology),
   outlook: (lost) => outlookWithout(topology, proven.view, lost),
   incidents: [failover(12, leaseMs + 20, 2810), failover(20, leaseMs, 2790), failover(12.5, 90, 400)],
   drills: [drill("store-loss", 5), drill("names-lost", 5)],

@@ -123,7 +123,7 @@ test("DEGRADE-3: under steady load levels become steady, whatever the estimates 
         taken.slice(from, to).filter((level, at, all) => at > 0 && level !== all[at - 1]).length;
       // One to and fro in the longest calm and the look that finds out.
       assert.ok(
-        changesIn(3600, 7200) <= 2 * Math.ceil(3_600_000 / automaticRules.calmMaxMs),
+        changesIn(3600, 7200) <= 2 * Math.ceil(3_600_000 / automaticRules.cooldownMaxMs),
         `${changesIn(3600, 7200)}`,
       );
       assert.ok(0 < changesIn(0, 3600));

@@ -51,7 +51,7 @@ test("at three times the capacity what matters most is let in, trials or not, an
 test("an overload right from the start, or one that was learnt in a jam, is found out by trials", () => {
   const load = { fromMs: 0, forMs: 60_000, perSecond: 2400, priority: "critical" as const };
   assert.ok(serve(initialLimit, twentyMs, load).longestMs <= 80);
-  const jammed = { ...initialLimit, limit: 512, usualMs: 640, learnt: 100 };
+  const jammed = { ...initialLimit, limit: 512, usualMs: 640, baselineWindows: 100 };
   const after = serve(jammed, twentyMs, load);
   assert.ok(after.longestMs <= 80, `${after.longestMs} ms, usual ${after.limit.usualMs}`);
 });
@@ -90,7 +90,7 @@ test("answers that differ a hundredfold by themselves are no queue", () => {
 });
 
 test("a few milliseconds more are no queue: what is fast and asked by 64 at once is not held back", () => {
-  let limit: ConcurrencyLimit = { ...initialLimit, usualMs: 0.3, learnt: 100 };
+  let limit: ConcurrencyLimit = { ...initialLimit, usualMs: 0.3, baselineWindows: 100 };
   for (let n = 0; n < 20_000; n++)
     limit = afterResponse(limit, { now: n / 20, tookMs: 2, inFlight: 64, dropped: false }, concurrencyRules);
   assert.ok(128 <= limit.limit, `${limit.limit}`);
@@ -107,7 +107,7 @@ test("the limit never leaves its bounds, whatever is answered", () => {
 });
 
 test("when a jam is over, what was usual in it is forgotten", () => {
-  const after = serve({ ...initialLimit, usualMs: 2000, learnt: 100 }, twentyMs, easy);
+  const after = serve({ ...initialLimit, usualMs: 2000, baselineWindows: 100 }, twentyMs, easy);
   assert.ok(after.limit.usualMs < 25, `${after.limit.usualMs}`);
 });
 

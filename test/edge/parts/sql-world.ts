@@ -57,7 +57,7 @@ export class SqlWorld {
     await this.observer.query("grant create on schema public to app");
     await this.observer.query("grant create, temporary on database postgres to app");
     await this.observer.query("create role auditor; grant auditor to app");
-    await this.tellRoles();
+    await this.sendRoleKeys();
     await this.open();
   }
 
@@ -71,7 +71,7 @@ export class SqlWorld {
     };
   }
 
-  async tellRoles(): Promise<void> {
+  async sendRoleKeys(): Promise<void> {
     const terms = await this.terms();
     assert.equal((await this.edge.post("/v1/roles", { dataStore: "orders-db", ...terms })).status, 200);
   }

@@ -64,8 +64,8 @@ class Agents {
         topology,
         region,
         view: () => this.#view(region),
-        trail: {
-          standing: () =>
+        recentHistory: {
+          activeConditions: () =>
             [
               ...[...this.silent].map(([name, since]) => [`region-silent/${name}`, since] as const),
               ...[this.believes.get(region) ?? []].flat().map((key) => [key, 0] as const),

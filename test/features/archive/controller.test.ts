@@ -69,12 +69,12 @@ function agentAt(
     clock: { ...systemClock, now: () => startedAt, wall: () => 5_000_000 },
     log: () => undefined,
     members: new Map([["pg-west", { database: { wal } }]]),
-    openPlace: () => ({ title: "bucket" }),
+    openDestination: () => ({ title: "bucket" }),
     ...more,
   };
   const ending = new AbortController();
   const runtime = timedRuntime(parts as unknown as Ports, ending.signal);
-  const options = { region: "west", parts, state: () => state, wasHeard: wasSeenAlive };
+  const options = { region: "west", parts, state: () => state, isAgentAlive: wasSeenAlive };
   const archiving = startArchiving(runtime, options as unknown as Parameters<typeof startArchiving>[1]);
   return {
     archiving: { ...archiving, hear: runtime.hear },
@@ -196,7 +196,7 @@ function withRounds(t: TestContext, place: object, more: object = {}) {
     return { backups };
   };
   const clock = { ...systemClock, now: () => startedAt, wall: () => wall };
-  const parts = { runArchiveTask, clock, openPlace: () => ({ title: "bucket", ...place }), ...more };
+  const parts = { runArchiveTask, clock, openDestination: () => ({ title: "bucket", ...place }), ...more };
   const agent = agentAt(900, undefined, parts, "");
   t.after(() => {
     t.mock.timers.reset();

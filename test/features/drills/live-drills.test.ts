@@ -105,7 +105,7 @@ test("after the death of its agent the fault expires, and another agent files th
     (await filed()).map(({ outcome, isSimulated, by }) => [outcome, isSimulated, by]),
     [["unproven", false, "ada"]],
   );
-  assert.deepEqual(east.told(), {});
+  assert.deepEqual(east.statusFields(), {});
 });
 
 test("without the control store the fault is removed, and does not resume with it", async (t) => {

@@ -70,7 +70,7 @@ class World {
       marks,
       view: () => ({ ...seen({}), isStoreLost: this.isStoreLost }),
       state,
-      measurements: { whyNot: () => "", isHopeless: () => false },
+      measurements: { whyNot: () => "", isUnattainable: () => false },
       expand: (name: string) => ({ name, region: "west", effects: [], steps: [stop] }),
       note: () => (this.isDiskHung ? new Promise(() => undefined) : Promise.resolve()),
       commands: {

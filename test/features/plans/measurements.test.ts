@@ -168,11 +168,11 @@ test("a new version passes with enough good answers, and is hopeless when it fai
   assert.equal(await good.after(5, sound("west"), answer(good, 0)), "");
   const bad = new World();
   assert.match(String(await bad.after(12, sound("west"), answer(bad, 1))), /requests failed, elsewhere 0 of/);
-  assert.equal(bad.measurements.isHopeless(sound("west"), 12_000), true);
-  assert.equal(good.measurements.isHopeless(sound("west"), 12_000), false);
+  assert.equal(bad.measurements.isUnattainable(sound("west"), 12_000), true);
+  assert.equal(good.measurements.isUnattainable(sound("west"), 12_000), false);
 
   // The same step of the next run, with a version that was mended.
-  assert.equal(bad.measurements.isHopeless(sound("west"), 0), false);
+  assert.equal(bad.measurements.isUnattainable(sound("west"), 0), false);
   const begun = bad.now;
   const look = () => bad.measurements.whyNot(sound("west"), bad.now - begun);
   for (let second = 0; second < 10; second++)
@@ -181,7 +181,7 @@ test("a new version passes with enough good answers, and is hopeless when it fai
       look();
     });
   assert.equal(look(), "");
-  assert.equal(bad.measurements.isHopeless(sound("west"), bad.now - begun), false);
+  assert.equal(bad.measurements.isUnattainable(sound("west"), bad.now - begun), false);
   assert.equal(await good.after(2, sound("central")), null, "the agent of central compares it");
 });
 
@@ -236,16 +236,16 @@ test("of two versions in one region, the new one is compared with the old one, a
     count();
     return {
       told: await world.after(9, sound, count),
-      isHopeless: world.measurements.isHopeless(sound, 10_000),
+      isUnattainable: world.measurements.isUnattainable(sound, 10_000),
     };
   };
-  assert.deepEqual(await runOf(0, 1), { told: "", isHopeless: false });
+  assert.deepEqual(await runOf(0, 1), { told: "", isUnattainable: false });
   const failing = await runOf(5, 1);
   assert.match(String(failing.told), /\d+ of \d+ requests failed, elsewhere 0 of/);
-  assert.equal(failing.isHopeless, true);
+  assert.equal(failing.isUnattainable, true);
   const slow = await runOf(0, 40);
   assert.match(String(slow.told), /\d+ of \d+ responses took longer than 50 ms, compared with/);
-  assert.equal(slow.isHopeless, true);
+  assert.equal(slow.isUnattainable, true);
 });
 
 test("rows are asked of the primary, and customers are counted where they enter", () => {

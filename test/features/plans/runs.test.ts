@@ -134,7 +134,10 @@ class World {
           return { kind: "accepted", record: record as never, repeated: false };
         },
       },
-      measurements: { whyNot: (condition) => unmetReason(condition, view()) ?? "", isHopeless: () => false },
+      measurements: {
+        whyNot: (condition) => unmetReason(condition, view()) ?? "",
+        isUnattainable: () => false,
+      },
       expand: (name) => (name === plan.name ? plan : null),
       whyNoDrain: () => null,
       due: () => this.due,

@@ -69,7 +69,7 @@ function agentOf(
     reads: Object.keys(formats),
     changes: 0,
     isFull: false,
-    whyNoStore: "",
+    whyNoStore: null as string | null,
     lacks: { refused: [] as string[], missing: [] as string[] },
     lacksNow: { refused: [] as string[], missing: [] as string[] },
     settled: [] as string[][],
@@ -137,7 +137,7 @@ function without(from: Topology, member: string): Topology {
 
 test("a member that became the primary meanwhile is not left alone by a topology without it", async () => {
   const { agent, rollout } = agentOf(1, [], null, { phase: "committed", without: "pg-west" });
-  rollout.hear({ key: "topology", value: JSON.stringify({ ...kept, ended: null }), revision: 7 });
+  rollout.onRecord({ key: "topology", value: JSON.stringify({ ...kept, ended: null }), revision: 7 });
   await rollout.look();
   assert.equal(agent.changes, 0);
   assert.match(rollout.view().rollout?.problem ?? "", /pg-west has become the primary .* switchover/);
@@ -175,7 +175,7 @@ test("a topology with a singleton is refused while an agent cannot read it", asy
 
 test("it keeps its topology while the control store is silent, since its successor could not renew a lease", async () => {
   const { agent, rollout } = agentOf(1);
-  rollout.hear({ key: "topology", value: JSON.stringify(kept), revision: 7 });
+  rollout.onRecord({ key: "topology", value: JSON.stringify(kept), revision: 7 });
   agent.clock.at += 60_000;
   await rollout.look();
   assert.equal(agent.changes, 0);
@@ -191,7 +191,7 @@ test("a change that failed is tried again, but not at once", async () => {
     agent.changes++;
     throw new Error("its folder is gone");
   };
-  rollout.hear({ key: "topology", value: JSON.stringify(kept), revision: 7 });
+  rollout.onRecord({ key: "topology", value: JSON.stringify(kept), revision: 7 });
   for (const tries of [1, 1, 2]) {
     await rollout.look();
     assert.equal(agent.changes, tries);
@@ -204,7 +204,7 @@ test("a change that failed is tried again, but not at once", async () => {
 test("a host that had no memory to read a topology reads it again", async () => {
   const { agent, rollout } = agentOf(1);
   agent.isFull = true;
-  rollout.hear({ key: "topology", value: JSON.stringify(kept), revision: 7 });
+  rollout.onRecord({ key: "topology", value: JSON.stringify(kept), revision: 7 });
   await rollout.look();
   assert.match(rollout.view().rollout?.problem ?? "", /cannot be read: no memory is left/);
   agent.isFull = false;
@@ -219,7 +219,7 @@ test("an agent says why it does not take it before the others give up, however l
     agent.clock.at += 7000;
     throw new Error("its folder is gone");
   };
-  rollout.hear({ key: "topology", value: JSON.stringify({ ...kept, ended: null }), revision: 7 });
+  rollout.onRecord({ key: "topology", value: JSON.stringify({ ...kept, ended: null }), revision: 7 });
   while (agent.written.length === 0 && agent.clock.at < beganAt + 60_000) {
     agent.lastStoreWriteAt = agent.clock.at;
     await rollout.look();
@@ -268,7 +268,7 @@ test("a region that was added, and whose host never came, does not prevent the n
 test("only a topology that runs in all regions settles what goes with regions that have left", async () => {
   const settledBy = async (record: RolloutRecord, overrides: number | null) => {
     const { agent, rollout } = agentOf(1, [], overrides);
-    rollout.hear({ key: "topology", value: JSON.stringify(record), revision: 7 });
+    rollout.onRecord({ key: "topology", value: JSON.stringify(record), revision: 7 });
     await rollout.look();
     await rollout.look();
     return agent.settled;

@@ -17,7 +17,7 @@ import {
 } from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { AgentParts } from "../../../src/agent/parts.ts";
-import { signTableAgain } from "../../../src/agent/store/sign-table.ts";
+import { renewTableSignature } from "../../../src/agent/store/sign-table.ts";
 import type { RoutingTable, SignedTable } from "../../../src/core/model/routing.ts";
 import type { SecretsBody } from "../../../src/core/model/secrets.ts";
 import { startSecrets } from "../../../src/features/secrets/controller.ts";
@@ -41,7 +41,7 @@ function keeperOf(name: string, parts: AgentParts) {
   const runtime = manualRuntime(parts);
   const keeper = startSecrets(runtime, threeRegions(), name, {
     ...parts,
-    signTableAgain: (signal) => signTableAgain(parts, signal),
+    renewTableSignature: (signal) => renewTableSignature(parts, signal),
   });
   return { ...keeper, hear: runtime.hear, look: runtime.look };
 }

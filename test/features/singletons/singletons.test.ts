@@ -128,19 +128,19 @@ test("a restarted agent keeps a running singleton, and stops it with one SIGTERM
     `trap 'echo term >>signals; left=3' TERM; echo $HOLDFAST_EPOCH >>starts
      while [ "$left" != 0 ]; do sleep 0.05; left=\${left:+$((left - 1))}; done; echo finished >>signals`,
   );
-  await host.supervise().look();
+  await host.supervise().reconcile();
   await host.until("starts");
   const restarted = host.supervise();
   for (const order of [{ kind: "keep" }, { kind: "run", epoch: 7 }] as const) {
     host.state.order = order;
-    await restarted.look();
+    await restarted.reconcile();
     assert.deepEqual(
       restarted.remarks().map(({ code }) => code),
       ["healthy"],
     );
   }
   host.state.order = { kind: "stop" };
-  await restarted.look();
+  await restarted.reconcile();
   await restarted.stop();
   assert.deepEqual(findSingletons(host.dataDir), []);
   assert.deepEqual([host.lines("starts"), host.lines("signals")], [["7"], ["term", "finished"]]);
@@ -149,7 +149,7 @@ test("a restarted agent keeps a running singleton, and stops it with one SIGTERM
 test("a singleton that ignores SIGTERM is killed after its timeout", async (t) => {
   const host = newHost(t, "trap '' TERM; echo $$ >pids; exec sleep 600");
   const supervisor = host.supervise({ singletons: [{ name: "job", stopTimeoutMs: 50 }] });
-  await supervisor.look();
+  await supervisor.reconcile();
   await host.until("pids");
   await supervisor.stop();
   assert.deepEqual(host.lines("pids").filter(isAlive), []);
@@ -157,20 +157,20 @@ test("a singleton that ignores SIGTERM is killed after its timeout", async (t) =
 
 test("a singleton that the topology no longer lists is stopped", async (t) => {
   const host = newHost(t, "echo $$ >pids; exec sleep 600");
-  await host.supervise().look();
+  await host.supervise().reconcile();
   await host.until("pids");
-  await host.supervise({ singletons: [] }).look();
+  await host.supervise({ singletons: [] }).reconcile();
   await eventually("it stops", 20_000, () => findSingletons(host.dataDir).length === 0);
 });
 
 test("a singleton that exits is reported, and restarts after a pause without its leftovers", async (t) => {
   const host = newHost(t, "sleep 600 9<&- & echo $! >>pids; exit 3");
   const supervisor = host.supervise();
-  await supervisor.look();
+  await supervisor.reconcile();
   await eventually("it exits", 20_000, () => host.processes.list().get("job") === "exited");
-  await supervisor.look();
+  await supervisor.reconcile();
   await supervisor.stop();
-  await supervisor.look();
+  await supervisor.reconcile();
   assert.deepEqual(
     supervisor.remarks().map(({ code }) => code),
     ["failing"],
@@ -178,7 +178,7 @@ test("a singleton that exits is reported, and restarts after a pause without its
   assert.deepEqual(host.lines("pids").map(isAlive), [false]);
   assert.match(readFileSync(host.processes.logFile("job"), "utf8"), /status 3/);
   host.state.now += 500;
-  await supervisor.look();
+  await supervisor.reconcile();
   await host.until("pids", 2);
 });
 
@@ -191,7 +191,7 @@ test("a singleton does not start if a switchover begins while the fencer is aske
         return "";
       },
     })
-    .look();
+    .reconcile();
   await eventually("the process exits", 20_000, () => findSingletons(host.dataDir).length === 0);
   assert.deepEqual(host.lines("starts"), []);
 });
@@ -203,7 +203,7 @@ test("a command that the host does not allow never starts, and a standby reports
   assert.match(await host.processes.start("no-user", {}, async () => ""), /as:/);
   host.state.order = { kind: "stop" };
   const supervisor = host.supervise({ singletons: [{ name: "other", stopTimeoutMs: 0 }] });
-  await supervisor.look();
+  await supervisor.reconcile();
   assert.deepEqual(
     supervisor.remarks().map(({ code, urgency }) => [code, urgency]),
     [["not-allowed", "look"]],
@@ -214,16 +214,16 @@ test("a hook is retried until it succeeds, and then runs only when the role or t
   const host = newHost(t, 'echo "$HOLDFAST_ROLE $HOLDFAST_EPOCH" >>runs; test -e ready');
   let role: HookRole | null = null;
   const hook = createHook({ ...host.common, name: "job", commands: host.commands, role: () => role });
-  await hook.look();
+  await hook.reconcile();
   role = { role: "standby", epoch: 1, primary: null };
-  await hook.look();
-  await hook.look();
+  await hook.reconcile();
+  await hook.reconcile();
   assert.deepEqual([host.lines("runs"), hook.remarks().length], [["standby 1"], 1]);
   writeFileSync(join(host.root, "ready"), "");
   for (const next of [role, role, { ...role, epoch: 2 }, { ...role, role: "primary", epoch: 2 } as const]) {
     role = next;
     host.state.now += 60_000;
-    await hook.look();
+    await hook.reconcile();
   }
   assert.deepEqual(host.lines("runs"), ["standby 1", "standby 1", "standby 2", "primary 2"]);
   assert.deepEqual(hook.remarks(), []);

@@ -168,7 +168,7 @@ async function deployment(fields = "", mode = "auto") {
     async run(rounds: number, everyMs = 1000) {
       for (let round = 0; round < rounds; round++) {
         now += everyMs;
-        await Promise.all(all.map((one) => one.look()));
+        await Promise.all(all.map((one) => one.reconcile()));
         await follow();
       }
     },

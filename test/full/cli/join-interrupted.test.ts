@@ -26,7 +26,7 @@ import {
 import { inviterCertificate } from "../../../src/agent/process/join/inviter-certificate.ts";
 import { startJoinServer } from "../../../src/agent/process/join/join-server.ts";
 import { runInBackground, runningIn, stopRunning } from "../../../src/cli/setup/background.ts";
-import { makeEtcdAuthority } from "../../../src/cli/setup/etcd-certificates.ts";
+import { createEtcdCa } from "../../../src/cli/setup/etcd-certificates.ts";
 import { filesIn } from "../../../src/cli/setup/host.ts";
 import { pinIn } from "../../../src/cli/setup/inviter.ts";
 import { makeSecret, writeToken } from "../../../src/cli/setup/token.ts";
@@ -91,7 +91,7 @@ test("a join that is killed at any step is completed by the next one", {
   assert.ok(topology);
   loadOrMakeSecrets(there.secretsDir);
   await makeTrust(trustDirectoryOf(there.secretsDir), topology.name);
-  await makeEtcdAuthority(there.secretsDir, topology);
+  await createEtcdCa(there.secretsDir, topology);
   const [port = 0] = await findFreePorts(1);
   const address = { host: inviter, port };
   const secret = makeSecret();

@@ -15,7 +15,7 @@ import {
   openCredentials,
   openStore,
   operatorConnector,
-  readAuthority,
+  readCa,
   readToken,
   SecretsDirectory,
   trustDirectoryOf,
@@ -313,7 +313,7 @@ async function assertStoreWritesIgnored(site: Installation) {
 }
 
 async function assertExpiredCertificatesRenewed(site: Installation) {
-  const authority = readAuthority(trustDirectoryOf(site.files("west").secrets));
+  const authority = readCa(trustDirectoryOf(site.files("west").secrets));
   assert.ok(authority);
   const trust = trustDirectoryOf(site.files("north").secrets);
   for (const wanted of certificatesOf(running(site).topology, "north")) {

@@ -6,10 +6,10 @@ import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import {
   checkCertificates,
+  createCa,
   issueLeaf,
   leafFileOf,
-  makeAuthority,
-  readAuthority,
+  readCa,
   trustDirectoryOf,
 } from "../../../src/adapters/adapters.ts";
 import { certificateEndpoints } from "../../../src/cli/process-certificates.ts";
@@ -139,10 +139,10 @@ test("meanwhile no request failed, and no primary changed", { timeout: 60_000 },
 test("at each port a process that shows no good certificate is refused, and told why", {
   timeout: 120_000,
 }, async () => {
-  const authority = readAuthority(trust);
+  const authority = readCa(trust);
   assert.ok(authority);
   const { certificate: believed } = authority;
-  const other = await makeAuthority(topology);
+  const other = await createCa(topology);
   const { regions, members, tokenFile } = demo.state;
   const token = readFileSync(tokenFile, "utf8").trim();
   const { replicator } = JSON.parse(readFileSync(join(dirname(tokenFile), "postgres.json"), "utf8"));
@@ -294,7 +294,7 @@ test("what somebody does to the audit of one region is found from another", { ti
 
 /** Puts a certificate into the folder of all hosts, issued `agoDays` days from now. */
 async function give(identity: Identity, forMs: number, agoDays: number): Promise<void> {
-  const authority = readAuthority(trust) ?? {
+  const authority = readCa(trust) ?? {
     certificate: readFileSync(join(trust, "authority.pem"), "utf8"),
     key: readFileSync(join(folder, "authority.key"), "utf8"),
   };

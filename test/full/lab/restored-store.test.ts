@@ -9,12 +9,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { openStore } from "../../../src/adapters/adapters.ts";
 import { untilRedundant } from "../../../src/lab/drill.ts";
 import { dataStoreName, layOut } from "../../../src/lab/layout.ts";
-import { Observer, type Seen } from "../../../src/lab/observer.ts";
+import { type ObservedState, Observer } from "../../../src/lab/observer.ts";
 import type { World } from "../../../src/lab/world.ts";
 import { eventually } from "../../eventually.ts";
 import { compile, newWorld } from "../../lab/world.ts";
 
-const published = ({ leases }: Seen): readonly string[] =>
+const published = ({ leases }: ObservedState): readonly string[] =>
   leases.get(dataStoreName)?.durable.standbys.map(({ member }) => member) ?? [];
 
 async function end(world: World, region: string): Promise<void> {

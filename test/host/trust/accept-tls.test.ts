@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../src/adapters/system/certificate-authority.ts";
+import { createCa, issueLeaf } from "../../../src/adapters/system/certificate-authority.ts";
 import { TlsAcceptor } from "../../../src/host/trust/accept-tls.ts";
 import { Credentials } from "../../../src/host/trust/credentials.ts";
 import { agentOf } from "../../../src/host/trust/identity.ts";
@@ -11,7 +11,7 @@ import { agentOf } from "../../../src/host/trust/identity.ts";
 test("a client that leaves in the middle of its handshake keeps no connection open", {
   timeout: 30_000,
 }, async () => {
-  const authority = await makeAuthority("orders");
+  const authority = await createCa("orders");
   const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
   const { certificate, key } = await issueLeaf(authority, wish, Date.now());
   const texts = { leaf: key + certificate, authorities: authority.certificate, revoked: "" };

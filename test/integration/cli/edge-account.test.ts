@@ -133,7 +133,7 @@ test("the edge reads no secret, accepts the token, and offers SQL clients TLS th
 test("the edge gets no state folder that contains data or secrets", () => {
   const { topology, edge } = starter("/srv/holdfast");
   const isRefused = (stateDir: string) =>
-    sharingRefusal(topology, { ...edge, stateDir }, ["/etc/holdfast/secrets"]) !== "";
+    sharingRefusal(topology, { ...edge, stateDir }, ["/etc/holdfast/secrets"]) !== null;
   assert.deepEqual([edge.stateDir, "/srv/holdfast/pg", "/srv/holdfast", "/etc"].map(isRefused), [
     false,
     false,

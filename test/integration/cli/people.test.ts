@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { findFreePorts, makeAuthority } from "../../../src/adapters/adapters.ts";
+import { createCa, findFreePorts } from "../../../src/adapters/adapters.ts";
 import { exit } from "../../../src/cli/exit.ts";
 import { spellingOf, withoutNoun } from "../../../src/cli/help/nouns.ts";
 import { type Action, rules } from "../../../src/core/auth/rules.ts";
@@ -251,7 +251,7 @@ const asking: Readonly<Record<string, readonly string[]>> = {
 test("each command that asks agents is judged by the rule that the guide names", async () => {
   await add("vera", "viewer");
   await add("limited", "operator");
-  writeFileSync(join(home, "stolen.pem"), (await makeAuthority("stolen")).certificate);
+  writeFileSync(join(home, "stolen.pem"), (await createCa("stolen")).certificate);
   const text = readFileSync(join(home, "holdfast.yaml"), "utf8");
   writeFileSync(join(home, "next.yaml"), text.replace("leaseProfile: fast", "leaseProfile: balanced"));
   const verdict = { met: true, checks: [], figures: { writeGapMs: 1 }, problems: [] };

@@ -6,9 +6,9 @@ import { before, test } from "node:test";
 import { AdminClient } from "../../../src/adapters/edge/admin-client.ts";
 import { EdgeCertifier, type EdgeTrustBundle } from "../../../src/adapters/edge/edge-certifier.ts";
 import {
-  type Authority,
+  type CertificateAuthority,
+  createCa,
   issueLeaf,
-  makeAuthority,
   revocationList,
 } from "../../../src/adapters/system/certificate-authority.ts";
 import { EdgeCertificate } from "../../../src/edge/edge-certificate.ts";
@@ -18,10 +18,10 @@ import { edgeConfig, folder, startHere, type TestEdge } from "../../edge/parts/e
 import { adminToken, keys, sign } from "../../edge/parts/tables.ts";
 
 const identity: Identity = { topology: "t", region: "west", role: "edge", name: "edge-west" };
-let authority: Authority;
+let authority: CertificateAuthority;
 
 before(async () => {
-  authority = await makeAuthority("t");
+  authority = await createCa("t");
 });
 
 async function leaf(at = Date.now()): Promise<string> {
@@ -62,7 +62,7 @@ test("an edge refuses an older secrets change, and an agent that retries it issu
   );
   await using agent = agentOf(edge);
   assert.equal((await agent.bring({ number: 5 })).because, "");
-  const other = (await makeAuthority("t")).certificate;
+  const other = (await createCa("t")).certificate;
   const older = { number: 4, authorities: authority.certificate + other };
   assert.match((await agent.bring(older)).because, /change 4, .* change 5/);
   const issued = agent.issued();

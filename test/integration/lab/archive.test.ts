@@ -53,7 +53,7 @@ function demoIn(folder: string | null, signal: AbortSignal, s3: S3Server | null 
     rates: { orders: 20, reads: 5 },
     version: "test",
     signal,
-    say: () => undefined,
+    reportProgress: () => undefined,
     archive: (root) => {
       mkdirSync(join(root, "archive"), { mode: 0o711, recursive: true });
       return {

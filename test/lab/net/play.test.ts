@@ -27,7 +27,7 @@ async function breakBeside(other: ScenarioFault, onBroken: (stop: () => void) =>
   const stop = () => stopping.abort();
   const kill = { fault: "process-kill", at: region.name, process: "agent", after: 0, for: longMs } as const;
   try {
-    const telling = { say: () => onBroken(stop), signal: stopping.signal };
+    const telling = { reportProgress: () => onBroken(stop), signal: stopping.signal };
     await assert.rejects(injectAllFaults([kill, other], parts, telling), because);
     assert.ok(isBack, "the agent was still on its way back");
   } finally {

@@ -2,7 +2,7 @@
 
 import type { AlertRecord } from "../../../src/core/model/notification.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
-import type { Messenger } from "../../../src/ports/messenger.ts";
+import type { NotificationSender } from "../../../src/ports/messenger.ts";
 import { sleep } from "../../../src/runtime/waiting.ts";
 import { baseTopology, type Scenario, type Stage } from "./crash-run.ts";
 import { brokenHost } from "./host-parts.ts";
@@ -20,7 +20,7 @@ export function alerting(stage: Stage): Scenario {
     topology: { ...baseTopology, services, notifiers },
     prefix: recordKeys.alarm,
     effects(agent, life) {
-      const send: Messenger["send"] = async ({ alarm }) => {
+      const send: NotificationSender["send"] = async ({ alarm }) => {
         if (!life.isAlive()) return { kind: "failed", because: "the agent is dead" };
         stage.step(agent);
         await sleep(agent.clock, 300);

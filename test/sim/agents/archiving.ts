@@ -16,7 +16,7 @@ export function archiving(stage: Stage): Scenario {
     topology: { ...baseTopology, dataStores: baseTopology.dataStores.map((one) => ({ ...one, archive })) },
     prefix: key,
     effects: (agent) => ({
-      openPlace: () => ({ title: "bucket", isWriteOnly: async (_signal) => true }) as Objects,
+      openDestination: () => ({ title: "bucket", isWriteOnly: async (_signal) => true }) as Objects,
       wal: {
         async uploadWal({ upTo, end, timeline }) {
           await sleep(agent.clock, 200);

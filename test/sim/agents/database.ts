@@ -74,7 +74,7 @@ export function simulatedDatabase(options: Options): Database {
     freeze: (signal) => operate({ kind: "freeze" }, signal),
     thaw: (signal) => operate({ kind: "thaw" }, signal),
     prepareStop: (signal) => operate({ kind: "prepare-stop" }, signal),
-    stopInOrder: (signal) => operate({ kind: "stop-in-order" }, signal),
+    stopGracefully: (signal) => operate({ kind: "stop-in-order" }, signal),
     end: (signal) => operate({ kind: "end" }, signal),
   };
   return database as Database;

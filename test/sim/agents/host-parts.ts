@@ -148,11 +148,11 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
         }),
       sendSeal: (to, { member, ...told }) =>
         ask(() => {
-          if (world.sites.has(to)) world.tellPeer(region, to, { kind: "seal-told", member, told });
+          if (world.sites.has(to)) world.sendToPeer(region, to, { kind: "seal-told", member, told });
         }),
       readWal: () => Promise.reject(new Error("there is no copy of the WAL")),
       readUpgradePiece: async () => Buffer.alloc(0),
-      keepNear: async () => {},
+      keepConnectionsWarm: async () => {},
       close: async () => {},
     },
   } satisfies Partial<AgentParts>;

@@ -34,7 +34,7 @@ const faults: readonly (readonly [FaultKind, number])[] = [
 ];
 const withWitness = topologyOf({ ...plainShape, witnesses: 1 }).regions;
 const certificates = {
-  sights: () => [{ process: "agent", endsAt: 8e12 }],
+  views: () => [{ process: "agent", endsAt: 8e12 }],
   revocationLists: () => [],
   lag: () => [],
 };
@@ -133,7 +133,7 @@ export function lifecycle(stage: Stage, seed: number, completed: Set<string>): S
       if (chance.below(14) === 0) inflict(...chance.pick(faults));
       if (chance.below(5) !== 0) return;
       const [name, perform] = chance.pick(Object.entries(operations));
-      kernel.tell("part", "operator", `${name}, through ${agent.region}`);
+      kernel.dispatch("part", "operator", `${name}, through ${agent.region}`);
       return perform(agent);
     },
     missing() {

@@ -5,7 +5,7 @@ import type { AgentParts } from "../../../src/agent/parts.ts";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { type Rollout, startRollout } from "../../../src/features/rollout/controller.ts";
-import type { TopologyInForce } from "../../../src/features/rollout/record.ts";
+import type { ActiveTopology } from "../../../src/features/rollout/record.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Database } from "../../../src/ports/database.ts";
 import type { MemberWal } from "../../../src/ports/member-wal.ts";
@@ -32,7 +32,7 @@ export interface Hooks {
     agent: WholeAgent,
     life: Life,
   ): { readonly run?: NonNullable<AgentParts["plans"]>["commands"]["run"] } & Partial<
-    Pick<AgentParts, "runArchiveTask" | "openPlace" | "secrets" | "channels" | "certificates">
+    Pick<AgentParts, "runArchiveTask" | "openDestination" | "secrets" | "channels" | "certificates">
   > & { readonly wal?: MemberWal };
 }
 
@@ -42,7 +42,7 @@ const seal: RecordSigner = {
 };
 
 export class WholeAgent extends Agent {
-  readonly disk: HostDisk & { marks: Readonly<Record<string, number>>; inForce: TopologyInForce };
+  readonly disk: HostDisk & { marks: Readonly<Record<string, number>>; inForce: ActiveTopology };
   /** Those of the current life. */
   running!: RunningAgent;
   rollout!: Rollout;
@@ -88,7 +88,7 @@ export class WholeAgent extends Agent {
     });
     const log: Log = (_level, text, fields) => {
       const line = `${text} ${JSON.stringify(fields ?? {})}`;
-      if (life.isAlive()) kernel.tell("part", `agent ${region}`, line);
+      if (life.isAlive()) kernel.dispatch("part", `agent ${region}`, line);
       // The runtime logs exceptions and goes on, but these are defects.
       if (/is not a function|Cannot read prop/.test(line)) kernel.violate("exception", line);
     };
@@ -133,8 +133,8 @@ export class WholeAgent extends Agent {
         parts,
         onBug: crash("bug"),
         onReplacedStore: crash("replaced store"),
-        onRival: crash("RIVAL-1"),
-        onOther: (record) => rollout.hear(record),
+        onDuplicateAgent: crash("RIVAL-1"),
+        onOther: (record) => rollout.onRecord(record),
         record: (event, commands, state) => {
           if (!life.isAlive()) return;
           world.onTransition(this, this.state ?? state, event, state, commands);
@@ -150,7 +150,7 @@ export class WholeAgent extends Agent {
       keep() {},
       settled() {},
       compile: async (text) => JSON.parse(text) as Topology,
-      whyNoStore: async () => "",
+      whyNoStore: async () => null,
       lacks: async () => ({ refused: [], missing: [] }),
       change: async (next) => {
         hooks.onSwitch?.(this, next.topology);
@@ -169,16 +169,16 @@ export class WholeAgent extends Agent {
     this.process.resume();
   }
 
-  override tell(event: AgentEventBody): void {
+  override dispatch(event: AgentEventBody): void {
     if (event.kind === "seal-told")
-      this.process.deliver(() => this.running.takeSeal({ member: event.member, ...event.told }));
+      this.process.deliver(() => this.running.receiveSeal({ member: event.member, ...event.told }));
     this.#hooks.onWoken();
   }
 
   override ask(...[question, respond]: Parameters<Agent["ask"]>): void {
     this.process.deliver(() => {
       this.#hooks.onWoken();
-      void this.running.answerPeer(question, 1000).then((answer) => {
+      void this.running.respondToPeer(question, 1000).then((answer) => {
         if (answer.kind === "promised") this.#world.onPromised();
         respond(answer.kind === "promised", answer.kind === "refused" ? answer.because : "");
       });

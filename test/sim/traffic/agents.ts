@@ -10,7 +10,7 @@ import {
   decideEvacuation,
   type RegionFacts,
 } from "../../../src/core/traffic/failover/evacuation.ts";
-import { brakesFromHistory, type History } from "../../../src/core/traffic/failover/history.ts";
+import { type History, limitFactsFromHistory } from "../../../src/core/traffic/failover/history.ts";
 import type { TrafficSampler } from "../../../src/core/traffic/failover/sampler.ts";
 import { ServiceShifts, type Shift } from "../../../src/core/traffic/failover/service-shifts.ts";
 import { regionNames, type Scene, type SimulatedEdge } from "./edge.ts";
@@ -23,7 +23,7 @@ export interface ControlStore {
 }
 
 const rules = rulesOf({});
-const databaseCalmMs = Number.POSITIVE_INFINITY;
+const databaseStableMs = Number.POSITIVE_INFINITY;
 const percentMax = () => 100;
 
 export class SimulatedAgents {
@@ -53,7 +53,7 @@ export class SimulatedAgents {
       const state = this.#states[at] as ServiceShifts;
       const others = () => this.#states.flatMap((one) => (one === state ? [] : (one.results ?? [])));
       const totals = () => edge.sampler.totals(service.name, now);
-      state.measure({ shifts: this.#shifts, traffic: totals, databaseCalmMs, others }, now);
+      state.measure({ shifts: this.#shifts, traffic: totals, databaseStableMs, others }, now);
       if (readsSamples)
         this.#decide(
           regionNames[edge.region] as string,
@@ -75,7 +75,7 @@ export class SimulatedAgents {
         mode: "auto",
         traffic,
         probes: null,
-        databaseCalmMs,
+        databaseStableMs,
         primaryDistanceMs,
         firstRegion: regionNames[service.orders[regionNames.indexOf(owner)]?.[0] ?? at],
         doProbesPass: true,
@@ -98,7 +98,7 @@ export class SimulatedAgents {
       shortage: "",
       percentMax: 100,
       doAgentsReadDrains: true,
-      ...brakesFromHistory({
+      ...limitFactsFromHistory({
         service,
         region,
         serving: regionNames.filter((_, at) => (this.#scene.percents[at] ?? 100) < 100),

@@ -26,7 +26,7 @@ interface Range {
 
 /** The region whose rows are repaired. */
 export interface RepairTarget {
-  take(table: SharedTable, rows: readonly SentRow[]): Promise<unknown>;
+  applyRows(table: SharedTable, rows: readonly SentRow[]): Promise<unknown>;
   number(): number;
   /** Whether replication has caught up, so that lag cannot explain a difference. */
   isCurrent(): boolean;
@@ -110,7 +110,7 @@ export class Comparison {
       const replaced = stuck.flatMap((sent) => replacedBy(table, sent, own.get(sent.key)));
       if (replaced.length > 0)
         await local(saveReplacedSql, [table.name, table.rule.row, JSON.stringify(replaced)]);
-      await this.#target.take(table, theirs);
+      await this.#target.applyRows(table, theirs);
       this.repairedRows += new Set(replaced.map(({ key }) => key)).size;
     }
   }

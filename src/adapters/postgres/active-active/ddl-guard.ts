@@ -11,7 +11,7 @@
 import { activeActiveRole } from "../../../core/model/database/postgres.ts";
 import { quoteBody, quoteText } from "../server/quote.ts";
 import { verbatimSetting } from "./alterations.ts";
-import { definitionOf, firstOwnRank, tolerating } from "./definition.ts";
+import { definitionOf, firstOwnRank, ignoringErrors } from "./definition.ts";
 import { obstaclesOf } from "./obstacles.ts";
 import {
   activeMs,
@@ -100,7 +100,7 @@ const reviewColumns = `
       end if;
       renewed := renewed || format('default of %I', b->>'column') || format('not null on %I', b->>'column');
     elsif a->'column' <> b->'column' then
-      renames := renames || ${step(tolerating("undefined_column", "format('alter table %s rename column %I to %I', now->>'table', a->>'column', b->>'column')"))};
+      renames := renames || ${step(ignoringErrors("undefined_column", "format('alter table %s rename column %I to %I', now->>'table', a->>'column', b->>'column')"))};
     elsif a->'identity' <> b->'identity' then
       ${needsVerbatim("format('the identity of %s cannot be changed by plain DDL', a->>'name')")}
     elsif a->'type' <> b->'type' then
@@ -176,7 +176,7 @@ const reviewParts = `
       affects_rows or coalesce(bool_or(kind in ('policy', 'row security', 'forced row security')), false)
     into steps, affects_rows from planned;
     if old_key->'constraint' <> new_key->'constraint' then
-      steps := ${step(tolerating("undefined_object", "format('alter table %s rename constraint %I to %I', now->>'table', old_key->>'constraint', new_key->>'constraint')"))} || steps;
+      steps := ${step(ignoringErrors("undefined_object", "format('alter table %s rename constraint %I to %I', now->>'table', old_key->>'constraint', new_key->>'constraint')"))} || steps;
     end if;
   end if;
   if was->'owner' <> now->'owner' then

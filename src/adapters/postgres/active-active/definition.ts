@@ -10,14 +10,14 @@ import { quoteText } from "../server/quote.ts";
 import { schema } from "./shared-table.ts";
 
 /** SQL for a statement that runs `statement` and ignores the given errors. */
-export const tolerating = (conditions: string, statement: string) =>
+export const ignoringErrors = (conditions: string, statement: string) =>
   `format('do %L', format('begin execute %L; exception when ${conditions} then null; end', ${statement}))`;
 
-const ifMissing = (statement: string) => tolerating("duplicate_object", statement);
-const ifPresent = (statement: string) => tolerating("undefined_object or undefined_column", statement);
+const ifMissing = (statement: string) => ignoringErrors("duplicate_object", statement);
+const ifPresent = (statement: string) => ignoringErrors("undefined_object or undefined_column", statement);
 /** Another table of that region may still use it. */
 const ifUnused = (statement: string) =>
-  tolerating("undefined_object or undefined_function or dependent_objects_still_exist", statement);
+  ignoringErrors("undefined_object or undefined_function or dependent_objects_still_exist", statement);
 const alter = (action: string, ...values: readonly string[]) =>
   `format(${[quoteText(`alter table %s ${action}`), "t.name", ...values].join(", ")})`;
 const roleName = (oid: string) => `case when ${oid} = 0 then 'public' else ${oid}::regrole::text end`;
@@ -231,7 +231,7 @@ const tableParts: readonly Select[] = [
     kind: "primary key",
     rank: 12,
     from: "pg_constraint k where k.conrelid = t.oid and k.contype = 'p'",
-    make: tolerating(
+    make: ignoringErrors(
       "invalid_table_definition",
       alter("add constraint %I %s", "k.conname", "pg_get_constraintdef(k.oid)"),
     ),

@@ -114,7 +114,7 @@ export class Stream {
     this.#tables = new PeerTables(receiver);
     this.#intake = new Intake(receiver);
     this.#comparison = new Comparison({
-      take: (table, rows) => this.#intake.apply(table, rows),
+      applyRows: (table, rows) => this.#intake.apply(table, rows),
       number: receiver.number,
       isCurrent: receiver.isCurrent,
     });

@@ -42,7 +42,7 @@ export async function chooseMonthly(
 }
 
 /** The only timeline whose history keeps the WAL of a monthly backup. A major upgrade or a restore in place may have left it. */
-export function keptTimeline(catalogue: Catalogue, backup: ArchivedBackup): string {
+export function retainedTimelineOf(catalogue: Catalogue, backup: ArchivedBackup): string {
   return (
     [...catalogue.timelines.keys()].findLast((id) => backupsInLineage(catalogue, id).includes(backup)) ?? ""
   );
@@ -60,7 +60,7 @@ async function walToKeep(
   backup: ArchivedBackup,
   signal: AbortSignal,
 ): Promise<readonly string[] | null> {
-  const id = keptTimeline(catalogue, backup);
+  const id = retainedTimelineOf(catalogue, backup);
   const last = catalogue.timelines.get(id);
   if (!last) return null;
   const { segments } = await segmentsFrom(

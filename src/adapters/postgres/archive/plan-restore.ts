@@ -22,7 +22,7 @@ import {
   requireNewest,
 } from "./catalogue.ts";
 import { findRecoveryStop, type RecoveryStop } from "./find-stop.ts";
-import { keptTimeline, listMonthly } from "./monthly.ts";
+import { listMonthly, retainedTimelineOf } from "./monthly.ts";
 import { type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
 
 export interface RestorePlan {
@@ -42,13 +42,13 @@ export interface RestorePlan {
    */
   readonly isProven: boolean;
   /** The latest time, up to the target, at which this history is known to have been active. */
-  readonly ledAt: WallMs;
-  /** The history's timeline at `ledAt`. */
-  readonly ledIn: number;
+  readonly lastActiveAt: WallMs;
+  /** The history's timeline at `lastActiveAt`. */
+  readonly lastActiveTimeline: number;
   /** True if the current data does not descend from this history, and nothing more of it will be archived. */
-  readonly isLeft: boolean;
+  readonly isAbandoned: boolean;
   /** The timeline of its next commit, or Infinity if it has none. */
-  readonly goesOnIn: number;
+  readonly nextCommitTimeline: number;
   /** The major version at the end of the archive. Defaults to that of `backup`. */
   readonly latestMajor?: number | undefined;
 }
@@ -103,17 +103,17 @@ async function planAcrossHistories(
   const exact = catalogue.backups.find(({ endedAt }) => endedAt === to);
   const hasBackup = (id: string) =>
     exact && monthly.has(exact.name)
-      ? id === keptTimeline(catalogue, exact)
+      ? id === retainedTimelineOf(catalogue, exact)
       : backupsInLineage(catalogue, id).some((one) => (exact ? one === exact : one.endedAt <= (to ?? 0)));
   const left = to === null ? [] : abandonedTimelines(catalogue, to).filter(hasBackup);
   // No backup of the newest cluster reaches back before a major upgrade.
   const [first = newest, ...others] = hasBackup(newest) ? [newest, ...left] : left;
-  let plan = { ...(await planOnWay(place, catalogue, first, to, signal)), isLeft: first !== newest };
+  let plan = { ...(await planOnWay(place, catalogue, first, to, signal)), isAbandoned: first !== newest };
   for (const id of others) {
     const other = await planOnWay(place, catalogue, id, to, signal);
-    if (plan.ledAt < other.ledAt) plan = { ...other, isLeft: true };
+    if (plan.lastActiveAt < other.lastActiveAt) plan = { ...other, isAbandoned: true };
   }
-  if (plan.stop.isIncluded && !plan.isLeft) await requireNewest(place, catalogue, signal);
+  if (plan.stop.isIncluded && !plan.isAbandoned) await requireNewest(place, catalogue, signal);
   requireWitnessed(place, catalogue, plan);
   return { ...plan, latestMajor: catalogue.timelines.get(newest)?.major };
 }
@@ -123,14 +123,14 @@ async function planAcrossHistories(
  * but its number.
  */
 function requireWitnessed({ title }: Objects, { timelines }: Catalogue, plan: RestorePlan): void {
-  const { to, backup, ledAt, ledIn, goesOnIn } = plan;
-  const knownAt = ledAt + 1;
+  const { to, backup, lastActiveAt, lastActiveTimeline, nextCommitTimeline } = plan;
+  const knownAt = lastActiveAt + 1;
   if (to === null || to <= knownAt) return;
   const all = [...timelines.values()].filter(({ systemId }) => systemId === backup.systemId);
   const after = all.find(
     ({ timeline, startedAt }) =>
-      ledIn < timeline &&
-      timeline <= goesOnIn &&
+      lastActiveTimeline < timeline &&
+      timeline <= nextCommitTimeline &&
       to <= startedAt &&
       all.every((one) => one.timeline !== timeline - 1),
   );
@@ -182,8 +182,8 @@ async function planOnWay(
       segments: replayed.map((one) => askedOn(timeline, one, segmentBytes)),
       histories: historiesOf(catalogue, lineage, timeline),
       ...lastLed(backup, stop, lineage, replayed, to),
-      isLeft: false,
-      goesOnIn: next ?? Number.POSITIVE_INFINITY,
+      isAbandoned: false,
+      nextCommitTimeline: next ?? Number.POSITIVE_INFINITY,
     };
   }
   if (early.length > 0)
@@ -216,13 +216,13 @@ function lastLed(
   lineage: readonly ArchivedRange[],
   segments: readonly Segment[],
   to: WallMs | null,
-): Pick<RestorePlan, "ledAt" | "ledIn"> {
+): Pick<RestorePlan, "lastActiveAt" | "lastActiveTimeline"> {
   const isFirst = last && before && timelineAt(lineage, before.lsn) !== timelineAt(lineage, last.lsn);
   const stored = segments.findLast(({ storedAt }) => storedAt <= (to ?? 0));
   const { at = 0, lsn = 0 } = (isFirst ? before : last) ?? { at: stored?.storedAt, lsn: stored?.begin };
   return at < backup.endedAt
-    ? { ledAt: backup.endedAt, ledIn: backup.timeline }
-    : { ledAt: at, ledIn: timelineAt(lineage, lsn) ?? backup.timeline };
+    ? { lastActiveAt: backup.endedAt, lastActiveTimeline: backup.timeline }
+    : { lastActiveAt: at, lastActiveTimeline: timelineAt(lineage, lsn) ?? backup.timeline };
 }
 
 /** A moment is known to be whole only if a commit follows it. */

@@ -18,7 +18,7 @@ import {
   readCatalogue,
   requireNewest,
 } from "./catalogue.ts";
-import { keptTimeline, listMonthly } from "./monthly.ts";
+import { listMonthly, retainedTimelineOf } from "./monthly.ts";
 import { readArchived, type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
 
 export interface Verified {
@@ -130,7 +130,8 @@ export async function verifyArchive(
   // RESTORE-7. An abandoned timeline may end before the WAL of its last backup was archived.
   for (const last of [id, ...abandonedTimelines(catalogue, since)]) {
     const onWay = backupsInLineage(catalogue, last).filter(
-      (one) => backups.includes(one) && (!monthly.has(one.name) || keptTimeline(catalogue, one) === last),
+      (one) =>
+        backups.includes(one) && (!monthly.has(one.name) || retainedTimelineOf(catalogue, one) === last),
     );
     const way = lineageOf(catalogue, last);
     // Behind a gap, the next backup begins again.

@@ -52,7 +52,7 @@ export interface TestRequest {
   readonly clock: ClockReadings;
   /** Version of Holdfast. */
   readonly by: string;
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
 }
 
 /** Room for the WAL segments that a recovery writes. */
@@ -135,10 +135,10 @@ interface Parts {
 
 async function restore(parts: Parts, signal: AbortSignal): Promise<Findings> {
   const { request, record, manifest, account, binaries, place } = parts;
-  const { backup, clock, say } = request;
+  const { backup, clock, reportProgress } = request;
   const begin = clock.now();
   const dataDir = join(place, dataDirectory);
-  const told = progressReporter(10, (text) => say(`checked and restored ${text}`));
+  const told = progressReporter(10, (text) => reportProgress(`checked and restored ${text}`));
   const { bytes, damages } = await copyChecked({
     from: join(backup.folder, dataDirectory),
     to: dataDir,
@@ -170,7 +170,7 @@ async function restore(parts: Parts, signal: AbortSignal): Promise<Findings> {
       damages: [{ file: "", because: `PostgreSQL does not start from the backup: ${because}` }],
     };
   const restoreMs = Math.round(clock.now() - begin);
-  say(`restored and consistent after ${restoreMs} ms; reading every table`);
+  reportProgress(`restored and consistent after ${restoreMs} ms; reading every table`);
   const checked = await checkRestored(server, dataDir, signal);
   return {
     ...known,

@@ -42,17 +42,17 @@ export interface TakeBackupRequest {
   readonly clock: ClockReadings;
   /** Version of Holdfast. */
   readonly by: string;
-  readonly say: (text: string) => void;
+  readonly reportProgress: (text: string) => void;
 }
 
 /** Resolves when the backup is synced to disk. */
 export function takeBackup(request: TakeBackupRequest, signal: AbortSignal): Promise<StoredBackup> {
-  const { store, region, password, tls, say } = request;
+  const { store, region, password, tls, reportProgress } = request;
   const sources = { members: store.members, region, password, database: defaultDatabase, tls };
   return copyFromIntactSource(
     sources,
     (source) => takeFrom(source, request, signal),
-    (member) => say(describeDamage(member)),
+    (member) => reportProgress(describeDamage(member)),
     signal,
   );
 }
@@ -63,7 +63,7 @@ async function takeFrom(
   signal: AbortSignal,
 ): Promise<StoredBackup> {
   const { folder, store, clock } = request;
-  request.say(`copying from ${source.member.name}, ${source.role} of epoch ${source.epoch}`);
+  request.reportProgress(`copying from ${source.member.name}, ${source.role} of epoch ${source.epoch}`);
   await makeBackupDirectory(folder);
   await clearUnfinished(folder, signal);
   const [startedAt, begin] = [clock.wall(), clock.now()];
@@ -120,12 +120,12 @@ export async function pruneBackups(folder: string, keep: number): Promise<readon
 }
 
 async function copyFrom(
-  { store, say }: TakeBackupRequest,
+  { store, reportProgress }: TakeBackupRequest,
   from: ReplicationTarget,
   folder: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const told = progressReporter(10, (text) => say(`copied ${text}`));
+  const told = progressReporter(10, (text) => reportProgress(`copied ${text}`));
   let isFirst = true;
   const onProgress = (doneBytes: number, totalBytes: number) => {
     // Checks the free space before the disk is full, since other programs may write to it too.

@@ -111,7 +111,7 @@ export async function seedMember(
   await removeStaging(dataDir);
   await clearTablespaces(dataDir, server.context.stateDir, incarnation);
   const problem = tablespacePathProblem(await tablespaceTargets(dataDir));
-  if (problem !== "") server.log(`${conf.member.name}: ${problem}`);
+  if (problem !== null) server.log(`${conf.member.name}: ${problem}`);
   if (0 < oldTablespaces.length)
     server.log(
       `${conf.member.name} was cloned again, and its tablespaces are now beside its data directory; you can remove the old tablespaces in ${oldTablespaces.join(" and ")}`,

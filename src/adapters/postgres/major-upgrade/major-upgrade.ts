@@ -73,7 +73,7 @@ export class PostgresUpgrade implements MajorUpgrade {
     }
   }
 
-  async checkKept(incarnation: Incarnation): Promise<StepResult> {
+  async checkRetainedData(incarnation: Incarnation): Promise<StepResult> {
     const { dataDir, context } = this.#server;
     const { major } = context.binaries;
     const kept = majorOf(retainedDataOf(dataDir, incarnation));

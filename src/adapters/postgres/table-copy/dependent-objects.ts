@@ -31,7 +31,7 @@ export interface DependentObject {
   readonly validate: string | null;
   readonly comment: string | null;
   /** Whether it can refer to other tables, as a foreign key or a policy does. */
-  readonly isTie: boolean;
+  readonly canReferenceTables: boolean;
   /** Whether it is a constraint that the table has only from its parent. */
   readonly isInherited: boolean;
 }

@@ -1,6 +1,6 @@
 /** Finds the schema (`billing` or `shop.billing`) or the database that an operator names in a restored server. */
 import { HoldfastError } from "../../../core/model/error-code.ts";
-import { databasesOf, narrowed, spellingsOf } from "./find-table.ts";
+import { databasesOf, preferMatching, spellingsOf } from "./find-table.ts";
 import { openRestored, type RestoredServer } from "./sessions.ts";
 
 export interface FoundScope {
@@ -42,9 +42,9 @@ export async function findSchema(
       ),
     )
     .find(({ length }) => length > 0);
-  const inDatabase = narrowed(matches ?? [], ({ database }) => database === preferred);
+  const inDatabase = preferMatching(matches ?? [], ({ database }) => database === preferred);
   // Every cluster has `postgres.public`, which is rarely meant.
-  const [found, ...others] = narrowed(inDatabase, ({ database }) => database !== "postgres");
+  const [found, ...others] = preferMatching(inDatabase, ({ database }) => database !== "postgres");
   const titles = (some: readonly FoundScope[]) => some.map(({ title }) => title).join(", ");
   if (found === undefined)
     throw refusal(`the restored data has no schema ${text}; it has ${titles(all)}. ${earlier}`);

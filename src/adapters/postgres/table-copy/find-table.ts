@@ -50,8 +50,8 @@ export async function findTable(
   const matches = spellings
     .map((parts) => all.filter((one) => isNamed(one, parts)))
     .find(({ length }) => 0 < length);
-  const inDatabase = narrowed(matches ?? [], ({ database }) => database === preferred);
-  const [found, ...others] = narrowed(inDatabase, ({ schema }) => schema === "public");
+  const inDatabase = preferMatching(matches ?? [], ({ database }) => database === preferred);
+  const [found, ...others] = preferMatching(inDatabase, ({ schema }) => schema === "public");
   const titles = (some: readonly Relation[]) => some.map(({ title }) => title).join(", ");
   if (found === undefined)
     throw refusal(
@@ -100,6 +100,6 @@ function isNamed({ database, schema, name }: Relation, parts: readonly string[])
   return [database, schema, name].slice(-parts.length).join("\0") === parts.join("\0");
 }
 
-export function narrowed<T>(all: readonly T[], isPreferred: (one: T) => boolean): readonly T[] {
+export function preferMatching<T>(all: readonly T[], isPreferred: (one: T) => boolean): readonly T[] {
   return all.some(isPreferred) ? all.filter(isPreferred) : all;
 }

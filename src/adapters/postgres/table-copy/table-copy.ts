@@ -305,14 +305,14 @@ async function makeIndexes(work: Work): Promise<void> {
     ...(shape.hasRowSecurity ? [`alter table ${path} enable row level security`] : []),
   ];
   for (const text of isOwnName ? shape.settings : asCopy) await attemptOrTell(work, text);
-  for (const one of work.own) if (!one.isTie) await makeBelonging(work, one);
+  for (const one of work.own) if (!one.canReferenceTables) await makeBelonging(work, one);
 }
 
 const tablesOf = ({ isOwnName, shape, path }: Work) => (isOwnName ? shape.tables : [path]);
 
 async function makeTies(work: Work): Promise<void> {
   const { isOwnName, shape } = work;
-  for (const one of work.own) if (one.isTie) await makeBelonging(work, one);
+  for (const one of work.own) if (one.canReferenceTables) await makeBelonging(work, one);
   if (isOwnName) for (const text of shape.lastSettings) await attemptOrTell(work, text);
 }
 

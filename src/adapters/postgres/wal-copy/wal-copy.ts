@@ -424,7 +424,7 @@ class WalCopyDatabase implements Database {
   readonly renewPasswords = unsupported;
   readonly prepareStop = unsupported;
   readonly restart = unsupported;
-  readonly stopInOrder = unsupported;
+  readonly stopGracefully = unsupported;
   readonly takeWal = unsupported;
   readonly switchData = unsupported;
   readonly logins = rejectQuery;

@@ -1,6 +1,6 @@
 /** The server certificate that a host presents to invited hosts. */
 import { join } from "node:path";
-import { issueLeaf, makeAuthority } from "../../../adapters/adapters.ts";
+import { createCa, issueLeaf } from "../../../adapters/adapters.ts";
 import { replaceFile } from "../../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../../host/files/text-file.ts";
 import { agentOf } from "../../../host/trust/identity.ts";
@@ -21,7 +21,7 @@ export async function inviterCertificate(
   const path = certificateFile(stateDir);
   const existing = readTextIfAny(path);
   if (existing !== null) return existing;
-  const authority = await makeAuthority(topology);
+  const authority = await createCa(topology);
   const { key, certificate } = await issueLeaf(authority, {
     identity: agentOf(topology, region),
     hosts: [],

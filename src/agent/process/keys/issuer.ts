@@ -4,7 +4,7 @@ import { join } from "node:path";
 import {
   issueLeaf,
   leafFileOf,
-  readAuthority,
+  readCa,
   renewalKeyFor,
   type SecretsDirectory,
   trustDirectoryOf,
@@ -42,7 +42,7 @@ export async function issueFirstCertificates(
   const others = hostsOf(topology).map(({ agent }) => agent.host);
   const own = addresses.filter((address) => !others.includes(address));
   const files = hasAgent ? { ...(await issueEtcdCertificate(secretsDir, topology, host, own)) } : {};
-  const authority = readAuthority(trustDirectoryOf(secretsDir));
+  const authority = readCa(trustDirectoryOf(secretsDir));
   if (authority === null) return files;
   for (const wanted of certificatesOf(topology, host)) {
     const { key, certificate } = await issueLeaf(authority, wanted);
@@ -72,7 +72,7 @@ export function createHostKeys(topology: Topology, secrets: SecretsDirectory): H
     canSign: () => !secrets.isRestricted || hasPasswordsKey(directory),
     isDatabaseHost,
     async issueCertificate(request) {
-      const authority = readAuthority(trustDirectoryOf(directory));
+      const authority = readCa(trustDirectoryOf(directory));
       if (authority === null || !hasPasswordsKey(directory)) return lacksKeys();
       const wanted = entitlementFor(topology, directory, request);
       if (wanted === undefined)

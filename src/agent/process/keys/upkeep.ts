@@ -16,7 +16,7 @@ import { readTextIfAny } from "../../../host/files/text-file.ts";
 import type { LiveTrust } from "../../../host/trust/live-trust.ts";
 import {
   databaseKeyFiles,
-  giveUpKeysFile,
+  deleteKeysMarkerFile,
   hasPasswordsKey,
   isWitness,
   passwordsKeyFile,
@@ -69,7 +69,8 @@ export function startKeyUpkeep({ every, clock, log }: Runtime, parts: UpkeepPart
     if (!secrets.isRestricted || !isWitness(topology, host)) return;
     // It is about to get a member, or it is the first host and still has to admit the others.
     const keepsKeys = () =>
-      hasPasswordsKey(directory) && !(existsSync(join(directory, giveUpKeysFile)) && parts.haveAllJoined());
+      hasPasswordsKey(directory) &&
+      !(existsSync(join(directory, deleteKeysMarkerFile)) && parts.haveAllJoined());
     const replicates = walCopiesIn(topology, host).length > 0;
     const isCurrent =
       last.number === number &&
@@ -112,6 +113,6 @@ export function applyAllowList(
     rolesFile,
     sealedPasswordsFile,
   ].filter((name) => existsSync(join(secretsDir, name)));
-  for (const name of [...surplus, giveUpKeysFile]) rmSync(join(secretsDir, name), { force: true });
+  for (const name of [...surplus, deleteKeysMarkerFile]) rmSync(join(secretsDir, name), { force: true });
   return surplus;
 }

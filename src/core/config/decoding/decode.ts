@@ -4,7 +4,7 @@ import { formatPath, type Path, type Range, reportRangeOf, scalarText, type Text
 import { describeValid, example, type Names, quote, readScalar, suggestNames } from "./scalar.ts";
 import {
   type Field,
-  needsNothing,
+  isFullyDefaulted,
   type ObjectShape,
   type PartiallyDecoded,
   type ScalarShape,
@@ -25,9 +25,9 @@ export interface DecodeProblem {
 export interface Scope {
   readonly document: TextDocument;
   readonly names: Names;
-  readonly misfits: DecodeProblem[];
+  readonly mismatches: DecodeProblem[];
   /** Values that fit, and probably mean another one. */
-  readonly doubtful: DecodeProblem[];
+  readonly suspiciousValues: DecodeProblem[];
   /** Number of nodes that may still be visited, since anchors can make a short text very long. */
   nodesLeft: number;
 }
@@ -79,7 +79,7 @@ function visitObject(scope: Scope, shape: ObjectShape, here: Spot): unknown {
     }
     if (pair && field.shape.kind === "object") return [key, visit(scope, field.shape, pair)];
     if (field.need === "optional") return [key, null];
-    if (needsNothing(field))
+    if (isFullyDefaulted(field))
       return [key, visit(scope, field.shape, { ...here, node: null, path: [...here.path, key] })];
     if (field.need === "required") {
       // A misspelt key counts as one mistake, not as an unknown and a missing key.
@@ -265,7 +265,7 @@ function visitScalar(scope: Scope, shape: ScalarShape, here: Spot): unknown {
     const word = scalarText(here.node);
     // Thousands with a point, as in much of Europe. YAML reads the point as the decimal one.
     if (typeof outcome.value === "number" && /^[1-9]\d{0,2}\.\d{3}$/.test(word))
-      scope.doubtful.push({
+      scope.suspiciousValues.push({
         at: here.at,
         path: here.path,
         message: `${word} means ${outcome.value}, because the dot is a decimal point`,
@@ -279,7 +279,7 @@ function visitScalar(scope: Scope, shape: ScalarShape, here: Spot): unknown {
 }
 
 function tell(scope: Scope, here: Spot, message: string, hint: string, absent = false): void {
-  scope.misfits.push({ at: here.at, path: here.path, message, hint, absent });
+  scope.mismatches.push({ at: here.at, path: here.path, message, hint, absent });
 }
 
 /** Reports that the value here is not what `fits` describes. */

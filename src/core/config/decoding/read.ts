@@ -30,9 +30,9 @@ export interface ParsedText {
 export interface TextDocument {
   readonly content: ParsedNode | null;
   /** First line that is not valid YAML, or Infinity if all lines are valid. */
-  readonly soundUntilLine: number;
+  readonly firstInvalidLine: number;
   /** Whether an open quote or bracket extends into the following documents. */
-  readonly swallows: boolean;
+  readonly extendsIntoNextDocument: boolean;
   resolve(node: Node | null): Node | null;
 }
 
@@ -61,7 +61,7 @@ export function readText(text: string, file: string): ParsedText {
     return { file, documents: [], problems, place };
   }
   const documents = parsed.map((document): TextDocument => {
-    let soundUntilLine = Number.POSITIVE_INFINITY;
+    let firstInvalidLine = Number.POSITIVE_INFINITY;
     for (const error of [...document.errors, ...document.warnings]) {
       const [end, to] = error.pos;
       const from = error.message.includes("quote") ? (openQuote(document, end) ?? end) : end;
@@ -72,13 +72,13 @@ export function readText(text: string, file: string): ParsedText {
         : explain(error.code, error.message, word);
       tell([from, Math.max(to, from + word.length)], message, hint);
       if (error.code !== "TAG_RESOLVE_FAILED") {
-        soundUntilLine = Math.min(soundUntilLine, place(error.pos).line);
+        firstInvalidLine = Math.min(firstInvalidLine, place(error.pos).line);
       }
     }
     return {
       content: document.contents,
-      swallows: Number.isFinite(soundUntilLine) && swallows(document, text),
-      soundUntilLine,
+      extendsIntoNextDocument: Number.isFinite(firstInvalidLine) && swallows(document, text),
+      firstInvalidLine,
       resolve: resolver(document),
     };
   });

@@ -58,7 +58,7 @@ export interface Field {
 }
 
 /** Whether a required object may be omitted, since everything in it has a default. */
-export function needsNothing({ shape, need }: Field): boolean {
+export function isFullyDefaulted({ shape, need }: Field): boolean {
   return (
     need === "required" &&
     shape.kind === "object" &&
@@ -94,24 +94,26 @@ type FieldValue<F> = F extends { shape: infer S; need: "optional" }
     : never;
 
 /** A decoded value without the optional fields that the file does not set. */
-export type Given<T> = T extends readonly (infer E)[]
-  ? readonly Given<E>[]
+export type WithoutUnset<T> = T extends readonly (infer E)[]
+  ? readonly WithoutUnset<E>[]
   : T extends object
-    ? { readonly [K in keyof T as null extends T[K] ? never : K]: Given<T[K]> } & {
-        readonly [K in keyof T as null extends T[K] ? K : never]?: Given<NonNullable<T[K]>>;
+    ? { readonly [K in keyof T as null extends T[K] ? never : K]: WithoutUnset<T[K]> } & {
+        readonly [K in keyof T as null extends T[K] ? K : never]?: WithoutUnset<NonNullable<T[K]>>;
       }
     : T;
 
-export function given<T>(value: T): Given<T> {
+export function withoutUnset<T>(value: T): WithoutUnset<T> {
   const isObject = value !== null && typeof value === "object";
   const found = !isObject
     ? value
     : Array.isArray(value)
-      ? value.map(given)
+      ? value.map(withoutUnset)
       : Object.fromEntries(
-          Object.entries(value).flatMap(([key, below]) => (below === null ? [] : [[key, given(below)]])),
+          Object.entries(value).flatMap(([key, below]) =>
+            below === null ? [] : [[key, withoutUnset(below)]],
+          ),
         );
-  return found as Given<T>;
+  return found as WithoutUnset<T>;
 }
 
 /** A value as far as it could be decoded. Any part may be missing; its problem is already reported. */

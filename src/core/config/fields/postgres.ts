@@ -3,13 +3,13 @@ import { defaultRole, type PostgresConfig } from "../../model/database/postgres.
 import {
   byDefault,
   choice,
-  given,
   list,
   map,
   object,
   optional,
   required,
   type ValueOf,
+  withoutUnset,
 } from "../decoding/shape.ts";
 
 const settingName = {
@@ -122,6 +122,6 @@ export function assemblePostgres({ settings, ...spec }: Spec): PostgresConfig {
         Object.entries(settings).map(([name, value]) => [name.toLowerCase(), value]),
       ),
     }),
-    ...given(spec),
+    ...withoutUnset(spec),
   };
 }

@@ -77,8 +77,8 @@ function owners(draft: Draft<"DataStore">): readonly Violation[] {
 
 function rules(draft: Draft<"DataStore">): readonly Violation[] {
   return (draft.spec.hba ?? []).flatMap((line, index) => {
-    const because = line === undefined ? "" : hbaSyntaxError(line);
-    if (because === "") return [];
+    const because = line === undefined ? null : hbaSyntaxError(line);
+    if (because === null) return [];
     const message = `${quote(line ?? "")} is not a rule of pg_hba.conf: ${because}`;
     const hint = "write a line such as: host all reporting samehost scram-sha-256";
     return [{ draft, path: ["spec", "hba", index], message, hint }];

@@ -157,8 +157,8 @@ const hbaMethods = [
   "oauth",
 ];
 
-/** Returns the syntax error in a `pg_hba.conf` line, which would prevent startup, or an empty string. */
-export function hbaSyntaxError(line: string): string {
+/** Returns the syntax error in a `pg_hba.conf` line, which would prevent startup, or null. */
+export function hbaSyntaxError(line: string): string | null {
   if (/\p{Cc}/u.test(line.replaceAll("\t", " ")))
     return "it contains a control character, such as a line feed";
   if ((line.match(/"/g)?.length ?? 0) % 2 !== 0) return "a quote is never closed";
@@ -184,7 +184,7 @@ export function hbaSyntaxError(line: string): string {
   const address = fields[3] ?? "";
   if (!isLocal && !hasMask && /^[0-9.]+$|^[0-9a-f]*:[0-9a-f:]*$/i.test(address))
     return `${address} lacks its mask: write ${address}/${address.includes(":") ? 128 : 32}`;
-  return "";
+  return null;
 }
 
 /** Commits that a user has configured to be acknowledged before a standby has them. */

@@ -39,7 +39,9 @@ function isPlannedLack(store: DataStoreView, view: StatusView): boolean {
   return (
     worked.length > 0 &&
     hostViews(view).every(({ name }) => worked.includes(name) || !isSilent(view, name)) &&
-    memberAndWalCopyViews(store).every((copy) => worked.includes(hostOf(copy)) || isWhole(copy, store))
+    memberAndWalCopyViews(store).every(
+      (copy) => worked.includes(hostOf(copy)) || isHealthyMember(copy, store),
+    )
   );
 }
 
@@ -153,12 +155,16 @@ function commitsAlone({ isRpoZero, durable, members, primary }: DataStoreView, v
 
 /** Finds a silent region whose return would restore the data store's redundancy. */
 function missingWith(store: DataStoreView, view: StatusView): RegionName | undefined {
-  if (!memberAndWalCopyViews(store).every((copy) => isSilent(view, hostOf(copy)) || isWhole(copy, store)))
+  if (
+    !memberAndWalCopyViews(store).every(
+      (copy) => isSilent(view, hostOf(copy)) || isHealthyMember(copy, store),
+    )
+  )
     return undefined;
   return view.regions.find((one) => livenessOf(one) === "silent")?.name;
 }
 
-export function isWhole(copy: MemberView, { primary }: DataStoreView): boolean {
+export function isHealthyMember(copy: MemberView, { primary }: DataStoreView): boolean {
   return copy.name === primary?.member || (copy.streaming && !hasError(copy));
 }
 

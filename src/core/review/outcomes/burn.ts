@@ -49,7 +49,7 @@ function burnOf(ledger: Ledger, objective: Burn["objective"], allowed: number, n
     if (
       exceeds(sumOutcomes(withoutBurst)) &&
       exceeds(long) &&
-      isBeyondChance(badIn(long), totalIn(long), allowed)
+      isStatisticallySignificant(badIn(long), totalIn(long), allowed)
     )
       return { objective, window, isUrgent, rate: badIn(long) / totalIn(long) / allowed };
   }
@@ -57,7 +57,7 @@ function burnOf(ledger: Ledger, objective: Burn["objective"], allowed: number, n
 }
 
 /** Whether so many bad requests are implausible for a service that meets its objective, by the Chernoff bound. */
-export function isBeyondChance(bad: number, total: number, allowed: number): boolean {
+export function isStatisticallySignificant(bad: number, total: number, allowed: number): boolean {
   const share = bad / total;
   if (!(allowed < share)) return false;
   const ofGood = bad === total ? 0 : (total - bad) * Math.log((1 - share) / (1 - allowed));

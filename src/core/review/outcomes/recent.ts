@@ -10,7 +10,7 @@ import {
   totalIn,
 } from "../../model/review/outcomes.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
-import { isBeyondChance } from "./burn.ts";
+import { isStatisticallySignificant } from "./burn.ts";
 
 /** A tenth of the requests of 10 s is more than this share of `recentMs`. */
 const failingShare = 0.05;
@@ -69,7 +69,7 @@ export class RecentOutcomes {
     if (this.#streak === null) return window;
     const { since, lastBadAt, errors, total } = this.#streak;
     const forMs = Math.round(lastBadAt - since);
-    const isSignificant = countMin <= errors && isBeyondChance(errors, total, allowed);
+    const isSignificant = countMin <= errors && isStatisticallySignificant(errors, total, allowed);
     // A quiet service keeps failing between its requests, until three of them are missing.
     const isBetweenRequests =
       isSignificant && totalIn(window) === 0 && now - lastBadAt < (3 * forMs) / (errors - 1);

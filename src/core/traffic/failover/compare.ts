@@ -36,9 +36,9 @@ export interface Strictness {
 }
 
 /** To leave a region. Agents test once a second, so chance has many tries. A snapshot freezes a host for up to 3 s. */
-export const toLeave: Strictness = { evidence: 10, lastsMs: 4000 };
+export const evacuationStrictness: Strictness = { evidence: 10, lastsMs: 4000 };
 /** To roll back a return. A mistake costs only another hold-down. */
-export const toRollBack: Strictness = { evidence: 7, lastsMs: 0 };
+export const rollbackStrictness: Strictness = { evidence: 7, lastsMs: 0 };
 
 /** To end a comparison that fails requests. A mistake costs only a pause. */
 const harmEvidence = 3;
@@ -184,12 +184,14 @@ export function isWorseElsewhere(samples: readonly RequestSample[], region: Regi
     if (logLikelihoodRatio(count(elsewhere, isBad), count(here, isBad)) < evidence) return false;
     // A shorter time may be the cold start of the other region.
     const ages = elsewhere.filter(isBad).map(({ ageMs }) => ageMs);
-    return toLeave.lastsMs <= Math.max(...ages) - Math.min(...ages);
+    return evacuationStrictness.lastsMs <= Math.max(...ages) - Math.min(...ages);
   };
   if (isWorseBy(({ outcome }) => outcome === "failed", harmEvidence)) return true;
-  if (isWorseBy(isLost, toLeave.evidence)) return true;
+  if (isWorseBy(isLost, evacuationStrictness.evidence)) return true;
   // A slow response, as from a region far from the primary, is still better than none.
-  return !here.some(isLost) && isWorseBy(({ tookMs }) => hangsAfterMs < tookMs, toLeave.evidence);
+  return (
+    !here.some(isLost) && isWorseBy(({ tookMs }) => hangsAfterMs < tookMs, evacuationStrictness.evidence)
+  );
 }
 
 /** Whether the requests that a comparison sends away from `region` fail too, and no less often than those that stay. */

@@ -23,7 +23,7 @@ import type {
   TrafficFailoverRules,
 } from "../../model/traffic/traffic-failover.ts";
 import { mayHaveBacklog } from "./backlog.ts";
-import { compareRegion, type RegionComparison, type Strictness, toLeave } from "./compare.ts";
+import { compareRegion, evacuationStrictness, type RegionComparison, type Strictness } from "./compare.ts";
 
 /** Why a region is worse than another. */
 export interface Finding {
@@ -45,14 +45,14 @@ export interface RegionFacts {
   /** What synthetic checks and dependencies show against the region, or null if they show nothing. */
   readonly probes: Finding | null;
   /** For how long each data store of the service has had a primary that takes writes. */
-  readonly databaseCalmMs: SpanMs;
+  readonly databaseStableMs: SpanMs;
   /**
    * The round trip from the region to the farthest primary of the service, or 0 if they are in the region.
    */
   readonly primaryDistanceMs: SpanMs;
 }
 
-export interface BrakeFacts {
+export interface EvacuationLimitFacts {
   /** Whether clients send far more requests than usual (`surge.ts`). */
   readonly isSurge: boolean;
   /** Whether some requests may be served only there. */
@@ -98,7 +98,7 @@ const severeFrom = 0.9;
 const mildBelow = 0.12;
 
 /** `brakes` is called only for a region that is worse. */
-export function decideEvacuation(facts: RegionFacts, brakes: () => BrakeFacts): EvacuationDecision {
+export function decideEvacuation(facts: RegionFacts, brakes: () => EvacuationLimitFacts): EvacuationDecision {
   if (!facts.rules.enabled || facts.mode === "observe") return { kind: "stay" };
   const measured = findingOf(facts);
   const finding = measured?.source === "region" ? measured : (facts.probes ?? measured);
@@ -131,11 +131,11 @@ function firstPercent(facts: RegionFacts): number {
 
 /** What happened without a primary says nothing about a region. */
 function calmSamplesOf(
-  { traffic, databaseCalmMs }: RegionFacts,
+  { traffic, databaseStableMs }: RegionFacts,
   withinMs = Number.POSITIVE_INFINITY,
 ): readonly RequestSample[] {
   return (traffic?.samples ?? []).filter(
-    ({ ageMs }) => ageMs < withinMs && ageMs < databaseCalmMs - settleMs,
+    ({ ageMs }) => ageMs < withinMs && ageMs < databaseStableMs - settleMs,
   );
 }
 
@@ -154,7 +154,7 @@ function findingOf(facts: RegionFacts): Finding | null {
   const { responses, failed } = totalsIn(traffic, region);
   // The samples are kept for longer than a fault may last.
   if (failed === 0 && !traffic?.slowed.includes(region)) return null;
-  const found = compareSince(facts, Number.POSITIVE_INFINITY, toLeave);
+  const found = compareSince(facts, Number.POSITIVE_INFINITY, evacuationStrictness);
   if (found.kind !== "worse") return null;
   // The samples favour the routes that fail, so the totals decide whether enough requests are affected.
   if (found.cause === "errors" && failed < Math.max(1, rules.errorRate * responses))
@@ -188,9 +188,9 @@ function totalsIn(traffic: ServiceTraffic | null, region: RegionName): ResponseT
 function brakeOn(
   { source, cause }: Finding,
   regionFacts: RegionFacts,
-  facts: BrakeFacts,
+  facts: EvacuationLimitFacts,
 ): readonly [EvacuationBlocker, string] | null {
-  const { region, rules, mode, databaseCalmMs } = regionFacts;
+  const { region, rules, mode, databaseStableMs } = regionFacts;
   const samples = calmSamplesOf(regionFacts);
   const { otherRegion, operatorOrder } = facts;
   const holdDown = describeSpan(rules.holdDownMs);
@@ -198,7 +198,7 @@ function brakeOn(
     return [source, "one client causes the problem, and other clients are served well"];
   if (source === "one-route")
     return [source, "one rarely used route causes the problem, and other routes are served well"];
-  if (databaseCalmMs < settleMs) return ["database", "a data store of the service is changing its primary"];
+  if (databaseStableMs < settleMs) return ["database", "a data store of the service is changing its primary"];
   if (mayHaveBacklog(samples, region, rules.slowdown))
     return [
       "backlog",

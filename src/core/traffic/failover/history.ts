@@ -2,7 +2,7 @@
 import type { RegionName, ServiceName } from "../../model/id.ts";
 import type { SpanMs, WallMs } from "../../model/time.ts";
 import { type DrainRecord, isActiveDrain } from "../../model/traffic/drain.ts";
-import type { BrakeFacts } from "./evacuation.ts";
+import type { EvacuationLimitFacts } from "./evacuation.ts";
 
 export const dayMs: SpanMs = 86_400_000;
 /** An evacuation this soon after a return counts as a relapse, as of a fault that shows only under the full load. */
@@ -26,9 +26,9 @@ export interface History {
   readonly wall: WallMs;
 }
 
-export function brakesFromHistory(
+export function limitFactsFromHistory(
   history: History,
-): Pick<BrakeFacts, "otherRegion" | "movesToday" | "operatorOrder" | "relapses"> {
+): Pick<EvacuationLimitFacts, "otherRegion" | "movesToday" | "operatorOrder" | "relapses"> {
   const { service, region, wall, holdDownMs } = history;
   const drains = history.drains.filter((record) => (record.service ?? service) === service);
   const moves = history.moves.filter((move) => move.service === service);
@@ -55,7 +55,7 @@ export function brakesFromHistory(
 function operatorOrderOf(
   drains: readonly DrainRecord[],
   { wall, holdDownMs }: History,
-): BrakeFacts["operatorOrder"] {
+): EvacuationLimitFacts["operatorOrder"] {
   const manual = drains.filter(({ order }) => !order.automatic);
   if (manual.some(({ order }) => isActiveDrain(order))) return "stands";
   return manual.some(({ order, before }) => before[0]?.automatic && wall - order.at < holdDownMs)

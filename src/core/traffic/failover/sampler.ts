@@ -16,9 +16,15 @@ import {
   totalsOverMs,
 } from "../../model/traffic/traffic-failover.ts";
 import { shareOfLimit, type WorkerShare } from "../worker-share.ts";
-import { compareRegion, failsAsMuchElsewhere, isWorseElsewhere, samplesKeptMs, toLeave } from "./compare.ts";
+import {
+  compareRegion,
+  evacuationStrictness,
+  failsAsMuchElsewhere,
+  isWorseElsewhere,
+  samplesKeptMs,
+} from "./compare.ts";
 import { RecentResponses } from "./recent.ts";
-import { type RequestOrigin, Suspicion, type TriedEnd } from "./suspicion.ts";
+import { type CompletedTry, type RequestOrigin, Suspicion } from "./suspicion.ts";
 
 /** A region that fails a fifth of its requests is told from a healthy one after some 150 requests. */
 const comparedPerSecond = 60;
@@ -137,7 +143,7 @@ export class TrafficSampler {
   }
 
   /** Counts the end of a first try. `origin` is called only for a bad one. */
-  tried(region: RegionName, end: TriedEnd, origin: () => RequestOrigin, now: InstantMs): void {
+  tried(region: RegionName, end: CompletedTry, origin: () => RequestOrigin, now: InstantMs): void {
     const { tookMs, isFailed } = end;
     const suspicion = this.#of(region);
     const isSlow = region === this.#world.ownRegion && suspicion.isSlow(tookMs, this.rules, now);
@@ -244,7 +250,7 @@ export class TrafficSampler {
       samples,
       region,
       rules: this.rules,
-      strictness: toLeave,
+      strictness: evacuationStrictness,
       comparesLatency,
     });
     if (kind !== "unclear") return kind === "same";

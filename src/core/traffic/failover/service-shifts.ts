@@ -16,10 +16,10 @@ import { type RegionFacts, settleMs } from "./evacuation.ts";
 import {
   allOf,
   decideShift,
-  freshMemory,
+  initialShiftState,
   type ShiftFacts,
-  type ShiftMemory,
   type ShiftOutcome,
+  type ShiftState,
 } from "./shift.ts";
 
 /** For a routing table to reach the edges, and for the results of the other agents to arrive. */
@@ -36,7 +36,7 @@ export interface Shift extends Pick<DrainOrder, "number" | "percent"> {
   readonly automatic: AutomaticDrain;
 }
 
-export interface ShiftReadings extends Pick<RegionFacts, "databaseCalmMs"> {
+export interface ShiftReadings extends Pick<RegionFacts, "databaseStableMs"> {
   /** Returns the traffic at all edges of this agent. */
   readonly traffic: () => ServiceTraffic | null;
   /** The service's shifts. */
@@ -53,9 +53,9 @@ interface Owned {
   readonly isGrowing: boolean;
   readonly percent: number;
   requests: number;
-  memory: ShiftMemory;
+  memory: ShiftState;
   /** The step that was decided last. Its write may fail. */
-  next: { readonly percent: number; readonly memory: ShiftMemory } | null;
+  next: { readonly percent: number; readonly memory: ShiftState } | null;
 }
 
 export class ServiceShifts {
@@ -81,11 +81,11 @@ export class ServiceShifts {
   }
 
   /** To be called before `decide` in each round. It reads the totals of the edges once for each span that they cover. */
-  measure({ shifts, traffic, databaseCalmMs, others }: ShiftReadings, now: InstantMs): void {
+  measure({ shifts, traffic, databaseStableMs, others }: ShiftReadings, now: InstantMs): void {
     let split = "";
     for (const { region, number } of shifts) split += `${region}:${number} `;
     if (split !== this.#split) this.#endTrials(shifts);
-    if (split !== this.#split || databaseCalmMs < settleMs) {
+    if (split !== this.#split || databaseStableMs < settleMs) {
       this.#split = split;
       this.#readAt = now + tableWithinMs + totalsOverMs;
       this.#sumAt = Number.POSITIVE_INFINITY;
@@ -123,15 +123,16 @@ export class ServiceShifts {
         percent,
         isGrowing: !owned || (owned.isGrowing && owned.percent < percent),
         requests: 0,
-        memory: next?.percent === percent ? next.memory : { ...freshMemory, usual: usualElsewhere(facts) },
+        memory:
+          next?.percent === percent ? next.memory : { ...initialShiftState, usual: usualElsewhere(facts) },
         next: null,
       };
       this.#owned.set(region, owned);
     }
     const outcome = this.#news.delete(region) ? (this.#outcomes.get(region) ?? null) : null;
-    const [stoodMs, idleMs] = [now - owned.since, now - this.#requestAt];
+    const [unchangedMs, idleMs] = [now - owned.since, now - this.#requestAt];
     const decision = decideShift(
-      { order: automatic, percent, stoodMs, requests: owned.requests, idleMs, outcome, ...facts },
+      { order: automatic, percent, unchangedMs, requests: owned.requests, idleMs, outcome, ...facts },
       owned.memory,
     );
     if (decision.kind === "wait") {

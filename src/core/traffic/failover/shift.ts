@@ -12,7 +12,7 @@
 import type { SpanMs } from "../../model/time.ts";
 import { logLikelihoodRatio, type Share, shareOf, sumShares } from "../../model/traffic/significance.ts";
 import { type AutomaticDrain, totalsOverMs } from "../../model/traffic/traffic-failover.ts";
-import { type RegionComparison, toRollBack } from "./compare.ts";
+import { type RegionComparison, rollbackStrictness } from "./compare.ts";
 import { compareSince, type RegionFacts, settleMs } from "./evacuation.ts";
 
 /** First tries in the evacuated region and in all others, at the edges of all regions. */
@@ -26,7 +26,7 @@ export interface ShiftOutcome {
 }
 
 /** What earlier steps have shown. An agent that restarts learns it again. */
-export interface ShiftMemory {
+export interface ShiftState {
   /** The step before this one, while this one is on trial (SHIFT-3). */
   readonly before: { readonly percent: number; readonly outcome: ShiftOutcome } | null;
   /** The lowest percent that overloaded the other regions, or null if none is known. */
@@ -40,7 +40,7 @@ export interface ShiftMemory {
   readonly returnsFrom: number | null;
 }
 
-export const freshMemory: ShiftMemory = {
+export const initialShiftState: ShiftState = {
   before: null,
   ceiling: null,
   usual: { total: 0, bad: 0 },
@@ -53,7 +53,7 @@ export interface ShiftFacts extends RegionFacts {
   readonly order: AutomaticDrain;
   /** The share of the requests that is drained, and for how long it has been. */
   readonly percent: number;
-  readonly stoodMs: SpanMs;
+  readonly unchangedMs: SpanMs;
   /** The number of the service's requests in that time. */
   readonly requests: number;
   /** Whether the health check, the synthetic checks and the dependencies pass in the region. */
@@ -67,13 +67,13 @@ export interface ShiftFacts extends RegionFacts {
 }
 
 export type ShiftDecision =
-  | { readonly kind: "wait"; readonly memory: ShiftMemory }
+  | { readonly kind: "wait"; readonly memory: ShiftState }
   /** `percent` 0: all traffic is back. `memory` applies once the step is in force. */
   | {
       readonly kind: "step" | "roll-back";
       readonly percent: number;
       readonly because: string;
-      readonly memory: ShiftMemory;
+      readonly memory: ShiftState;
     };
 
 /** See `logLikelihoodRatio`. A wrong step is undone, so it needs less evidence than an evacuation. */
@@ -93,7 +93,7 @@ const stepMaxMs: SpanMs = 60_000;
 const idleAfterMs: SpanMs = 600_000;
 const holdDownMaxMs: SpanMs = 3_600_000;
 
-export function decideShift(facts: ShiftFacts, known: ShiftMemory): ShiftDecision {
+export function decideShift(facts: ShiftFacts, known: ShiftState): ShiftDecision {
   if (!facts.rules.enabled) return step(0, "traffic failover is turned off", known);
   const { outcome } = facts;
   if (outcome === null) return decideReturn(facts, known);
@@ -105,7 +105,7 @@ export function decideShift(facts: ShiftFacts, known: ShiftMemory): ShiftDecisio
 }
 
 /** SHIFT-3 */
-function judgeTrial(facts: ShiftFacts, now: ShiftOutcome, memory: ShiftMemory): ShiftDecision {
+function judgeTrial(facts: ShiftFacts, now: ShiftOutcome, memory: ShiftState): ShiftDecision {
   const { before, ceiling, usual } = memory;
   if (before === null)
     return wait(isWorse(usual, now.elsewhere) ? { ...memory, usual: now.elsewhere } : memory);
@@ -142,13 +142,13 @@ function unrelatedFailures(before: Share, after: Share): Share {
  * The usual share of failures, less two standard errors. Too high an estimate hides an overload for good. Too low a one only causes
  * another trial, which has more requests to judge by.
  */
-function usualAtLeast({ usual }: ShiftMemory): number {
+function usualAtLeast({ usual }: ShiftState): number {
   const standardError = Math.sqrt(usual.bad * (1 - shareOf(usual)));
   return shareOf({ total: usual.total, bad: Math.max(0, usual.bad - 2 * standardError) });
 }
 
 /** SHIFT-1 */
-function relieve(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory): ShiftDecision | null {
+function relieve(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftState): ShiftDecision | null {
   const { percent, order } = facts;
   const { here } = outcome;
   // If only shifted regions get the traffic, they count once they fail more than this one. No trial can then be measured.
@@ -177,7 +177,7 @@ function relieve(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory):
 }
 
 /** SHIFT-2 */
-function raise(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory): ShiftDecision | null {
+function raise(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftState): ShiftDecision | null {
   const { percent } = facts;
   const { here } = outcome;
   const elsewhere = othersOf(outcome);
@@ -204,7 +204,7 @@ function raise(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory): S
   // Every request beyond the capacity of the others fails, so a small gain justifies only a small step.
   const pointsMax = facts.probes ? 100 : Math.ceil(200 * (shareOf(here) - shareOf(elsewhere)));
   const higher = Math.min(
-    percent + Math.min(next.points, isForSpeed ? freshMemory.stride : pointsMax),
+    percent + Math.min(next.points, isForSpeed ? initialShiftState.stride : pointsMax),
     facts.percentMax(),
   );
   if (higher <= percent) return null;
@@ -220,18 +220,18 @@ function raise(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory): S
 /** Halves the distance to the ceiling while that is worth a step. Without a ceiling, each raise is twice the last. */
 function nextRaise(
   percent: number,
-  { ceiling, stride }: ShiftMemory,
+  { ceiling, stride }: ShiftState,
   { pointsMin, mayRetest }: { readonly pointsMin: number; readonly mayRetest: boolean },
 ): { readonly points: number; readonly ceiling: number | null } | null {
   if (ceiling === null) return { points: stride, ceiling };
   const points = Math.floor((ceiling - percent) / 2);
   if (Math.max(1, pointsMin) <= points) return { points, ceiling };
-  return mayRetest ? { points: freshMemory.stride, ceiling: null } : null;
+  return mayRetest ? { points: initialShiftState.stride, ceiling: null } : null;
 }
 
 /** SHIFT-4 */
-function decideReturn(facts: ShiftFacts, memory: ShiftMemory): ShiftDecision {
-  const { percent, stoodMs, order, doProbesPass } = facts;
+function decideReturn(facts: ShiftFacts, memory: ShiftState): ShiftDecision {
+  const { percent, unchangedMs, order, doProbesPass } = facts;
   const { returnsFrom } = memory;
   const lower = (order.relapses === 0 ? returnSteps : carefulSteps).find((one) => one < percent) ?? 0;
   const next = (because: string) =>
@@ -255,7 +255,7 @@ function decideReturn(facts: ShiftFacts, memory: ShiftMemory): ShiftDecision {
       because: against.evidence,
       memory: { ...memory, returnsFrom: null },
     };
-  const sinceMs = Math.min(stoodMs, facts.databaseCalmMs - settleMs);
+  const sinceMs = Math.min(unchangedMs, facts.databaseStableMs - settleMs);
   if (against || found.kind === "unclear" || !doProbesPass || sinceMs < stepMinMs) return wait(memory);
   const isLate = percent <= (order.relapses === 0 ? 50 : 75);
   if (found.kind === "same" && (isLate ? requestsToShow(order) : stepRequestsMin) <= found.compared)
@@ -274,9 +274,9 @@ function requestsToShow({ cause, failedShare }: AutomaticDrain): number {
 }
 
 /** SHIFT-5. It applies once: a region that then proves worse gets its full hold-down. */
-function isNoFaster({ order, percent, traffic, stoodMs, rules, databaseCalmMs }: ShiftFacts): boolean {
+function isNoFaster({ order, percent, traffic, unchangedMs, rules, databaseStableMs }: ShiftFacts): boolean {
   if (traffic === null || order.cause !== "latency" || 0 < order.relapses || percent < 100) return false;
-  if (Math.min(stoodMs, databaseCalmMs) < totalsOverMs + settleMs) return false;
+  if (Math.min(unchangedMs, databaseStableMs) < totalsOverMs + settleMs) return false;
   const { responses, sumMs } = traffic.clients;
   return stepRequestsMin <= responses && Math.max(order.meanMs, rules.slowAboveMs) <= sumMs / responses;
 }
@@ -287,18 +287,19 @@ function requestsPerPoint({ here, own }: ShiftOutcome, percent: number): number 
 }
 
 /** Each attempt that fails costs a few requests, so the next one also waits for a number of them. */
-function hasHeld({ rules, stoodMs, requests, idleMs }: ShiftFacts, doublings: number): boolean {
+function hasHeld({ rules, unchangedMs, requests, idleMs }: ShiftFacts, doublings: number): boolean {
   const holdDownMs = Math.min(Math.max(holdDownMaxMs, rules.holdDownMs), rules.holdDownMs * 2 ** doublings);
   const requestsMin = enough.requests * Math.min(3, doublings) ** 2;
-  return holdDownMs <= stoodMs && (requestsMin <= requests || holdDownMaxMs <= idleMs);
+  return holdDownMs <= unchangedMs && (requestsMin <= requests || holdDownMaxMs <= idleMs);
 }
 
 /** Half the threshold applies, so that a fault near it does not pass by chance. After a relapse, so does less evidence. */
 function compareStep(facts: ShiftFacts): RegionComparison {
   const { order, outcome, region } = facts;
   const rules = { ...facts.rules, errorRate: facts.rules.errorRate / 2 };
-  const strictness = order.relapses === 0 ? toRollBack : { ...toRollBack, evidence: evidence.toRelapse };
-  const found = compareSince({ ...facts, rules }, facts.stoodMs, strictness);
+  const strictness =
+    order.relapses === 0 ? rollbackStrictness : { ...rollbackStrictness, evidence: evidence.toRelapse };
+  const found = compareSince({ ...facts, rules }, facts.unchangedMs, strictness);
   if (found.kind === "worse" || outcome === null || order.cause !== "errors") return found;
   // The region's users may enter at the edges of other agents, which publish only totals.
   const { here } = outcome;
@@ -326,10 +327,10 @@ function describe({ total, bad }: Share): string {
   return `${Math.round(bad)} of ${Math.round(total)} requests failed`;
 }
 
-function step(percent: number, because: string, memory: ShiftMemory): ShiftDecision {
+function step(percent: number, because: string, memory: ShiftState): ShiftDecision {
   return { kind: "step", percent, because, memory };
 }
 
-function wait(memory: ShiftMemory): ShiftDecision {
+function wait(memory: ShiftState): ShiftDecision {
   return { kind: "wait", memory };
 }

@@ -52,7 +52,7 @@ export interface RequestOrigin {
   readonly client: number;
 }
 
-export interface TriedEnd {
+export interface CompletedTry {
   readonly tookMs: SpanMs;
   readonly isFailed: boolean;
   /** See `ResponseTotals`. */
@@ -116,7 +116,7 @@ export class Suspicion {
     return this.#slow.ms < tookMs;
   }
 
-  add({ tookMs, isFailed, isUnserved, wasOverdue }: TriedEnd, isSlow: boolean, now: InstantMs): void {
+  add({ tookMs, isFailed, isUnserved, wasOverdue }: CompletedTry, isSlow: boolean, now: InstantMs): void {
     this.recent.add(now, tookMs, isFailed, isSlow && !wasOverdue);
     if (isUnserved) this.recent.addUnserved(now);
     if (isFailed) this.#last.add("failed");

@@ -1,6 +1,6 @@
 /** The requests that give a new session the state of an old one, and the check of each response. */
 import type { PreparedStatement } from "../../../core/sql/move.ts";
-import { errorIn, int32, type Message, message, sized } from "../../../host/postgres-messages.ts";
+import { errorIn, int32, lengthPrefixed, type Message, message } from "../../../host/postgres-messages.ts";
 import type { StateToRestore } from "../continuity/session-state.ts";
 import { typesAt } from "../continuity/wire.ts";
 import { internalName } from "../protocol/message-splitter.ts";
@@ -167,7 +167,7 @@ function namesAndTypes(body: string): string {
 
 /** The name and simple values are constants, so that the next gate sees them. Other values are parameters, which need no escapes. */
 function setConfig([name, value]: readonly [string, string], onlyIfDifferent: boolean): readonly Buffer[] {
-  const values = isPlainName(value) ? [] : [sized(value)];
+  const values = isPlainName(value) ? [] : [lengthPrefixed(value)];
   const written = values.length === 0 ? `'${value}'` : "$1";
   const condition = onlyIfDifferent
     ? ` where pg_catalog.current_setting('${name}') operator(pg_catalog.<>) ${written}`

@@ -90,13 +90,13 @@ export interface Turn {
   readonly isAlive: boolean;
   readonly isPrimary: boolean;
   /** The time since this agent yielded its turn, or null if it never did. */
-  readonly gaveMs: SpanMs | null;
+  readonly sinceYieldMs: SpanMs | null;
 }
 
 /** Whether this agent writes there now. */
-export function isOurTurn({ self, record, unchangedMs, isAlive, isPrimary, gaveMs }: Turn): boolean {
+export function isOurTurn({ self, record, unchangedMs, isAlive, isPrimary, sinceYieldMs }: Turn): boolean {
   if (record?.by === self) return true;
-  if (gaveMs !== null && gaveMs < restsMs) return false;
+  if (sinceYieldMs !== null && sinceYieldMs < restsMs) return false;
   const patience = isPrimary ? primaryWaitsMs : 0;
   if (record === null || record.by === "" || !isAlive) return patience <= unchangedMs;
   return silentMs + patience <= unchangedMs;
@@ -105,7 +105,7 @@ export function isOurTurn({ self, record, unchangedMs, isAlive, isPrimary, gaveM
 /** A host that could not upload does not interrupt a working archive again soon. */
 const reliefRestMs: SpanMs = 3_600_000;
 
-interface Relief {
+interface TakeoverFacts {
   readonly record: ArchiveRecord;
   readonly source: Source;
   /** The local member has streamed without interruption from this position on, so it has that WAL. */
@@ -113,15 +113,22 @@ interface Relief {
   /** The reports of the local member, and of the member beside the archiving agent. */
   readonly own: MemberReport | undefined;
   readonly holder: MemberReport | undefined;
-  readonly gaveMs: SpanMs | null;
+  readonly sinceYieldMs: SpanMs | null;
 }
 
 /** Whether this standby's host takes the turn from that of a primary or an unhealthy member. It must be able to continue without a gap. */
-export function shouldRelieve({ record, source, streamedFrom, own, holder, gaveMs }: Relief): boolean {
+export function shouldTakeOverTurn({
+  record,
+  source,
+  streamedFrom,
+  own,
+  holder,
+  sinceYieldMs,
+}: TakeoverFacts): boolean {
   const isHealthyStandby = (report: MemberReport) =>
     report.state === "standby" && !report.damaged && !report.full;
   if (source.isPrimary || !own || !holder || !isHealthyStandby(own) || isHealthyStandby(holder)) return false;
-  if (source.isStopped || (gaveMs !== null && gaveMs < reliefRestMs)) return false;
+  if (source.isStopped || (sinceYieldMs !== null && sinceYieldMs < reliefRestMs)) return false;
   const { upTo, problem } = record;
   if (problem !== "" || upTo === null || !isOnTimeline(upTo, source)) return false;
   return streamedFrom <= upTo.position && upTo.position <= source.end;

@@ -28,7 +28,7 @@ export function admit(
     return 'an agent or edge does not respond, or is too old for major upgrades: "holdfast upgrade" shows which';
   const unhealthy = unhealthyReason(facts);
   const lease = state.dataStores[name]?.lease?.record;
-  if (unhealthy !== "" || !lease)
+  if (unhealthy !== null || !lease)
     return `${unhealthy}, and every member must take part: see "holdfast status"`;
   const kept = last?.kept;
   const record: UpgradeRecord = {

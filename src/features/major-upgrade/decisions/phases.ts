@@ -42,8 +42,8 @@ export function isSilent({ state, now }: StoreFacts, member: Member, forMs = sta
   return agent !== state.self && (state.agents[agent]?.seenAt ?? state.startedAt) + forMs < now;
 }
 
-/** Why the data store is not fully redundant; empty: it is. */
-export function unhealthyReason(facts: StoreFacts): string {
+/** Why the data store is not fully redundant; null: it is. */
+export function unhealthyReason(facts: StoreFacts): string | null {
   const { state, dataStore } = facts;
   const lease = state.dataStores[dataStore.name]?.lease?.record;
   if (lease?.phase !== "committed" || lease.handover) return `${dataStore.name} has no stable primary`;
@@ -53,7 +53,7 @@ export function unhealthyReason(facts: StoreFacts): string {
     if (member.name !== lease.holder && !(report?.streaming && report.epoch === lease.epoch))
       return `${member.name} is not streaming`;
   }
-  return "";
+  return null;
 }
 
 export function hasSucceeded({ members }: UpgradeRecord, member: string, step: UpgradeStep): boolean {
@@ -111,7 +111,7 @@ export function nextRecord(facts: RunFacts): UpgradeRecord | undefined {
   );
   if (!isCopied) return undefined;
   const unhealthy = unhealthyReason(facts);
-  if (unhealthy === "") return { ...record, phase: "pausing" };
+  if (unhealthy === null) return { ...record, phase: "pausing" };
   return seen.seenAt + restartWithinMs < now ? withFailure(record, unhealthy) : undefined;
 }
 
@@ -119,7 +119,9 @@ export function nextRecord(facts: RunFacts): UpgradeRecord | undefined {
 function awaitsStandbys(facts: RunFacts): boolean {
   const { record, seenAt } = facts.seen;
   if (!record.resumed || seenAt + restartWithinMs < facts.now) return false;
-  return unhealthyReason(facts) !== "" && !facts.dataStore.members.some((member) => isSilent(facts, member));
+  return (
+    unhealthyReason(facts) !== null && !facts.dataStore.members.some((member) => isSilent(facts, member))
+  );
 }
 
 function failureOf(facts: RunFacts, lease: LeaseRecord): string {

@@ -4,7 +4,7 @@ import type { PlanStep } from "../../../core/model/plan.ts";
 import { recordKeys } from "../../../core/model/record.ts";
 import type { Run } from "../../../core/model/run.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
-import { type Effect, nextMove, type RunFacts, withEffect } from "./run.ts";
+import { type Effect, nextRunDecision, type RunFacts, withEffect } from "./run.ts";
 
 export interface StoredRun {
   readonly run: Run;
@@ -51,7 +51,7 @@ export function decideRun(facts: ControllerFacts): Decision<StoredRun, StepTask>
   if (!seen?.record.isKnown) return {};
   const { run, isReplaced } = seen.record;
   if (isReplaced) return write(run);
-  const move = nextMove(run, {
+  const move = nextRunDecision(run, {
     ...facts,
     isRunningHere: (step) => tasks.has(`${id}/${step}`),
     get view() {

@@ -21,8 +21,10 @@ export interface MaintenanceRequest extends MaintenanceOptions {
   readonly region: Scope;
 }
 
-export type MaintenanceAct = DrainAction | Extract<StepAction, { readonly kind: "switchover" | "failback" }>;
-export type MaintenanceStep = PlanStep & { readonly act: MaintenanceAct };
+export type MaintenanceAction =
+  | DrainAction
+  | Extract<StepAction, { readonly kind: "switchover" | "failback" }>;
+export type MaintenanceStep = PlanStep & { readonly act: MaintenanceAction };
 
 /** A table is published and applied in milliseconds; a control store that elects a leader takes a second or two. */
 export const routedWithinMs = 15_000;

@@ -56,7 +56,7 @@ export function unmetReason(condition: Condition, view: StatusView): string | nu
     case "served":
       return whyNotServed(view);
     case "whole":
-      return whyNotWhole(view, condition.besides);
+      return redundancyProblem(view, condition.besides);
     case "copies": {
       const store = view.dataStores.find(({ name }) => name === condition.dataStore);
       if (!store?.primary) return `${condition.dataStore} has no primary`;
@@ -130,7 +130,7 @@ function whyNotRouted(view: StatusView, drained: Drained): string {
 }
 
 /** A canary runs only while all other regions are available to take all traffic. */
-function whyNotWhole({ regions, dataStores }: StatusView, besides: string): string {
+function redundancyProblem({ regions, dataStores }: StatusView, besides: string): string {
   for (const { name, agentAlive, hasAgent, drains = [] } of regions) {
     if (!agentAlive && hasAgent !== false) return `the agent of ${name} is silent`;
     // A version that gets all requests is no longer a canary.

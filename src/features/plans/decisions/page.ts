@@ -21,7 +21,7 @@ function isBeside(step: PlanStepView, before: PlanStepView | undefined): boolean
   return before !== undefined && step.after.join() === before.after.join();
 }
 
-export function tookText({ took }: PlanStepView): string {
+export function pastDurationText({ took }: PlanStepView): string {
   if (took === null) return "not timed yet";
   return `${describeSpan(Math.round(took.medianMs))}${took.of > 1 ? `, median of ${took.of}` : ""}`;
 }
@@ -43,7 +43,7 @@ export function planText(
     ...(step.command === "" ? [] : [`     ${step.command}`]),
     `   done when  ${step.until}`,
     ...(step.undo === null ? [] : [`   undo       ${step.undo}`]),
-    `   took       ${tookText(step)}`,
+    `   took       ${pastDurationText(step)}`,
     `   who        ${step.who.join(", ")}`,
     ...(step.problem === "" ? [] : [`   now        it would fail: ${step.problem}`]),
   ]);
@@ -106,7 +106,7 @@ function stepLines(step: PlanStepView, at: number, all: readonly PlanStepView[])
     ...(step.command === "" ? [] : [`   \`${step.command}\``, ""]),
     `   - Done when ${step.until}.`,
     ...(step.undo === null ? [] : [`   - Undo: \`${step.undo}\``]),
-    `   - Took: ${tookText(step)}. May be done by: ${step.who.join(", ")}.`,
+    `   - Took: ${pastDurationText(step)}. May be done by: ${step.who.join(", ")}.`,
     ...(step.problem === ""
       ? []
       : [`   - This step would have failed when this page was generated: ${step.problem}.`]),

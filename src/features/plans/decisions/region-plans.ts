@@ -22,7 +22,7 @@ export interface PlanFacts {
    * Returns what degrades because the other regions lack capacity, or null if nothing does. Omitted if
    * unknown.
    */
-  readonly shortWithout?: (region: string) => string | null;
+  readonly shortageWithout?: (region: string) => string | null;
 }
 
 type Bare = Omit<PlanStep, "after">;
@@ -72,11 +72,11 @@ export function leaveSteps({ topology, view }: PlanFacts, region: string): reado
   ]);
 }
 
-export function leaveEffects({ view, shortWithout }: PlanFacts, region: string): readonly string[] {
+export function leaveEffects({ view, shortageWithout }: PlanFacts, region: string): readonly string[] {
   const hosts =
     "its hosts may still be needed for standbys and votes: before you switch them off, run " +
     `"holdfast maintenance ${region} --begin --reason 'WHY'"`;
-  const short = shortWithout?.(region) ?? null;
+  const short = shortageWithout?.(region) ?? null;
   return [
     ...requestEffects(view, region),
     ...(short === null ? [] : [short]),

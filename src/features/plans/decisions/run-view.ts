@@ -31,7 +31,7 @@ export function viewRun(run: Run): RunView {
   };
 }
 
-export function briefOf(run: Run): RunSummary {
+export function summarizeRun(run: Run): RunSummary {
   const { id, plan, by, at, now, steps } = viewRun(run);
   const prompts = steps.flatMap((step) => (step.state === "asks" ? [promptText(step)] : []));
   return { id, plan, by, at, now, asks: prompts };

@@ -39,12 +39,12 @@ export interface RunFacts {
    */
   readonly whyNot: (condition: Condition, withinMs: SpanMs) => string | null;
   /** Whether it became certain in the last `withinMs` that the condition will not be met. */
-  readonly isHopeless: (condition: Condition, withinMs: SpanMs) => boolean;
+  readonly isUnattainable: (condition: Condition, withinMs: SpanMs) => boolean;
   /** Returns the time since this agent first saw the step in its current state. */
   readonly seenForMs: (step: string) => SpanMs;
 }
 
-export type RunMove =
+export type RunDecision =
   | { readonly kind: "rest" }
   | { readonly kind: "write"; readonly run: Run }
   /** The run is written first. The step is performed only if that write succeeds. */
@@ -79,13 +79,13 @@ const beingMeasured = "the condition is being checked";
 
 const rest = { kind: "rest" } as const;
 
-export function nextMove(run: Run, facts: RunFacts): RunMove {
+export function nextRunDecision(run: Run, facts: RunFacts): RunDecision {
   if (run.ended !== null) return rest;
   for (const step of run.steps) {
     const move = moveOf(run, step, facts);
     if (move !== null) return move;
   }
-  if (!run.steps.every(({ id }) => isOver(run.progress[id]))) return rest;
+  if (!run.steps.every(({ id }) => isStepFinished(run.progress[id]))) return rest;
   return { kind: "write", run: { ...run, ended: endOf(run, facts.wall) } };
 }
 
@@ -104,16 +104,16 @@ function endOf({ steps, progress, isBack }: Run, at: WallMs): RunEnd {
   };
 }
 
-export function isOver(progress: StepProgress | undefined): boolean {
+export function isStepFinished(progress: StepProgress | undefined): boolean {
   return progress?.state === "done" || progress?.state === "skipped";
 }
 
-function moveOf(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
+function moveOf(run: Run, step: PlanStep, facts: RunFacts): RunDecision | null {
   const now = run.progress[step.id];
   switch (now?.state) {
     case undefined:
     case "ready":
-      return step.after.every((id) => isOver(run.progress[id])) ? beginning(run, step, facts) : null;
+      return step.after.every((id) => isStepFinished(run.progress[id])) ? beginning(run, step, facts) : null;
     case "begun":
       if (now.by === facts.self ? facts.isRunningHere(step.id) : !facts.isGone(now.by)) return null;
       return settling(run, step, now, facts);
@@ -124,11 +124,11 @@ function moveOf(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   }
 }
 
-function measuring(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
+function measuring(run: Run, step: PlanStep, facts: RunFacts): RunDecision | null {
   const { id, act } = step;
-  const why = whyNotYet(step, facts);
+  const why = pendingReason(step, facts);
   const isMeasured = why !== null && why !== beingMeasured;
-  const isLost = act.kind === "wait" && facts.isHopeless(act.for, facts.seenForMs(id));
+  const isLost = act.kind === "wait" && facts.isUnattainable(act.for, facts.seenForMs(id));
   // RUN-7
   const paused = act.kind === "wait" && !isLost ? whyPaused(act, facts.view) : "";
   if (paused !== "") return write(run, step, { state: "ready", because: paused }, facts);
@@ -150,7 +150,7 @@ function measuring(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   return { kind: "write", run: { ...run, progress: { ...run.progress, [id]: update } } };
 }
 
-function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
+function beginning(run: Run, step: PlanStep, facts: RunFacts): RunDecision | null {
   const { act } = step;
   const isWanted = run.progress[step.id]?.state === "ready";
   if (act.kind === "person") return promptOperator(run, step, "person", act.text, facts);
@@ -167,7 +167,7 @@ function beginning(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   return performing(run, step, facts);
 }
 
-function performing(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
+function performing(run: Run, step: PlanStep, facts: RunFacts): RunDecision | null {
   // An abandoned attempt may still be running here.
   if (facts.isRunningHere(step.id)) return null;
   const why = facts.whyNotHere(step.act);
@@ -179,11 +179,11 @@ function performing(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
 }
 
 /** RUN-2 */
-function settling(run: Run, step: PlanStep, now: StepProgress, facts: RunFacts): RunMove | null {
+function settling(run: Run, step: PlanStep, now: StepProgress, facts: RunFacts): RunDecision | null {
   // This agent's write succeeded but was not confirmed in time, so the step has not started. An earlier drain
   // does not prove that maintenance was ordered.
   if (now.by === facts.self || "maintenance" in step.act) return performing(run, step, facts);
-  const why = whyNotYet(step, facts);
+  const why = pendingReason(step, facts);
   if (why === "")
     return write(run, step, { state: "done", because: "a check found the step complete" }, facts);
   if (isIdempotent(step.act)) return performing(run, step, facts);
@@ -194,7 +194,7 @@ function settling(run: Run, step: PlanStep, now: StepProgress, facts: RunFacts):
 }
 
 /** Returns an empty string if the step is done, or null if that cannot be determined. */
-function whyNotYet({ id, act, until }: PlanStep, facts: RunFacts): string | null {
+function pendingReason({ id, act, until }: PlanStep, facts: RunFacts): string | null {
   // Measurements from before the step do not count.
   const sinceMs = facts.seenForMs(id);
   const why = act.kind === "wait" ? facts.whyNot(act.for, sinceMs) : whyNotDone(act, facts.view);
@@ -259,14 +259,14 @@ function promptOperator(
   question: NonNullable<StepProgress["question"]>,
   because: string,
   facts: RunFacts,
-): RunMove {
+): RunDecision {
   if (question === "failed") return { kind: "write", run: failed(run, step, because, facts) };
   return write(run, step, { state: "asks", question, because }, facts);
 }
 
 type ProgressUpdate = Pick<StepProgress, "state" | "because" | "code" | "question">;
 
-function write(run: Run, step: PlanStep, update: ProgressUpdate, facts: RunFacts): RunMove {
+function write(run: Run, step: PlanStep, update: ProgressUpdate, facts: RunFacts): RunDecision {
   return { kind: "write", run: withProgress(run, step.id, update, facts) };
 }
 
@@ -312,7 +312,7 @@ export function rolledBack(run: Run, message: string, wall: WallMs): Run {
   }
   back.push({ id: "undo/served", act: { kind: "wait", for: { kind: "served" } }, after: before });
   const skipped = run.steps
-    .filter((step) => !isOver(run.progress[step.id]) && !isDoing(step))
+    .filter((step) => !isStepFinished(run.progress[step.id]) && !isDoing(step))
     .reduce(
       (next, { id }) =>
         withProgress(

@@ -34,7 +34,7 @@ export function viewPlan(facts: PlanFacts, { name, region, effects, steps }: Exp
         after,
         ...(only && { only }),
         ...describeStep(step, name),
-        took: past[pastKey(act)] ?? null,
+        took: past[durationKeyOf(act)] ?? null,
         problem: isDone ? "" : whyImpossible(facts, act),
         isDone,
       };
@@ -79,7 +79,7 @@ export function whyImpossible({ view, whyNoDrain }: PlanFacts, act: StepAction):
 }
 
 /** Returns the key under which a step's durations are stored. */
-export function pastKey(act: StepAction): string {
+export function durationKeyOf(act: StepAction): string {
   switch (act.kind) {
     case "drain":
     case "undrain":

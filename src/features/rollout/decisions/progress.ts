@@ -56,7 +56,7 @@ export interface RunningTopology {
 }
 
 /** ROLLOUT-4. Returns the topology that the agent of `region` must switch to, or null. */
-export function wantedIn(
+export function targetTopologyFor(
   { next, before, regions, reached, ended }: RolloutRecord,
   region: RegionName,
   running: RunningTopology,
@@ -132,13 +132,13 @@ export interface RolloutWatch {
   /** When this step's region began to run the topology, or null if it has not. */
   readonly runsSince: InstantMs | null;
   /** The start time of each new problem. */
-  readonly troubles: Readonly<Record<string, InstantMs>>;
+  readonly problems: Readonly<Record<string, InstantMs>>;
 }
 
 export interface RolloutFacts {
   readonly now: InstantMs;
   readonly wall: WallMs;
-  readonly troubles: Problems;
+  readonly problems: Problems;
   readonly agents: Readonly<Record<RegionName, ObservedAgent>>;
   /** Why this agent has not applied the topology although it is its region's turn. Otherwise empty. */
   readonly because: string;
@@ -160,18 +160,18 @@ export function watchRollout(
   const { now, wall } = facts;
   const { next, regions, reached, isWell, known, confirmedBy, confirmWithinMs, wellForMs } = record;
   const step = `${next.number}/${isWell ? "well" : reached}`;
-  const same = before?.step === step ? before : { step, since: now, runsSince: null, troubles: {} };
+  const same = before?.step === step ? before : { step, since: now, runsSince: null, problems: {} };
   // Problems of an earlier rollout may have been resolved since.
-  const problemsSince: RolloutWatch["troubles"] = before?.step.startsWith(`${next.number}/`)
-    ? before.troubles
+  const problemsSince: RolloutWatch["problems"] = before?.step.startsWith(`${next.number}/`)
+    ? before.problems
     : {};
   const region = regions[reached - 1] ?? "";
   const runs = facts.agents[region]?.record.topology === next.digest;
   const watch: RolloutWatch = {
     ...same,
     runsSince: runs ? (same.runsSince ?? now) : null,
-    troubles: Object.fromEntries(
-      Object.keys(facts.troubles)
+    problems: Object.fromEntries(
+      Object.keys(facts.problems)
         .filter((problem) => !known.includes(problem))
         .map((problem) => [problem, problemsSince[problem] ?? now]),
     ),
@@ -180,11 +180,11 @@ export function watchRollout(
     watch,
     write: { ...record, ended: { how, because, at: wall } },
   });
-  const persistent = Object.entries(watch.troubles).find(([, since]) => since + wellForMs <= now);
+  const persistent = Object.entries(watch.problems).find(([, since]) => since + wellForMs <= now);
   if (persistent)
     return end(
       "taken-back",
-      `${facts.troubles[persistent[0]]} since ${region} ${runs ? "applied the topology" : "was due to apply the topology"}`,
+      `${facts.problems[persistent[0]]} since ${region} ${runs ? "applied the topology" : "was due to apply the topology"}`,
     );
   if (watch.runsSince === null) {
     if (facts.because !== "" && watch.since + reportReasonAfterMs <= now)
@@ -197,7 +197,7 @@ export function watchRollout(
         )
       : { watch, write: null };
   }
-  const isHealthy = Object.keys(watch.troubles).length === 0;
+  const isHealthy = Object.keys(watch.problems).length === 0;
   if (!isWell && (!isHealthy || now < watch.runsSince + wellForMs)) return { watch, write: null };
   if (reached < regions.length) return { watch, write: { ...record, reached: reached + 1 } };
   if (confirmWithinMs === 0) return end("kept", "agents, members and endpoints work as before");

@@ -41,7 +41,7 @@ for (const [own, other] of [
     const looked: number[] = [];
     const [here, there] = [tableOf(own, looked), tableOf(other, looked)];
     const comparison = new Comparison({
-      take: async () => undefined,
+      applyRows: async () => undefined,
       number: () => 1,
       isCurrent: () => true,
     });

@@ -58,7 +58,7 @@ export async function followThroughChanges(binDir: string): Promise<void> {
   await seen(b, hasCopy, a, await lab.admin("pg-a"));
   await write("pg-a", 20);
 
-  ok(await a.stopInOrder(within(20_000)));
+  ok(await a.stopGracefully(within(20_000)));
   ok(await b.seal({ basis: 1 }, within(10_000)));
   ok(await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-a"] }, within(10_000)));
   ok(await a.rejoin({ upstream: lab.upstream("pg-b", 2), onProgress }, within(60_000)));

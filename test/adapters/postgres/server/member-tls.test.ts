@@ -13,8 +13,8 @@ import {
 } from "../../../../src/adapters/postgres/server/settings/member-tls.ts";
 import { conninfo, conninfoText } from "../../../../src/adapters/postgres/server/settings/settings.ts";
 import {
+  createCa,
   issueLeaf,
-  makeAuthority,
   revocationList,
 } from "../../../../src/adapters/system/certificate-authority.ts";
 import type { Member } from "../../../../src/core/model/topology.ts";
@@ -58,7 +58,7 @@ test("a standby keeps its other connection parameters when it switches to TLS", 
 test("an empty CRL file is not configured, because PostgreSQL would not start with it", async (t) => {
   const stateDir = mkdtempSync(join(tmpdir(), "hf-tls-"));
   t.after(() => rmSync(stateDir, { recursive: true, force: true }));
-  const authority = await makeAuthority("orders");
+  const authority = await createCa("orders");
   const identity = { topology: "orders", region: "eu-north", role: "member", name: "pg-north" } as const;
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] });
   const settings = async (revoked: string) => {

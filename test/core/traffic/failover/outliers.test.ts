@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Random } from "../../../../src/core/model/primitives/random.ts";
-import { brakesFromHistory } from "../../../../src/core/traffic/failover/history.ts";
+import { limitFactsFromHistory } from "../../../../src/core/traffic/failover/history.ts";
 import { Outliers } from "../../../../src/core/traffic/failover/outliers.ts";
 
 /** 5,000 requests to four instances, ten a second. `failsAt` gets the number of ejected instances too. */
@@ -69,6 +69,6 @@ test("EVACUATE-2: the move of one service does not hold that of another", () => 
     isLastMoveNew: true,
     wall: 1,
   };
-  assert.equal(brakesFromHistory({ ...history, service: "shop" }).otherRegion, null);
-  assert.equal(brakesFromHistory({ ...history, service: "blog" }).otherRegion?.name, "central");
+  assert.equal(limitFactsFromHistory({ ...history, service: "shop" }).otherRegion, null);
+  assert.equal(limitFactsFromHistory({ ...history, service: "blog" }).otherRegion?.name, "central");
 });

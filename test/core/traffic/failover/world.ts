@@ -36,7 +36,7 @@ export interface Scenario {
   readonly latency?: (request: Request, usualMs: number, random: Random) => number;
   readonly isDatabaseDown?: (t: number) => boolean;
   readonly primaryDistanceMs?: number;
-  readonly brakes?: Partial<evacuation.BrakeFacts>;
+  readonly brakes?: Partial<evacuation.EvacuationLimitFacts>;
   readonly rules?: Partial<TrafficFailoverRules>;
   readonly mode?: PolicyMode;
 }
@@ -49,7 +49,7 @@ export interface Outcome {
 
 const warmUpS = 70;
 const tickMs = 50;
-const noBrakes: Omit<evacuation.BrakeFacts, "isSurge"> = {
+const noBrakes: Omit<evacuation.EvacuationLimitFacts, "isSurge"> = {
   isNeeded: false,
   shortage: "",
   percentMax: 100,
@@ -123,7 +123,7 @@ export function play(scenario: Scenario, seed: number, modules: Modules = produc
       mode: scenario.mode ?? "auto",
       traffic,
       probes: null,
-      databaseCalmMs: now - calmSince,
+      databaseStableMs: now - calmSince,
       primaryDistanceMs: scenario.primaryDistanceMs ?? 0,
     };
     const give = (percent: number) => {

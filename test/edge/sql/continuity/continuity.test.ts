@@ -23,7 +23,7 @@ import {
   sync,
 } from "../../../../src/edge/sql/continuity/wire.ts";
 import { analyzedMaxBytes } from "../../../../src/edge/sql/protocol/message-splitter.ts";
-import { int32, MessageReader, sized } from "../../../../src/host/postgres-messages.ts";
+import { int32, lengthPrefixed, MessageReader } from "../../../../src/host/postgres-messages.ts";
 import { ticketPolicy } from "./ticket-policy.ts";
 
 const query = (sql: string) => encodeMessage("Q", `${sql}\0`);
@@ -36,7 +36,7 @@ const typesOf = (text: string) =>
     .join("");
 const ticketRow = encodeMessage(
   "D",
-  `\0\x03${Buffer.concat(["750", "0/3E8", "000000010000000000000000"].map(sized)).toString("latin1")}`,
+  `\0\x03${Buffer.concat(["750", "0/3E8", "000000010000000000000000"].map(lengthPrefixed)).toString("latin1")}`,
 );
 const failure = (code: string) => encodeMessage("E", `SERROR\0VERROR\0C${code}\0\0`);
 /** To one statement of the edge. */
@@ -49,7 +49,9 @@ const begun = complete("BEGIN") + ready("T");
 /** The response to the recovery check. A row has a kind, a name and a value. */
 function findings(...rows: readonly (readonly string[])[]): string {
   const encoded = rows.map((row) => row.map((field) => Buffer.from(field).toString("hex")).join());
-  return encodeMessage("V", sized(`<held>${encoded.join(" ")}</held>`).toString("latin1")) + ready("I");
+  return (
+    encodeMessage("V", lengthPrefixed(`<held>${encoded.join(" ")}</held>`).toString("latin1")) + ready("I")
+  );
 }
 const noFindings = findings();
 /** Of a catalog with one function, `f`. */

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { Run } from "../../../../src/core/model/run.ts";
 import { applyResponse } from "../../../../src/features/plans/decisions/answers.ts";
 import { inSequence } from "../../../../src/features/plans/decisions/region-plans.ts";
-import { nextMove, type RunFacts } from "../../../../src/features/plans/decisions/run.ts";
+import { nextRunDecision, type RunFacts } from "../../../../src/features/plans/decisions/run.ts";
 import { viewRun } from "../../../../src/features/plans/decisions/run-view.ts";
 import { type Seen, seen, topology } from "./seen.ts";
 
@@ -50,11 +50,11 @@ function after(run: Run, sights: Seen, measured: string | null, seenForMs = 0): 
     isRunningHere: () => false,
     whyNotHere: () => "",
     whyNot: () => measured,
-    isHopeless: () => false,
+    isUnattainable: () => false,
     seenForMs: () => seenForMs,
   };
   for (let now = run, moves = 0; moves < 20; moves++) {
-    const move = nextMove(now, facts);
+    const move = nextRunDecision(now, facts);
     if (move.kind === "rest") return now;
     if (move.kind === "perform") return move.run;
     now = move.run;

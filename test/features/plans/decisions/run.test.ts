@@ -7,8 +7,8 @@ import type { Run, RunResponse } from "../../../../src/core/model/run.ts";
 import { allowedResponses, applyResponse } from "../../../../src/features/plans/decisions/answers.ts";
 import { inSequence } from "../../../../src/features/plans/decisions/region-plans.ts";
 import {
-  isOver,
-  nextMove,
+  isStepFinished,
+  nextRunDecision,
   type RunFacts,
   rolledBack,
   undoOf,
@@ -90,7 +90,7 @@ class World {
       isRunningHere: (id) => this.inHand.has(`${this.name(region)} ${id}`),
       whyNotHere: () => "",
       whyNot: () => this.comparison,
-      isHopeless: () => this.comparison !== "",
+      isUnattainable: () => this.comparison !== "",
       seenForMs: () => 60_000,
     };
   }
@@ -98,11 +98,11 @@ class World {
   /** `isKilled`: between its write and its effect. */
   look(region: string, isKilled = false): boolean {
     if (this.dead.has(region)) return false;
-    const move = nextMove(this.run, this.facts(region));
+    const move = nextRunDecision(this.run, this.facts(region));
     if (move.kind === "rest") return false;
     if (move.kind === "perform")
       for (const id of move.step.after)
-        assert.ok(isOver(this.run.progress[id]), `${move.step.id} began before ${id}`);
+        assert.ok(isStepFinished(this.run.progress[id]), `${move.step.id} began before ${id}`);
     this.run = move.run;
     if (move.kind === "perform" && !isKilled)
       this.inHand.set(`${this.name(region)} ${move.step.id}`, { step: move.step, by: this.name(region) });

@@ -8,7 +8,7 @@ import {
   type ObservedAgent,
   problemsOf,
   type RolloutWatch,
-  wantedIn,
+  targetTopologyFor,
   watchRollout,
 } from "../../../../src/features/rollout/decisions/progress.ts";
 
@@ -44,17 +44,17 @@ function lookOn(
   sees: (
     at: number,
     record: RolloutRecord,
-  ) => { readonly troubles?: Record<string, string>; readonly slow?: boolean },
+  ) => { readonly problems?: Record<string, string>; readonly slow?: boolean },
 ) {
   let watch: RolloutWatch | null = null;
   let now = record;
   const steps: string[] = [];
   for (let at = 0; at < 120_000 && now.ended === null; at += 500) {
-    const { troubles = {}, slow = false } = sees(at, now);
+    const { problems = {}, slow = false } = sees(at, now);
     const agents = Object.fromEntries(
       regions.map((name, index) => [name, running(index < now.reached && !slow ? "new" : "old")]),
     );
-    const step = watchRollout(watch, now, { now: at, wall: at, troubles, agents, because: "" });
+    const step = watchRollout(watch, now, { now: at, wall: at, problems, agents, because: "" });
     watch = step.watch;
     if (step.write === null) continue;
     now = step.write;
@@ -75,21 +75,21 @@ test("ROLLOUT-1: one region after the other takes it, each after the one before 
 test("ROLLOUT-1: a trouble that was there before stops nothing, a short one delays it", () => {
   const known = { ...rollout, known: ["old"] };
   const steps = lookOn(known, (at) => ({
-    troubles: { old: "", ...(4000 <= at && at < 6000 && { brief: "" }) },
+    problems: { old: "", ...(4000 <= at && at < 6000 && { brief: "" }) },
   }));
   assert.equal(steps[0], "6: 2");
   assert.match(steps.at(-1) ?? "", /kept/);
 });
 
 test("ROLLOUT-2: a new trouble that lasts takes it back from the first region", () => {
-  const steps = lookOn(rollout, (at) => ({ troubles: 2000 <= at ? { down: "east gets no answer" } : {} }));
+  const steps = lookOn(rollout, (at) => ({ problems: 2000 <= at ? { down: "east gets no answer" } : {} }));
   assert.deepEqual(steps, ["7: taken-back, east gets no answer since east applied the topology"]);
 });
 
 test("ROLLOUT-2: what was wrong in the rollout before counts from when it is seen again", () => {
   const facts = {
     wall: 0,
-    troubles: { down: "east gets no answer" },
+    problems: { down: "east gets no answer" },
     agents: { east: running("new") },
     because: "",
   };
@@ -104,7 +104,7 @@ test("ROLLOUT-2: a region that does not take it ends it", () => {
 });
 
 test("ROLLOUT-2: the agent that cannot take it says why, before the others give it up", () => {
-  const facts = { wall: 0, troubles: {}, agents: { east: running("old") } };
+  const facts = { wall: 0, problems: {}, agents: { east: running("old") } };
   const at = (now: number, because: string, watch: RolloutWatch | null = null) =>
     watchRollout(watch, rollout, { ...facts, now, because });
   const { watch } = at(0, "no store");
@@ -116,10 +116,10 @@ test("ROLLOUT-2: the agent that cannot take it says why, before the others give 
 });
 
 test("ROLLOUT-2: the reason says what the others know of an agent that did not take it", () => {
-  const facts = { wall: 0, troubles: {}, because: "" };
-  const endWith = (east: ObservedAgent, troubles = {}) => {
-    const { watch } = watchRollout(null, rollout, { ...facts, troubles, now: 0, agents: { east } });
-    const { write } = watchRollout(watch, rollout, { ...facts, troubles, now: 15_000, agents: { east } });
+  const facts = { wall: 0, problems: {}, because: "" };
+  const endWith = (east: ObservedAgent, problems = {}) => {
+    const { watch } = watchRollout(null, rollout, { ...facts, problems, now: 0, agents: { east } });
+    const { write } = watchRollout(watch, rollout, { ...facts, problems, now: 15_000, agents: { east } });
     return write?.ended?.because;
   };
   const late = "east did not apply the topology within 15 s";
@@ -181,14 +181,18 @@ const wantedCases: readonly (readonly [
 ];
 for (const [name, change, region, digest, overrides, wanted] of wantedCases)
   test(`ROLLOUT-4: ${name}`, () => {
-    const found = wantedIn({ ...rollout, ...change }, region, { digest, profile: "fitted", overrides });
+    const found = targetTopologyFor({ ...rollout, ...change }, region, {
+      digest,
+      profile: "fitted",
+      overrides,
+    });
     assert.equal(found?.digest ?? null, wanted);
   });
 
 test("a lease profile that no digest tells apart reaches the regions all the same, and is taken back", () => {
   const [before, next] = ["balanced", "fitted"].map((profile) => ({ ...stored(1, "same"), profile }));
   const wants = (record: Partial<RolloutRecord>, profile: string) =>
-    wantedIn({ ...rollout, before, next, ...record } as RolloutRecord, "east", {
+    targetTopologyFor({ ...rollout, before, next, ...record } as RolloutRecord, "east", {
       digest: "same",
       profile,
       overrides: null,
@@ -200,7 +204,7 @@ test("a lease profile that no digest tells apart reaches the regions all the sam
   assert.deepEqual([wants(ofOlder, "balanced"), wants(ofOlder, "fitted")], [undefined, undefined]);
 });
 
-test("silent agents, lost endpoints and members are troubles; what is new is none", () => {
+test("silent agents, lost endpoints and members are problems; what is new is none", () => {
   const member = (state: MemberReport["state"], streaming = false) => ({ state, streaming }) as MemberReport;
   const agent = (sees: AgentRecord["sees"], members: AgentRecord["members"], silentForMs = 0) => ({
     record: { sees, members, topology: "new" } as AgentRecord,

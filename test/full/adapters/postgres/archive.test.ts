@@ -328,7 +328,7 @@ test("a new member beside the archive begins from there, and streams the rest fr
   await client.end();
   const to = { kind: "folder", region: "region-1", path: folder } as const;
   const archive = { places: [{ name: "disk", to }], backupHour: 2, keepMs: 1, proveEveryMs: 1 };
-  const b = await lab.open("pg-b", { store: { ...lab.store, archive }, openPlace: () => place });
+  const b = await lab.open("pg-b", { store: { ...lab.store, archive }, openDestination: () => place });
   const said: string[] = [];
   const upstream = lab.upstream("pg-a", 1);
   const joined = ok(await b.rejoin({ upstream, onProgress: (text) => said.push(text) }, within(60_000)));

@@ -38,7 +38,7 @@ import { installations, Lab, secrets } from "../../../adapters/postgres/lab.ts";
 import { within } from "../../../contract/database.ts";
 
 const clock = { now: () => performance.now(), wall: () => Date.now() };
-const quiet = { clock, by: "test", say: () => undefined };
+const quiet = { clock, by: "test", reportProgress: () => undefined };
 
 const places = await installations();
 const [newest] = places;
@@ -277,7 +277,7 @@ test("a page that was wrong before it was copied is found by its own checksum", 
   );
 });
 
-test("WAL that does not reach the end of the copy fails in PostgreSQL, whatever the lists say", {
+test("WAL that does not reach the end of the copy fails in PostgreSQL, whatever the lists reportProgress", {
   timeout: 120_000,
 }, async () => {
   const backup = await damagedCopy("wal");
@@ -335,8 +335,9 @@ test("a backup that is interrupted leaves nothing", { timeout: 60_000 }, async (
     password: secrets.replicator,
     ...quiet,
   };
-  const say = (text: string) => void (text.startsWith("copied") && stop.abort(new Error("enough")));
-  await assert.rejects(takeBackup({ ...request, say }, stop.signal), /enough/);
+  const reportProgress = (text: string) =>
+    void (text.startsWith("copied") && stop.abort(new Error("enough")));
+  await assert.rejects(takeBackup({ ...request, reportProgress }, stop.signal), /enough/);
   assert.deepEqual(readdirSync(folder), []);
   // Nor a file that is open and has no name any more, which would keep its room on the disk.
   const open = readdirSync("/proc/self/fd").flatMap((fd) => {
@@ -355,13 +356,13 @@ test("a test that is interrupted leaves neither a PostgreSQL nor a folder", { ti
   const scratch = join(backup.folder, "..");
   const request = { backup, scratch, binDir: newest.binDir, runAs: undefined, ...quiet };
   let dataDir = "";
-  const say = (text: string) => {
+  const reportProgress = (text: string) => {
     if (!text.startsWith("restored")) return;
     dataDir = join(scratch, `.testing-${process.pid}`, "data");
     assert.ok(findTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }).length > 0);
     stop.abort(new Error("enough"));
   };
-  await assert.rejects(testBackup({ ...request, say }, stop.signal), /enough/);
+  await assert.rejects(testBackup({ ...request, reportProgress }, stop.signal), /enough/);
   assert.deepEqual(findTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }), []);
   assertTidy(scratch);
 });

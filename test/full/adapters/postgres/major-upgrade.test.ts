@@ -84,7 +84,10 @@ test(
     mkdirSync(directory);
     chownSync(directory, statSync(dataDir).uid, statSync(dataDir).gid);
     await sql(lab, "pg-a", `create tablespace late location '${directory}'`);
-    await assert.rejects(steps.replay(ok(await member.stopInOrder(signal)).position, context), /tablespace/);
+    await assert.rejects(
+      steps.replay(ok(await member.stopGracefully(signal)).position, context),
+      /tablespace/,
+    );
     await steps.clean([]);
     assert.equal(readdirSync(directory).length, 1);
   },
@@ -108,7 +111,7 @@ test(
       return position;
     };
     const { incarnation: old } = ok(await a.initialize({ epoch: 1 }, signal));
-    ok(await a.stopInOrder(signal));
+    ok(await a.stopGracefully(signal));
     // No checksums, the WAL on another disk, and a second timeline.
     const { dataDir } = lab.member("pg-a");
     execFileSync(join(programsOf(15), "pg_checksums"), ["--disable", "--no-sync", dataDir]);
@@ -141,7 +144,7 @@ test(
     // Several segments of WAL, and a new file for the table.
     await sql(lab, "pg-a", "insert into items select generate_series(1001, 200000)", "vacuum full items");
     const [itemsFile] = await sql(lab, "pg-a", "select pg_relation_filepath('items')");
-    const stopped = ok(await a.stopInOrder(signal));
+    const stopped = ok(await a.stopGracefully(signal));
     for (const member of [a, first]) await stepsOf(member).replay(stopped.position, context);
     const converted = await stepsOf(a).convert(context);
     const read = async (index: number) => (await stepsOf(a).readPiece(index)) ?? assert.fail();
@@ -185,7 +188,7 @@ test(
       [1],
     );
     await sql(lab, "pg-b", "create subscription feed connection '' publication feed with (connect = false)");
-    const rollback = await stepsOf(b).checkKept(from ?? "", context);
+    const rollback = await stepsOf(b).checkRetainedData(from ?? "", context);
     assert.deepEqual(
       rollback.findings?.map(({ code }) => code),
       ["subscriptions"],

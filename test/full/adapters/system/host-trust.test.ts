@@ -5,7 +5,7 @@ import { appendFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
+import { createCa } from "../../../../src/adapters/system/certificate-authority.ts";
 import { HostTrust } from "../../../../src/adapters/system/host-trust.ts";
 import { makeTrust } from "../../../../src/adapters/system/trust-directory.ts";
 import { agentOf } from "../../../../src/host/trust/identity.ts";
@@ -39,7 +39,7 @@ test("a file that changes while a certificate is made is seen with the next look
   const folder = join(root, "meanwhile");
   const authority = await makeTrust(folder, "orders");
   const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
-  const other = (await makeAuthority("orders")).certificate;
+  const other = (await createCa("orders")).certificate;
   const opening = HostTrust.open(folder, wish, () => undefined);
   // Making it takes hundreds of milliseconds.
   await new Promise((done) => setTimeout(done, 20));

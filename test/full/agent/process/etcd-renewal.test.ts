@@ -13,8 +13,8 @@ import { issueEtcdCertificate, renewEtcdCertificates } from "../../../../src/age
 import { checkExpiry } from "../../../../src/agent/process/host-checks/expiry.ts";
 import { createHostKeys } from "../../../../src/agent/process/keys/issuer.ts";
 import {
+  createEtcdCa,
   etcdTlsSettings,
-  makeEtcdAuthority,
   makeEtcdCertificate,
 } from "../../../../src/cli/setup/etcd-certificates.ts";
 import type { Topology } from "../../../../src/core/model/topology.ts";
@@ -33,7 +33,7 @@ test("etcd's certificates are renewed after five years, and work with the old on
   const regions = [{ name: "west", agent: { host: "127.0.0.1", port: 7400 } }];
   const topology = { name: "shop", regions } as unknown as Topology;
   mkdirSync(old);
-  await makeEtcdAuthority(old, topology);
+  await createEtcdCa(old, topology);
   await makeEtcdCertificate(old, topology, "west");
   cpSync(old, renewed, { recursive: true });
   assert.deepEqual(await renewEtcdCertificates(renewed, inYears(4)), []);
@@ -79,7 +79,7 @@ test("a database host extends a witness's own etcd certificate, and no other", a
   ];
   const topology = { name: "shop", regions, dataStores: [], edges: [] } as unknown as Topology;
   createAdminKey(directory);
-  await makeEtcdAuthority(directory, topology);
+  await createEtcdCa(directory, topology);
   const keys = createHostKeys(topology, new SecretsDirectory(directory));
   const issued = await Promise.all(
     regions.map(({ name }) => issueEtcdCertificate(directory, topology, name, [])),

@@ -25,9 +25,9 @@ test("endpoints of one cluster that answers can be applied, and nothing else", a
   const nobody = "http://127.0.77.1:9";
   const why = (from: readonly string[], to: readonly string[]) =>
     unusableStoreReason(at(from), at(to), tmpdir());
-  assert.equal(await why([one], [one, nobody]), "", "its host has yet to join");
-  assert.match(await why([one], [one, stranger]), /is a member of another etcd cluster/);
-  assert.match(await why([one, nobody], [nobody, "http://127.0.77.2:9"]), /no endpoint .* answers/);
+  assert.equal(await why([one], [one, nobody]), null, "its host has yet to join");
+  assert.match((await why([one], [one, stranger])) ?? "", /is a member of another etcd cluster/);
+  assert.match((await why([one, nobody], [nobody, "http://127.0.77.2:9"])) ?? "", /no endpoint .* answers/);
 });
 
 function regionAt(name: string, host: string) {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { HttpProber } from "../../../../src/adapters/http/prober.ts";
-import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
+import { createCa, issueLeaf } from "../../../../src/adapters/system/certificate-authority.ts";
 import { targetOf } from "../../../../src/core/traffic/endpoints/instances.ts";
 import { RelayClient, relayPathOf } from "../../../../src/host/instances/relay-client.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
@@ -22,7 +22,7 @@ import {
 import { patient, service, signed, table } from "../../../edge/parts/tables.ts";
 
 test("private instances are reached through their region's edge, only by edges and agents", async () => {
-  const authority = await makeAuthority("shop");
+  const authority = await createCa("shop");
   const textsOf = async (region: string, role: Role) => {
     const identity = { topology: "shop", region, role, name: region };
     const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] }, Date.now());

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { describe, test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
+import { createCa, issueLeaf } from "../../../../src/adapters/system/certificate-authority.ts";
 import { rulesOf } from "../../../../src/core/model/traffic/traffic-failover.ts";
 import type { PathsView } from "../../../../src/core/traffic/distance/link-health.ts";
 import { targetOf } from "../../../../src/core/traffic/endpoints/instances.ts";
@@ -51,7 +51,7 @@ async function startLink(stack: AsyncDisposableStack, port: number) {
 
 /** The service and the primary are in west. Central reaches the other edges over links. */
 async function startRegions(stack: AsyncDisposableStack, processes: number, postgresPort = 1) {
-  const authority = await makeAuthority("shop");
+  const authority = await createCa("shop");
   const edgeIn = async (region: string, more: Partial<EdgeConfig> = {}) => {
     const identity = { topology: "shop", region, role: "edge", name: region } as const;
     const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] });

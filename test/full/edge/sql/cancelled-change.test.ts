@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { Client } from "pg";
-import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
+import { createCa, issueLeaf } from "../../../../src/adapters/system/certificate-authority.ts";
 import { MemberGate } from "../../../../src/edge/sql/gate/gate.ts";
 import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
 import { TcpProxy } from "../../../../src/edge/sql/proxy/tcp-proxy.ts";
@@ -59,7 +59,7 @@ test("continuous writes are executed once, however many switchovers are cancelle
 
 test("writes from another region, over TLS, are executed once despite cancelled switchovers", async () => {
   await using stack = new AsyncDisposableStack();
-  const authority = await makeAuthority("t");
+  const authority = await createCa("t");
   const trustOf = async (region: string): Promise<LiveTrust> => {
     const identity = { topology: "t", region, role: "edge", name: `edge-${region}` } as const;
     const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] }, Date.now());

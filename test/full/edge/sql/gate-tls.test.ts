@@ -8,9 +8,9 @@ import { connect as connectByTls } from "node:tls";
 import { AdminClient } from "../../../../src/adapters/edge/admin-client.ts";
 import { EdgeRouter } from "../../../../src/adapters/edge/edge-router.ts";
 import {
-  type Authority,
+  type CertificateAuthority,
+  createCa,
   issueLeaf,
-  makeAuthority,
 } from "../../../../src/adapters/system/certificate-authority.ts";
 import type { EdgeConfig } from "../../../../src/edge/config.ts";
 import { connectorTo } from "../../../../src/host/trust/connector.ts";
@@ -30,7 +30,7 @@ const edgeIn = (region: string): Identity => ({
   role: "edge",
   name: `edge-${region}`,
 });
-let authority: Authority;
+let authority: CertificateAuthority;
 let agent: LiveTrust;
 
 async function textsOf(identity: Identity, at = Date.now()) {
@@ -39,7 +39,7 @@ async function textsOf(identity: Identity, at = Date.now()) {
 }
 
 before(async () => {
-  authority = await makeAuthority("t");
+  authority = await createCa("t");
   agent = new LiveTrust(new Credentials(await textsOf(agentOf("t", "west"))));
 });
 
@@ -245,7 +245,7 @@ test("when a CA is retired, sessions between regions move to new connections wit
     (await Promise.all(clients.map((client) => client.query(ask)))).map(({ rows }) => rows[0]);
   const before = await warmUpAll();
   const old = authority;
-  const next = await makeAuthority("t");
+  const next = await createCa("t");
   const bring = async (number: number, authorities: string) => {
     for (const [one, region] of [[primary, "west"] as const, [edge, "north"] as const]) {
       const admin = stack.adopt(new AdminClient(adminOf(one)), (client) => client.close());

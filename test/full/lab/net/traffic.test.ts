@@ -28,7 +28,7 @@ test("rows, tokens and passwords pass between regions in clear text before TLS, 
     withClocks: false,
     withNames: false,
     rtoMs: 60_000,
-    say: (text) => context.diagnostic(text),
+    reportProgress: (text) => context.diagnostic(text),
     compile(text, file) {
       const compiled = compileTopology({ text, file, baseDir: "/" }, digest);
       assert.ok(compiled.kind === "valid");

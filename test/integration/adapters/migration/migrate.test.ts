@@ -33,7 +33,7 @@ function optionsOf(from: Store, to: Store, patch: Partial<MoveOptions> = {}): Mo
     dryRun: false,
     id: `run-${runs}`,
     wall: () => 1_700_000_000_000,
-    say: () => {},
+    reportProgress: () => {},
     ...patch,
   };
 }

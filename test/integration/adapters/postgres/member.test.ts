@@ -382,7 +382,7 @@ void test("in a planned change nobody is disturbed by vain connections to the me
   c.expect(upstream);
   await pause(200);
   assert.equal((await c.inspect(5000)).streaming, true);
-  const stop = a.stopInOrder(within(5000));
+  const stop = a.stopGracefully(within(5000));
   const looks = setInterval(() => void a.inspect(1000), 10);
   const { position: last } = ok(await stop.finally(() => clearInterval(looks)));
   for (const each of [b, c]) await eventually(each, (seen) => last <= seen.position);
@@ -426,7 +426,7 @@ void test("who connects while a member stops and then says nothing does not hold
   }, 2);
   try {
     // PostgreSQL would wait a minute (authentication_timeout) for whoever came after it had told the others to go.
-    const { position } = ok(await database.stopInOrder(within(10_000)));
+    const { position } = ok(await database.stopGracefully(within(10_000)));
     assert.equal(ok(await database.startSealed({ basis: 1 }, within(20_000))).position, position);
   } finally {
     clearInterval(come);
@@ -516,7 +516,7 @@ void test("a planned end takes no shutdown where everybody has everything, and o
   await client.query("create table given_up (i int)");
   await client.query("rollback");
   await client.end();
-  const { position } = ok(await a.stopInOrder(within(10_000)));
+  const { position } = ok(await a.stopGracefully(within(10_000)));
   assert.doesNotMatch(logOf().slice(before), shutdown);
   for (const standby of [b, c])
     assert.equal(ok(await standby.seal({ basis: 1 }, within(5000))).position, position);
@@ -533,6 +533,6 @@ void test("a planned end takes no shutdown where everybody has everything, and o
   await subscriber.query("CREATE_REPLICATION_SLOT subscriber PHYSICAL");
   await subscriber.end();
   const logOfB = () => readFileSync(join(lab.root, "pg-b", "data.holdfast", "postgresql.log"), "utf8");
-  ok(await b.stopInOrder(within(10_000)));
+  ok(await b.stopGracefully(within(10_000)));
   assert.match(logOfB(), /received fast shutdown request/);
 });

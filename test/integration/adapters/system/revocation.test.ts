@@ -8,14 +8,14 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { SecretsDirectory } from "../../../../src/adapters/adapters.ts";
 import {
+  createCa,
   issueLeaf,
-  makeAuthority,
   revocationList,
 } from "../../../../src/adapters/system/certificate-authority.ts";
 import {
   makeTrust,
   openCredentials,
-  readAuthority,
+  readCa,
   readTrust,
 } from "../../../../src/adapters/system/trust-directory.ts";
 import type { SecretsBody } from "../../../../src/core/model/secrets.ts";
@@ -48,7 +48,7 @@ test("every authority that counts has a list, and a process makes another certif
     return "";
   };
   const issue = async () => {
-    const authority = readAuthority(trust);
+    const authority = readCa(trust);
     assert.ok(authority);
     return (await issueLeaf(authority, wish)).certificate;
   };
@@ -99,16 +99,13 @@ test("every authority that counts has a list, and a process makes another certif
   assert.equal(await order({ act: "retire" }), "");
   const newest = await openCredentials(trust, wish);
   assert.equal(newest?.texts.revoked, "");
-  assert.equal(
-    newest?.certificate.checkIssued(new X509Certificate(readAuthority(trust)?.certificate ?? "")),
-    true,
-  );
+  assert.equal(newest?.certificate.checkIssued(new X509Certificate(readCa(trust)?.certificate ?? "")), true);
 });
 
 test("a host whose clock is a day behind still believes the others after a revocation", async () => {
   const dayMs = 24 * 3_600_000;
   const made = Date.now() - 5 * dayMs;
-  const authority = await makeAuthority("orders", made);
+  const authority = await createCa("orders", made);
   const files = {
     authority: authority.certificate,
     list: await revocationList(authority, ["4A"]),

@@ -8,15 +8,11 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { connect } from "node:tls";
 import {
+  createCa,
   issueLeaf,
-  makeAuthority,
   revocationList,
 } from "../../../../src/adapters/system/certificate-authority.ts";
-import {
-  makeTrust,
-  openCredentials,
-  readAuthority,
-} from "../../../../src/adapters/system/trust-directory.ts";
+import { makeTrust, openCredentials, readCa } from "../../../../src/adapters/system/trust-directory.ts";
 import { TlsAcceptor } from "../../../../src/host/trust/accept-tls.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
 import { agentOf, type Identity, identityIn, uriOf } from "../../../../src/host/trust/identity.ts";
@@ -83,7 +79,7 @@ test("without the authority's key a certificate is used as it is, and a missing 
   const authority = await makeTrust(trust, "orders");
   const { certificate, key } = await issueLeaf(authority, { identity: edge, hosts: [] });
   rmSync(join(trust, "authority.key"));
-  assert.equal(readAuthority(trust), null);
+  assert.equal(readCa(trust), null);
   await assert.rejects(
     openCredentials(trust, { identity: edge, hosts: [] }),
     /edge-edge%20north%2F1\.pem is missing/,
@@ -101,8 +97,8 @@ test("a certificate that cannot be written is used all the same", async () => {
 });
 
 test("the other side of a connection is known by region and role, or refused with the reason", async () => {
-  const authority = await makeAuthority("orders");
-  const other = await makeAuthority("orders");
+  const authority = await createCa("orders");
+  const other = await createCa("orders");
   const make = async (by: typeof authority, identity: Identity, at = Date.now(), revoked = "") => {
     const { certificate, key } = await issueLeaf(by, { identity, hosts: [] }, at);
     return new Credentials({ leaf: key + certificate, authorities: authority.certificate, revoked });
@@ -156,7 +152,7 @@ test("a name in a certificate that is no process of ours is nobody", () => {
 
 test("a key that never leaves its process gets a certificate", async () => {
   const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  const authority = await makeAuthority("orders");
+  const authority = await createCa("orders");
   const pem = publicKey.export({ type: "spki", format: "pem" }) as string;
   const { certificate, key } = await issueLeaf(authority, { identity: edge, hosts: [], publicKey: pem });
   assert.equal(key, "");

@@ -4,9 +4,9 @@ import { after, before, test } from "node:test";
 import { createSecureContext } from "node:tls";
 import { Agent, request } from "undici";
 import {
-  type Authority,
+  type CertificateAuthority,
+  createCa,
   issueLeaf,
-  makeAuthority,
 } from "../../../../src/adapters/system/certificate-authority.ts";
 import { systemClock } from "../../../../src/adapters/system/clock.ts";
 import { type Api, createApi } from "../../../../src/agent/api/api.ts";
@@ -21,7 +21,7 @@ import { fakeHandlers } from "../../../agent/api/fake-handlers.ts";
 const token = "the-token-of-all-processes";
 const live = new LiveTrust(null);
 const clients: Agent[] = [];
-let authority: Authority;
+let authority: CertificateAuthority;
 let api: Api;
 let at: Address;
 
@@ -31,7 +31,7 @@ async function credentials(identity: Identity): Promise<Credentials> {
 }
 
 before(async () => {
-  authority = await makeAuthority("orders");
+  authority = await createCa("orders");
   live.replace(await credentials(agentOf("orders", "eu-west")));
   const trust = { live, topology: "orders" };
   api = createApi({ clock: systemClock, handlers: fakeHandlers(), token, logger: () => undefined, trust });

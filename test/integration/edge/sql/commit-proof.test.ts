@@ -220,7 +220,7 @@ test("revoked functions fail no statement, and one function is enough for a proo
 });
 
 test("a session that hides warnings and sends late cancel requests gets all responses while standbys confirm commits", async () => {
-  await world.tellRoles();
+  await world.sendRoleKeys();
   const client = await world.connect(hidden);
   await client.query("create table numbers (n int)");
   for (let n = 0; n < 20; n++) {

@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { after, before, test } from "node:test";
 import {
-  type Authority,
+  type CertificateAuthority,
+  createCa,
   issueLeaf,
-  makeAuthority,
   revocationList,
 } from "../../../../src/adapters/system/certificate-authority.ts";
 import { EdgeTls } from "../../../../src/edge/sql/gate/edge-tls.ts";
@@ -14,11 +14,11 @@ import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
 
-let authority: Authority;
+let authority: CertificateAuthority;
 const open: { destroy(): unknown }[] = [];
 
 before(async () => {
-  authority = await makeAuthority("t");
+  authority = await createCa("t");
 });
 
 after(() => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { before, test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
+import { createCa, issueLeaf } from "../../../../src/adapters/system/certificate-authority.ts";
 import { EdgeTls } from "../../../../src/edge/sql/gate/edge-tls.ts";
 import { MemberGate } from "../../../../src/edge/sql/gate/gate.ts";
 import { PrePromotionLogins } from "../../../../src/edge/sql/gate/pre-promotion-logins.ts";
@@ -19,7 +19,7 @@ const greeting = Buffer.from("HOLDFAST-TLS\n");
 let trust: LiveTrust;
 
 before(async () => {
-  const authority = await makeAuthority("t");
+  const authority = await createCa("t");
   const identity = { topology: "t", region: "west", role: "edge", name: "edge-west" } as const;
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] }, Date.now());
   trust = new LiveTrust(

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
+import { createCa, issueLeaf } from "../../../../src/adapters/system/certificate-authority.ts";
 import type { RoutingTable } from "../../../../src/core/model/routing.ts";
 import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
 import { TcpProxy } from "../../../../src/edge/sql/proxy/tcp-proxy.ts";
@@ -171,7 +171,7 @@ test("the edge opens no new session for a client that has disconnected", async (
 });
 
 test("a session that logs in while TLS is being enabled moves to TLS later", async () => {
-  const authority = await makeAuthority("t");
+  const authority = await createCa("t");
   const identity = { topology: "t", region: "north", role: "edge", name: "edge-north" } as const;
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] }, Date.now());
   const texts = { leaf: key + certificate, authorities: authority.certificate, revoked: "" };

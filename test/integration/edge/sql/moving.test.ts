@@ -391,12 +391,12 @@ for (const major of isThorough ? [15, 18] : [15]) {
       const errors: (Error & { code?: string })[] = [];
       client.on("error", (error) => errors.push(error));
       await world.observer.query("alter role app password 'other'");
-      await world.tellRoles();
+      await world.sendRoleKeys();
       await world.change();
       await until(() => errors.length > 0, "it ends");
       assert.equal(errors[0]?.code, "57P03");
       await world.observer.query("alter role app password 'secret'");
-      await world.tellRoles();
+      await world.sendRoleKeys();
     });
 
     test("in a failover, sessions continue if their state is known, and others are closed", async () => {

@@ -10,9 +10,9 @@ import { after, before, test } from "node:test";
 import { TLSSocket } from "node:tls";
 import { Agent, request } from "undici";
 import {
-  type Authority,
+  type CertificateAuthority,
+  createCa,
   issueLeaf,
-  makeAuthority,
   revocationList,
 } from "../../../../src/adapters/system/certificate-authority.ts";
 import { operatorConnector } from "../../../../src/adapters/system/operator.ts";
@@ -27,7 +27,7 @@ import type { ExpectedPeer } from "../../../../src/host/trust/peer.ts";
 import { revocationsText } from "../../../../src/host/trust/revocations.ts";
 
 const dayMs = 24 * 3_600_000;
-let authority: Authority;
+let authority: CertificateAuthority;
 let west: Credentials;
 let north: Credentials;
 let expired: Credentials;
@@ -42,7 +42,7 @@ async function credentials(identity: Identity, at = Date.now()): Promise<Credent
 }
 
 before(async () => {
-  authority = await makeAuthority("orders");
+  authority = await createCa("orders");
   west = await credentials(agentOf("orders", "eu-west"));
   north = await credentials(agentOf("orders", "eu-north"));
   expired = await credentials(agentOf("orders", "eu-west"), Date.now() - 31 * dayMs);
@@ -178,7 +178,7 @@ test("a connection that is kept open ends when the other side's certificate is r
 });
 
 test("connections whose certificate an old authority signed end when that is retired, at both sides", async () => {
-  const next = await makeAuthority("orders");
+  const next = await createCa("orders");
   const authorities = authority.certificate + next.certificate;
   const renewed = async ({ identity }: Credentials) => {
     const { certificate, key } = await issueLeaf(next, { identity, hosts: [] });
@@ -215,7 +215,7 @@ test("a process that missed a change of authority still reaches those beside it 
   const port = await serve(new LiveTrust(west));
   const trust = new LiveTrust(north);
   const overlap = overlapOf(trust, 15_000);
-  const next = await makeAuthority("orders");
+  const next = await createCa("orders");
   const { certificate, key } = await issueLeaf(next, { identity: north.identity, hosts: [] });
   t.mock.timers.enable({ apis: ["setTimeout"] });
   trust.replace(new Credentials({ leaf: key + certificate, authorities: next.certificate, revoked: "" }));

@@ -7,8 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import {
+  createCa,
   issueLeaf,
-  makeAuthority,
   revocationList,
 } from "../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
@@ -117,7 +117,7 @@ test("the lists of other authorities are read in each form that they come in", {
 test("a process takes such a list, and refuses a file that holds half of one", {
   timeout: 60_000,
 }, async () => {
-  const authority = await makeAuthority("orders");
+  const authority = await createCa("orders");
   const { certificate, key } = await issueLeaf(authority, {
     identity: agentOf("orders", "eu-west"),
     hosts: [],

@@ -159,7 +159,7 @@ function startAgent(
     clock: { now: () => time.now, after },
     problems: new Map(),
     signal: new AbortController().signal,
-    tell(event) {
+    dispatch(event) {
       for (const [target, health] of Object.entries(event.kind === "sighted" ? event.sees : {})) {
         const region = target.split("/")[1]!;
         if (health === "suspected" || health === (orders[region] ?? "up")) continue;

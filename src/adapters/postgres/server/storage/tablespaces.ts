@@ -59,13 +59,13 @@ export async function tablespaceTargets(dataDir: string): Promise<readonly strin
 const targetMaxBytes = 99;
 
 /**
- * Why PostgreSQL could not take a base backup of data with tablespaces at these paths. Returns an empty string if a backup
+ * Why PostgreSQL could not take a base backup of data with tablespaces at these paths. Returns null if a backup
  * is possible.
  */
-export function tablespacePathProblem(paths: readonly string[]): string {
+export function tablespacePathProblem(paths: readonly string[]): string | null {
   const tooLongPath = paths.find((path) => Buffer.byteLength(path) > targetMaxBytes);
   return tooLongPath === undefined
-    ? ""
+    ? null
     : `the tablespace path ${tooLongPath} has more than ${targetMaxBytes} bytes, so PostgreSQL cannot take a base backup of this member: choose a shorter dataDir`;
 }
 
@@ -86,7 +86,7 @@ export async function linkRestoredTablespaces(
   if (inside.length === 0) return;
   const directory = restoredPrefix(stateDir) + randomBytes(4).toString("hex");
   const problem = tablespacePathProblem(inside.map(({ name }) => join(directory, name)));
-  if (problem !== "") throw new DatabaseError("HOLDFAST_PG_FOLDER", problem);
+  if (problem !== null) throw new DatabaseError("HOLDFAST_PG_FOLDER", problem);
   for (const path of [stateDir, tablespacesRoot(stateDir), directory])
     await makePrivateDirectory(path, account);
   for (const { name } of inside) {

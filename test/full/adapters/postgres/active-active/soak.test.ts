@@ -23,7 +23,7 @@ const minutes = Number(process.env.HOLDFAST_SOAK_MINUTES ?? 0.3);
 const seed = Number(process.env.HOLDFAST_SOAK_SEED ?? Date.now() % 100_000);
 /** Of each of six users; for two seconds in each half minute they write 30 times as much. */
 const writesPerSecond = Number(process.env.HOLDFAST_SOAK_RATE ?? 10);
-const calmMaxMs = isLong ? 30_000 : 3000;
+const cooldownMaxMs = isLong ? 30_000 : 3000;
 /** So few that regions often write the same row. */
 const keys = 8;
 const [{ binDir } = { binDir: "" }] = await installations();
@@ -105,7 +105,7 @@ test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, a
   const faults = {
     cut: async ({ relays }: SoakRegion) => {
       for (const relay of relays) relay.stall(true);
-      await sleep(random.between(500, calmMaxMs));
+      await sleep(random.between(500, cooldownMaxMs));
       for (const relay of relays) {
         relay.cut();
         relay.stall(false);
@@ -145,7 +145,7 @@ test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, a
     const load = regions.flatMap((region) => [shop(region, 1), shop(region, 2)]);
     const until = performance.now() + minutes * 60_000;
     for (let isFirst = true; performance.now() < until; isFirst = false) {
-      await sleep(random.between(500, calmMaxMs));
+      await sleep(random.between(500, cooldownMaxMs));
       const kind = isFirst ? "primary killed" : random.pick(Object.keys(faults) as (keyof typeof faults)[]);
       count[kind] = (count[kind] ?? 0) + 1;
       await faults[kind](isFirst ? (regions[0] as SoakRegion) : random.pick(regions));

@@ -146,7 +146,7 @@ test("a cluster that others have made is adopted where it stands, copied with it
   const quiet = {
     clock: { now: () => performance.now(), wall: () => Date.now() },
     by: "test",
-    say: () => undefined,
+    reportProgress: () => undefined,
   };
   const folder = join(lab.root, "backups");
   const from = {

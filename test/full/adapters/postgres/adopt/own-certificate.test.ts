@@ -7,9 +7,9 @@ import { test } from "node:test";
 import { inspectCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import {
-  type Authority,
+  type CertificateAuthority,
+  createCa,
   issueLeaf,
-  makeAuthority,
 } from "../../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../../src/host/trust/live-trust.ts";
@@ -17,7 +17,7 @@ import { Lab } from "../../../../adapters/postgres/lab.ts";
 import { OldCluster } from "../../../../adapters/postgres/old-cluster.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
-const leafOf = async (authority: Authority, name: string) => {
+const leafOf = async (authority: CertificateAuthority, name: string) => {
   const identity = { topology: "lab", region: "here", role: "member", name } as const;
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] });
   return key + certificate;
@@ -28,7 +28,7 @@ test("the copies of an adopted cluster with TLS are made before and after plain 
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   chmodSync(folder, 0o755);
   const file = join(folder, "own.pem");
-  writeFileSync(file, await leafOf(await makeAuthority("theirs"), "old"), { mode: 0o600 });
+  writeFileSync(file, await leafOf(await createCa("theirs"), "old"), { mode: 0o600 });
   const { switches, uid, gid } = findOsUser(undefined);
   if (switches) chownSync(file, uid, gid);
   await using old = await OldCluster.make(
@@ -36,7 +36,7 @@ test("the copies of an adopted cluster with TLS are made before and after plain 
   );
   await using lab = await Lab.make(old.binaries.binDir);
   const member = { ...lab.member("pg-a"), dataDir: old.dataDir };
-  const authority = await makeAuthority("lab");
+  const authority = await createCa("lab");
   const trusts = [new LiveTrust(null), new LiveTrust(null), new LiveTrust(null)] as const;
   await markForAdoption(member, await inspectCluster({ member, dataDir: old.dataDir }));
   const a = await lab.open("pg-a", { member, trust: trusts[0] });

@@ -102,7 +102,7 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
   await t.test("the trial restore and the restore test of a base backup pass", async () => {
     const proof = await archive.trial(mark);
     assert.deepEqual(proof.damages, []);
-    const quiet = { clock, by: "test", say: onProgress };
+    const quiet = { clock, by: "test", reportProgress: onProgress };
     const folder = join(lab.root, "backups");
     const from = {
       folder,

@@ -92,7 +92,7 @@ for (const { name, binDir } of await installations())
       await until(archives, 20, within(20_000));
       await admin.end();
       const beganAt = performance.now();
-      const { position } = ok(await a.stopInOrder(within(10_000)));
+      const { position } = ok(await a.stopGracefully(within(10_000)));
       const tookMs = performance.now() - beganAt;
       assert.ok(position <= ok(await b.seal({ basis: 1 }, within(5000))).position);
       assert.ok(tookMs < 4000, `it took ${Math.round(tookMs)} ms`);

@@ -76,7 +76,7 @@ test("a rolling restart with more connections, before every agent has the new fi
   }
   assert.deepEqual(done, ["pg-b", "pg-c"]);
 
-  ok(await at("pg-a").stopInOrder(within(20_000)));
+  ok(await at("pg-a").stopGracefully(within(20_000)));
   ok(await at("pg-b").promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(10_000)));
   const upstream = lab.upstream("pg-b", 2);
   ok(await at("pg-c").rejoin({ upstream, onProgress }, within(60_000)));

@@ -124,7 +124,7 @@ async function compare(t: TestContext, lab: Lab, first: Database, superuser: str
   await warns(first, "spec.hba");
   await warns(first, "work_mem = 7MB");
   const signal = within(120_000);
-  ok(await first.stopInOrder(signal));
+  ok(await first.stopGracefully(signal));
   ok(await second.seal({ basis: 2 }, signal));
   configurePgBackRest(after);
   ok(await second.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, signal));

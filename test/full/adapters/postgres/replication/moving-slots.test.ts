@@ -34,7 +34,7 @@ test("a backup tool's slot exists on each new primary, and is removed when it is
   await admin.end();
   await untilThere("pg-b", [{ name: "barman", keeps: false }]);
 
-  ok(await a.stopInOrder(within(20_000)));
+  ok(await a.stopGracefully(within(20_000)));
   ok(await b.seal({ basis: 1 }, within(10_000)));
   ok(await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-a"] }, within(10_000)));
   const upstream = lab.upstream("pg-b", 2);

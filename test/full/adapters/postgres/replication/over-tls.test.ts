@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { takeBackup } from "../../../../../src/adapters/postgres/backup/take-backup.ts";
 import {
-  type Authority,
+  type CertificateAuthority,
+  createCa,
   issueLeaf,
-  makeAuthority,
   revocationList,
 } from "../../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../../src/host/trust/credentials.ts";
@@ -17,7 +17,11 @@ import { installations, Lab, secrets } from "../../../../adapters/postgres/lab.t
 import { ok, within } from "../../../../contract/database.ts";
 import { eventually } from "../../../../eventually.ts";
 
-async function credentialsOf(authority: Authority, name: string, revoked = ""): Promise<Credentials> {
+async function credentialsOf(
+  authority: CertificateAuthority,
+  name: string,
+  revoked = "",
+): Promise<Credentials> {
   const identity = { topology: "lab", region: "here", role: "member", name } as const;
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] });
   return new Credentials({ leaf: key + certificate, authorities: authority.certificate, revoked });
@@ -27,7 +31,7 @@ test("a standby switches to TLS, another is seeded over TLS, and a revoked one r
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a", "pg-b", "pg-c"]);
-  const authority = await makeAuthority("lab");
+  const authority = await createCa("lab");
   const [a, b, c] = [new LiveTrust(null), new LiveTrust(null), new LiveTrust(null)];
   const primary = await lab.open("pg-a", { trust: a });
   const standby = await lab.open("pg-b", { trust: b });
@@ -106,7 +110,7 @@ test("a standby switches to TLS, another is seeded over TLS, and a revoked one r
     region: "region-1",
     password: secrets.replicator,
     by: "a test",
-    say: () => undefined,
+    reportProgress: () => undefined,
     clock: { now: () => performance.now(), wall: () => Date.now() },
   };
   await assert.rejects(takeBackup(request, within(20_000)), /no encryption/);

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  type Authority,
+  type CertificateAuthority,
+  createCa,
   issueLeaf,
-  makeAuthority,
 } from "../../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../../src/host/trust/live-trust.ts";
@@ -13,7 +13,10 @@ import { ok, within } from "../../../../contract/database.ts";
 import { eventually } from "../../../../eventually.ts";
 
 /** The first one issues. */
-async function credentialsOf(authorities: readonly [Authority, ...Authority[]], name: string) {
+async function credentialsOf(
+  authorities: readonly [CertificateAuthority, ...CertificateAuthority[]],
+  name: string,
+) {
   const identity = { topology: "lab", region: "here", role: "member", name } as const;
   const { certificate, key } = await issueLeaf(authorities[0], { identity, hosts: [] });
   const believed = authorities.map((one) => one.certificate).join("");
@@ -27,7 +30,7 @@ test("standbys with certificates of a retired CA reconnect one by one, and one o
   assert.ok(installation);
   const names = ["pg-a", "pg-b", "pg-c", "pg-d"] as const;
   await using lab = await Lab.make(installation.binDir, names);
-  const [old, next] = [await makeAuthority("lab"), await makeAuthority("lab")];
+  const [old, next] = [await createCa("lab"), await createCa("lab")];
   const trusts = new Map<string, LiveTrust>();
   for (const name of names) {
     const trust = new LiveTrust(await credentialsOf([old], name));

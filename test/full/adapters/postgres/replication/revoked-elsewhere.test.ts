@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client } from "pg";
 import {
+  createCa,
   issueLeaf,
-  makeAuthority,
   revocationList,
 } from "../../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../../src/host/trust/credentials.ts";
@@ -17,7 +17,7 @@ test("a connection is closed only if the issuing CA has revoked its certificate"
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a"]);
-  const [authority, other] = [await makeAuthority("lab"), await makeAuthority("elsewhere")];
+  const [authority, other] = [await createCa("lab"), await createCa("elsewhere")];
   const identity = { topology: "lab", region: "here", role: "member", name: "pg-a" } as const;
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] });
   const credentialsWith = (revoked: string) =>

@@ -57,7 +57,7 @@ for (const { name, binDir } of old) {
     // Long enough for a look at its slots, with inspections in the middle of it.
     for (const end = performance.now() + 3500; performance.now() < end; )
       assert.equal((await b.inspect(1000)).slots, undefined);
-    ok(await a.stopInOrder(within(20_000)));
+    ok(await a.stopGracefully(within(20_000)));
     let isPromoted = false;
     const promotion = b
       .promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(10_000))

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
-import { issueLeaf, makeAuthority } from "../../../../../src/adapters/system/certificate-authority.ts";
+import { createCa, issueLeaf } from "../../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../../src/host/trust/live-trust.ts";
 import { allInstallations, Lab } from "../../../../adapters/postgres/lab.ts";
@@ -32,7 +32,7 @@ for (const { name, binDir } of installed.filter((one) => majorOf(one) < 17))
     await client.end();
     assert.deepEqual((await seen(a, ({ slots }) => slots !== undefined)).slots, ["cdc"]);
 
-    ok(await a.stopInOrder(within(20_000)));
+    ok(await a.stopGracefully(within(20_000)));
     ok(await b.seal({ basis: 1 }, within(10_000)));
     ok(await b.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(10_000)));
     ok(await a.rejoin({ upstream: lab.upstream("pg-b", 2), onProgress }, within(60_000)));
@@ -50,7 +50,7 @@ for (const { name, binDir } of installed.filter((one) => majorOf(one) < 17))
 for (const { name, binDir } of installed.filter((one) => majorOf(one) >= 17))
   test(`${name}: a client's slot is synchronized even if TLS is required`, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
-    const authority = await makeAuthority("lab");
+    const authority = await createCa("lab");
     const identity = { topology: "lab", region: "here", role: "member", name: "pg-a" } as const;
     const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] });
     const texts = { leaf: key + certificate, authorities: authority.certificate, revoked: "" };

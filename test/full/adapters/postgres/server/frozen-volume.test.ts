@@ -51,7 +51,7 @@ test("a frozen volume is detected on an idle primary, and under a standby's data
     assert.deepEqual([idle.state, idle.storage?.isCommitPending], ["primary", true]);
     await inspectUntil(({ position }) => idle.position < position && watch?.report.condition === "ok");
 
-    ok(await member.stopInOrder(within(60_000)));
+    ok(await member.stopGracefully(within(60_000)));
     await inspectUntil(({ state, storage }) => state === "stopped" && !storage);
     const [wal, moved] = [join(lab.member("pg-a").dataDir, "pg_wal"), join(lab.root, "wal")];
     execFileSync("mv", [wal, moved]);
@@ -59,7 +59,7 @@ test("a frozen volume is detected on an idle primary, and under a standby's data
     ok(await member.startSealed({ basis: 1 }, within(60_000)));
     assert.equal((await whileFrozen()).storage?.isDataVolume, true);
   } finally {
-    await member.stopInOrder(within(30_000));
+    await member.stopGracefully(within(30_000));
     await member.end(within(30_000));
     await member.close();
     removeDisksBelow(lab.root);

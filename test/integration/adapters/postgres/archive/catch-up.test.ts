@@ -52,7 +52,7 @@ async function withArchive(lab: Lab) {
   const archive = { places: [destination], backupHour: 2, keepMs: 1, proveEveryMs: 1 };
   const a = await lab.open("pg-a", { settings: { ...settings, max_slot_wal_keep_size: "16MB" } });
   const store = { ...lab.store, archive, seedMegabytesPerSecondMax: 3 };
-  const b = await lab.open("pg-b", { store, openPlace: () => place });
+  const b = await lab.open("pg-b", { store, openDestination: () => place });
   let upTo = await shipAll(a, place, null, within(30_000));
   const outrun = async () => {
     for (let round = 0; round < 4; round++) {
@@ -62,7 +62,7 @@ async function withArchive(lab: Lab) {
     await query(lab, "pg-a", "checkpoint");
   };
   const beginEpoch = async (epoch: number) => {
-    ok(await a.stopInOrder(within(20_000)));
+    ok(await a.stopGracefully(within(20_000)));
     ok(await a.startSealed({ basis: 1 }, within(20_000)));
     ok(await a.promote({ epoch, acknowledgements: 0, standbys: [] }, within(20_000)));
   };

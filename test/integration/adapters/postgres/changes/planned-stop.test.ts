@@ -45,6 +45,6 @@ test("a delayed checkpoint is awaited, and a consumer that confirms nothing does
   assert.notEqual(checkpoints.progress(), paused);
 
   assert.equal(await activeSlots(), 1);
-  ok(await a.stopInOrder(within(20_000)));
+  ok(await a.stopGracefully(within(20_000)));
   await disconnected;
 });

@@ -246,7 +246,7 @@ test("a mount or symlink at the data directory, and users' files in it, survive 
   const writer = await lab.writer("pg-a");
   await writer.write("diverged");
   writer.close();
-  ok(await a.stopInOrder(within(10_000)));
+  ok(await a.stopGracefully(within(10_000)));
   ok(await b.startSealed({ basis: 1 }, within(10_000)));
   ok(await b.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(10_000)));
   const back = ok(await a.rejoin({ upstream: lab.upstream("pg-b", 2), ...silent }, within(60_000)));

@@ -29,7 +29,7 @@ test("a new cluster on a private installation", async (t) => {
     }
   };
   const restart = async () => {
-    ok(await a.stopInOrder(within(20_000)));
+    ok(await a.stopGracefully(within(20_000)));
     ok(await a.startSealed({ basis: 1 }, within(20_000)));
   };
 
