@@ -318,7 +318,7 @@ export function rolledBack(run: Run, message: string, wall: WallMs): Run {
         withProgress(
           next,
           id,
-          { state: "skipped", because: `rolled back by ${message}` },
+          { state: "skipped", because: `the run was rolled back by ${message}` },
           { self: "", wall },
         ),
       run,
