@@ -32,7 +32,7 @@ const mutants: readonly (readonly [string, string, string, string])[] = [
   ["evacuation", "mayHaveBacklog(samples, region, rules.slowdown)", "false", "a backlog after"],
   ["backlog", "periodsMin = 2", "periodsMin = 1", "a region that hangs"],
   ["surge", "2 * usual.perSecond", "20 * usual.perSecond", "ten busy minutes in one"],
-  ["evacuation", "ageMs < databaseCalmMs - settleMs", "true", "a database failover"],
+  ["evacuation", "ageMs < databaseStableMs - settleMs", "true", "a database failover"],
   ["evacuation", "traffic?.slowed.includes(region) ?? false", "true", "a region that was always slower"],
   ["evacuation", "if (facts.isNeeded)", "if (false)", "sovereignty"],
   ["evacuation", "facts.percentMax === 0", "false", "capacity"],
@@ -44,7 +44,7 @@ const mutants: readonly (readonly [string, string, string, string])[] = [
     "the daily limit",
   ],
   ["evacuation", 'mode === "approve"', "false", "mode approve"],
-  ["shift", "holdDownMs <= stoodMs", "true", "traffic returns in steps"],
+  ["shift", "holdDownMs <= unchangedMs", "true", "traffic returns in steps"],
   ["shift", "2 ** doublings", "1", "a region that stays bad"],
   ["shift", "toStep: 5", "toStep: 1e9", "traffic returns early"],
 ];
